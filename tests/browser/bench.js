@@ -44,7 +44,7 @@ async function measureLoading() {
   const frames = [];
   for (let i = 0; i < LOADS; i += 1) {
     const page = await newPage();
-    await page.goto(server.url);
+    await page.goto(`${server.url}#lab`);
     await page.locator('.node.up').first().waitFor();
     frames.push(await page.evaluate(() => performance.now()));
     paints.push(
@@ -62,7 +62,7 @@ async function measureLoading() {
 
 async function measureFrameRate(speed) {
   const page = await newPage();
-  await page.goto(server.url);
+  await page.goto(`${server.url}#lab`);
   await page.locator('.node.up').first().waitFor();
   while (parseFloat(await page.locator('.speed output').textContent()) < speed) await page.keyboard.press('+');
   const gaps = await page.evaluate(

@@ -160,7 +160,7 @@ export const test = base.extend({
     for (const { errors } of watched) expect(errors, 'errors in the console').toEqual([]);
   },
   playground: async ({ page, server, watch }, use) => {
-    await use(await watch(page).open(server.url));
+    await use(await watch(page).open(`${server.url}#lab`));
   },
 });
 

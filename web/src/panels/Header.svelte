@@ -22,7 +22,7 @@
 
   function begin(event: SubmitEvent) {
     event.preventDefault();
-    history.replaceState(null, '', location.pathname + location.search);
+    history.replaceState(null, '', '#lab');
     void board.begin(defaultConfig(nodes, seed.trim()));
     if (menu) menu.open = false;
   }
