@@ -24,17 +24,19 @@ use alloc::vec::Vec;
 
 pub use founding::Promise;
 
-use crate::auth::AuthChange;
-use crate::error::RequestError;
-use crate::id::{Epoch, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::collections::{self, Map, Set};
 use crate::io::Founding;
-use crate::message::raft::Membership;
-use crate::message::{ClusterCommand, Hello, Message};
-use crate::ordered::{self, Map, Set};
+use crate::model::auth::AuthChange;
+use crate::model::error::RequestError;
+use crate::model::id::{
+    Epoch, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
+};
+use crate::model::message::raft::Membership;
+use crate::model::message::{ClusterCommand, Hello, Message};
+use crate::model::request::Reply;
+use crate::model::ring::layout::{Layout, Stage};
+use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
-use crate::request::Reply;
-use crate::ring::layout::{Layout, Stage};
-use crate::time::{Micros, Mono, Now};
 use crate::timers::TimerTable;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
@@ -346,7 +348,7 @@ impl Cluster {
             .map(|(node, member)| Replica { node: *node, incarnation: member.incarnation })
             .collect();
         let count = layout.staying().count().min(VOTERS_MAX).saturating_sub(1) / 2 * 2 + 1;
-        ordered::sort_by_key(&mut members, |member| {
+        collections::sort_by_key(&mut members, |member| {
             let leaving = layout.members.get(&member.node).is_some_and(|member| member.leaving);
             let unreachable = !reachable.contains(&member.node);
             (leaving, unreachable, !current.contains(member), member.node != self.me.node, *member)

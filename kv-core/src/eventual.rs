@@ -45,21 +45,21 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
+use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::{Message, Token};
-use crate::ordered::{Map, Set};
+use crate::model::error::RequestError;
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
+use crate::model::message::{Message, Token};
+use crate::model::request::{Reply, Request};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{HybridClock, Micros, Mono, Now, Stamp};
+use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::replay_window::ReplayWindow;
-use crate::request::{Reply, Request};
-use crate::ring::layout::Layout;
-use crate::settings::{Setting, Settings};
+use crate::storage::disk::Disk;
 use crate::storage::{Store, Unreadable};
-use crate::time::{HybridClock, Micros, Mono, Now, Stamp};
 use crate::timers::earliest;
-use crate::version::{Clock, Dot, Object};
 
 pub use anti_entropy::{ComparisonView, RepairView};
 pub use lease::{Leases, parse_lease, parse_lease_key};
@@ -518,7 +518,10 @@ fn decode(bytes: &[u8]) -> Option<Object> {
 
 /// Records that something in the store cannot be read.
 fn report_unreadable(out: &mut Outbox, fault: &Unreadable) {
-    out.event(crate::event::EventKind::Unreadable { file: fault.file, offset: fault.offset });
+    out.event(crate::model::event::EventKind::Unreadable {
+        file: fault.file,
+        offset: fault.offset,
+    });
 }
 
 /// The key of an object in the store. It begins with the partition, so all objects of a partition are
@@ -562,7 +565,7 @@ fn key_of(request: &Request) -> Option<&Bytes> {
 
 /// Checks the sizes of the key and the value.
 fn check_sizes(request: &Request, settings: &Settings) -> Result<(), RequestError> {
-    let limits = crate::request::KEY_BYTES;
+    let limits = crate::model::request::KEY_BYTES;
     let key = key_of(request).map_or(0, Bytes::len);
     if !limits.contains(&key) {
         return Err(RequestError::Invalid(format!(

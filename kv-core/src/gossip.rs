@@ -14,16 +14,16 @@
 
 use alloc::vec::Vec;
 
-use crate::event::EventKind;
-use crate::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId};
-use crate::message::{Heartbeat, Message};
-use crate::ordered::Set;
+use crate::collections::Set;
+use crate::collections::pairs::Pairs;
+use crate::model::event::EventKind;
+use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId};
+use crate::model::message::{Heartbeat, Message};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::{Setting, Settings, SettingsDocument};
+use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
-use crate::pairs::Pairs;
-use crate::ring::layout::Layout;
 use crate::rng::Rng;
-use crate::settings::{Setting, Settings, SettingsDocument};
-use crate::time::{Micros, Mono, Now};
 use crate::timers::TimerTable;
 
 /// The number of members that a node gossips to per interval.

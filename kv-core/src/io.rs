@@ -12,19 +12,19 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::disk::DiskError;
-use crate::error::RequestError;
-use crate::event::Event;
-use crate::id::{JobId, LogPosition, RequestId};
-use crate::message::{Envelope, Hello, Lane};
-use crate::request::{Reply, Request};
-use crate::ring::Placement;
+use crate::model::error::RequestError;
+use crate::model::event::Event;
+use crate::model::id::{JobId, LogPosition, RequestId};
+use crate::model::message::{Envelope, Hello, Lane};
+use crate::model::request::{Reply, Request};
+use crate::model::ring::Placement;
+use crate::storage::disk::DiskError;
 use crate::storage::{Job, JobResult, StoreOptions};
 
 /// The parameters with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// The node's name. Its [`NodeId`](crate::id::NodeId) is derived from it.
+    /// The node's name. Its [`NodeId`](crate::model::id::NodeId) is derived from it.
     pub name: String,
     /// The address at which other nodes reach it, as `HOST:PORT`.
     pub address: String,

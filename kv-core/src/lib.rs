@@ -1,7 +1,7 @@
 //! The core of kv: every protocol and the storage, as values without I/O.
 //!
 //! A [`node::Node`] is a state machine: inputs and the time go in, outputs come out ([`io`]). It reads no
-//! clock, opens no socket, starts no thread and asks for no entropy; each call lends it a [`disk::Disk`].
+//! clock, opens no socket, starts no thread and asks for no entropy; each call lends it a [`storage::disk::Disk`].
 //! So the same inputs give the same outputs and the same bytes on disk, on a server and in a browser tab,
 //! and a whole cluster fits into one value: the simulator in `kv-core/sim` builds on this.
 //!
@@ -14,31 +14,19 @@
 extern crate alloc;
 
 pub mod codec;
-pub mod error;
+pub mod collections;
 pub mod hash;
-pub mod id;
 pub mod injected_bugs;
-pub mod ordered;
-pub mod pairs;
 pub mod rng;
 pub mod text;
-pub mod time;
-pub mod timers;
 
-pub mod auth;
-pub mod event;
-pub mod request;
-pub mod ring;
-pub mod settings;
-pub mod version;
+pub mod model;
 
-pub mod disk;
 pub mod io;
-pub mod message;
-
 pub mod outbox;
 pub mod replay_window;
 pub mod storage;
+pub mod timers;
 
 pub mod raft;
 

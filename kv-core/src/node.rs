@@ -32,28 +32,28 @@ pub use queues::Queue;
 pub use view::{NodeView, PeerView};
 
 use crate::cluster::{Adoption, Cluster};
-use crate::disk::{Disk, DiskError};
-use crate::error::RequestError;
-use crate::event::{Cause, DropReason, EventKind};
+use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
-use crate::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
 use crate::io::{Boot, Input, Output};
-use crate::message::raft::Manifest;
-use crate::message::{Hello, Message};
-use crate::ordered::Set;
+use crate::model::error::RequestError;
+use crate::model::event::{Cause, DropReason, EventKind};
+use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
+use crate::model::message::raft::Manifest;
+use crate::model::message::{Hello, Message};
+use crate::model::request::Request;
+use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::settings::Settings;
+use crate::model::time::{HybridClock, Micros, Mono, Now};
+use crate::model::version::{Dot, Object};
 use crate::outbox::Outbox;
 use crate::raft::Group;
 use crate::raft::groups::Groups;
-use crate::request::Request;
-use crate::ring::layout::{FOUNDED_AT, Layout};
 use crate::rng::Rng;
-use crate::settings::Settings;
+use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{Batch, JobResult, Outcome, Store, Suspect};
 use crate::strong::{self, NewShard, Strong};
-use crate::time::{HybridClock, Micros, Mono, Now};
 use crate::timers::{TimerTable, earliest};
-use crate::version::{Dot, Object};
 
 /// How long after the last sync the node writes a marker that its whole log is durable.
 const IDLE: Micros = Micros::from_millis(1_000);
@@ -355,7 +355,7 @@ impl Node {
             self.gossip.on_timer(now, epoch, &self.settings, &mut self.out);
         }
         let entropy = self.rng.any();
-        let replicas = self.settings.get(crate::settings::Setting::Replicas);
+        let replicas = self.settings.get(crate::model::settings::Setting::Replicas);
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
             self.adopt(now, adoption, disk);
         }
@@ -416,7 +416,7 @@ impl Node {
         let newcomers = self.newcomers(&layout);
         self.out.send_as_member_of(layout.cluster, at);
         if leaves {
-            self.gossip.replace_document(crate::settings::SettingsDocument::default());
+            self.gossip.replace_document(crate::model::settings::SettingsDocument::default());
         }
         if adoption.switched && layout.founder != self.cluster.hello().node {
             self.out.event(EventKind::Joined(layout.cluster));
@@ -492,7 +492,7 @@ impl Node {
     }
 
     fn refresh_settings(&mut self, now: Now) {
-        let default = self.settings.get(crate::settings::Setting::Replicas);
+        let default = self.settings.get(crate::model::settings::Setting::Replicas);
         let replicas = self.cluster.layout().map_or(default, |layout| layout.replicas);
         self.settings = self.gossip.document().values(replicas);
         self.gossip.settings_changed(now, &self.settings);

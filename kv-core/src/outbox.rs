@@ -12,18 +12,18 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem::{Discriminant, discriminant};
 
-use crate::error::RequestError;
-use crate::event::{Cause, DropReason, Event, EventKind};
-use crate::id::{
-    ClusterId, EventId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId, RequestId,
-};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Output;
-use crate::message::{Envelope, Lane, Message};
-use crate::ordered::Map;
-use crate::request::Reply;
+use crate::model::error::RequestError;
+use crate::model::event::{Cause, DropReason, Event, EventKind};
+use crate::model::id::{
+    ClusterId, EventId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId, RequestId,
+};
+use crate::model::message::{Envelope, Lane, Message};
+use crate::model::request::Reply;
+use crate::model::time::Now;
 use crate::storage::Job;
-use crate::time::Now;
 
 /// The outputs of one node, ready to leave or held.
 #[derive(Clone, Debug)]
@@ -241,7 +241,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::FileId;
+    use crate::model::id::FileId;
 
     fn at(offset: u64) -> LogPosition {
         LogPosition { segment: FileId(1), offset }

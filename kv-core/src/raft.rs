@@ -63,13 +63,15 @@ use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
 pub use self::view::{GroupView, PeerView, RoleView};
-pub use crate::event::raft::{DropReason, RaftEvent};
-use crate::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage};
-use crate::ordered::{Map, Set};
+pub use crate::model::event::raft::{DropReason, RaftEvent};
+use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::message::raft::{
+    Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
+};
+use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
-use crate::time::{Micros, Mono};
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,9 +8,9 @@
 //! The window is not stored: a connection ends with its process, so a message that was sent to an earlier
 //! process never reaches a later one.
 
-use crate::id::{Incarnation, NodeId};
-use crate::message::Token;
-use crate::ordered::{Map, Set};
+use crate::collections::{Map, Set};
+use crate::model::id::{Incarnation, NodeId};
+use crate::model::message::Token;
 
 /// How many tokens are remembered for each member. A message that more than this many others have overtaken
 /// is dropped, and its client is told that the outcome is unknown.

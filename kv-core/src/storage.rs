@@ -13,7 +13,7 @@
 //! The store numbers batches, and single changes too. The number of a batch is its sequence number (`seq`),
 //! and the number of a change is its revision. These are not the revisions of the `strong` keyspace.
 //!
-//! Read in this order: `batch`, `record`, `log`, `recovery`; `memtable`, `ranges`; `table` and its
+//! Read in this order: `batch`, `record`, `log`, `recovery`; `memtable`, `range_tombstones`; `table` and its
 //! submodules; `merge`, `compaction`; `root`; `store` and its submodules.
 //!
 //! # The log
@@ -47,6 +47,7 @@
 mod batch;
 mod cache;
 mod compaction;
+pub mod disk;
 mod filter;
 pub mod inspect;
 mod job;
@@ -54,7 +55,7 @@ mod log;
 mod memtable;
 mod merge;
 mod options;
-mod ranges;
+mod range_tombstones;
 mod reader;
 mod record;
 mod recovery;

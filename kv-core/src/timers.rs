@@ -4,7 +4,7 @@
 //! The next deadline is found by a scan, and nothing is allocated. Left out: timers of single requests,
 //! which are kept with the request.
 
-use crate::time::Mono;
+use crate::model::time::Mono;
 
 /// A table of `N` timers, all of them stopped at first.
 #[derive(Clone, Debug)]

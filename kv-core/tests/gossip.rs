@@ -1,17 +1,17 @@
 //! The failure detector on its own: when nodes are suspected, and when they are not.
 
 use kv_core::cluster::change;
-use kv_core::event::{Cause, EventKind};
 use kv_core::gossip::Gossip;
-use kv_core::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
 use kv_core::io::Output;
-use kv_core::message::{ClusterCommand, Message};
+use kv_core::model::event::{Cause, EventKind};
+use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
+use kv_core::model::message::{ClusterCommand, Message};
+use kv_core::model::ring::Placement;
+use kv_core::model::ring::layout::{Layout, Member};
+use kv_core::model::settings::{Setting, Settings, SettingsDocument};
+use kv_core::model::time::{Micros, Mono, Now, Stamp};
 use kv_core::outbox::Outbox;
-use kv_core::ring::Placement;
-use kv_core::ring::layout::{Layout, Member};
 use kv_core::rng::Rng;
-use kv_core::settings::{Setting, Settings, SettingsDocument};
-use kv_core::time::{Micros, Mono, Now, Stamp};
 
 /// A member and its gossip output.
 struct TestNode {

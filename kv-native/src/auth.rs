@@ -1,6 +1,6 @@
 //! Authentication of clients: passwords, and the tokens that users get for them.
 //!
-//! [`kv_core::auth`] decides what a user may do; this module only finds out who the user is.
+//! [`kv_core::model::auth`] decides what a user may do; this module only finds out who the user is.
 
 mod password;
 mod token;
@@ -8,7 +8,7 @@ mod token;
 pub(crate) use password::{Password, matches};
 pub(crate) use token::{Identity, Lifetime, sign, user_of};
 
-use kv_core::auth::Hidden;
+use kv_core::model::auth::Hidden;
 
 /// Creates a random key for the tokens of a user.
 pub(crate) fn new_key() -> Result<Hidden<[u8; 32]>, String> {

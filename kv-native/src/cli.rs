@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use kv_core::ring::WEIGHT_MAX;
+use kv_core::model::ring::WEIGHT_MAX;
 use kv_core::text;
 
 use crate::config::{LISTEN, NodeArgs};

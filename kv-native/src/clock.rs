@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use kv_core::time::{Mono, Now, Wall};
+use kv_core::model::time::{Mono, Now, Wall};
 
 /// Reads the clocks of the machine. The monotonic clock starts at zero when this value is created.
 #[derive(Clone, Copy, Debug)]

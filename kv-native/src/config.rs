@@ -18,7 +18,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kv_core::io::Founding;
-use kv_core::ring::{Placement, WEIGHT_MAX};
+use kv_core::model::ring::{Placement, WEIGHT_MAX};
 
 /// The default address to listen on.
 pub const LISTEN: &str = "127.0.0.1:7101";

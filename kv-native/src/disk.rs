@@ -15,8 +15,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kv_core::disk::{Disk, DiskError, JobDisk};
-use kv_core::id::{FileId, LogPosition};
+use kv_core::model::id::{FileId, LogPosition};
+use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 
 use folder::Folder;
 pub use folder::FolderError;

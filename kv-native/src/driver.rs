@@ -33,11 +33,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv_core::error::RequestError;
-use kv_core::event::EventKind;
-use kv_core::id::{NodeId, RequestId};
 use kv_core::io::{Input, Output};
-use kv_core::message::Hello;
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::message::Hello;
 use kv_core::node::Node;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;

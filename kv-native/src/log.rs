@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kv_core::event::{Cause, Event, Severity};
+use kv_core::model::event::{Cause, Event, Severity};
 use kv_core::text;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt;

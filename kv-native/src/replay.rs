@@ -8,9 +8,9 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use kv_core::id::NodeId;
+use kv_core::model::id::NodeId;
+use kv_core::model::time::Mono;
 use kv_core::text;
-use kv_core::time::Mono;
 use kv_sim::BUILD;
 use kv_sim::journal::{self, JournalError, Replayed};
 use kv_sim::share_link::{self, LinkError};

@@ -4,9 +4,9 @@ use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use kv_core::disk::Disk;
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::node::entry::{describe_key, describe_last_key, describe_value};
+use kv_core::storage::disk::Disk;
 use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
 use kv_core::storage::{Change, TableView, Unreadable};
 

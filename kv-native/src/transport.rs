@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream, StreamExt};
 use kv_core::codec::{self, DecodeError};
-use kv_core::message::{Envelope, Hello, Lane};
+use kv_core::model::message::{Envelope, Hello, Lane};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_tungstenite::tungstenite;

@@ -9,10 +9,10 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::mpsc::{self, Sender};
 use std::thread;
 
-use kv_core::disk::DiskError;
-use kv_core::id::{JobId, LogPosition};
 use kv_core::io::Input;
+use kv_core::model::id::{JobId, LogPosition};
 use kv_core::storage::Job;
+use kv_core::storage::disk::DiskError;
 
 use crate::disk::FileDisk;
 

@@ -3,9 +3,9 @@
 //! The types mirror [`kv_sim::config`] within the limits of JavaScript: settings have names, seeds are
 //! text, and probabilities are in thousandths. Left out: validation, which the core does.
 
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::rng::Ratio;
-use kv_core::settings::Setting;
-use kv_core::time::Micros;
 use kv_sim::{ActionRefused, LinkConfig, NetworkConfig, SimConfig, Workload};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;

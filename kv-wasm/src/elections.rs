@@ -6,8 +6,8 @@
 //!
 //! Left out: leaders that step down. The next election shows that.
 
-use kv_core::event::EventKind;
-use kv_core::event::raft::RaftEvent;
+use kv_core::model::event::EventKind;
+use kv_core::model::event::raft::RaftEvent;
 use kv_core::node::metadata::METADATA;
 use kv_sim::timeline::Timeline;
 
@@ -85,7 +85,7 @@ impl BranchElections {
 
 #[cfg(test)]
 mod tests {
-    use kv_core::time::Mono;
+    use kv_core::model::time::Mono;
     use kv_sim::{Action, SimConfig};
 
     use super::*;

@@ -3,18 +3,18 @@
 //! These are plain objects, made from [`kv_core::node::NodeView`] and stored objects. Ids appear as names.
 //! 64-bit numbers that are not counts appear as text.
 
-use kv_core::disk::Disk;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{FileId, FileKind};
+use kv_core::collections::{self, Set};
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::model::ring;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::{Kind, TABLE};
+use kv_core::model::version::{Dot, Object};
 use kv_core::node::NodeView;
 use kv_core::node::metadata::METADATA;
-use kv_core::ordered::{self, Set};
 use kv_core::raft::GroupView;
-use kv_core::ring;
-use kv_core::ring::layout::Layout;
-use kv_core::settings::{Kind, TABLE};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::text::of_bytes as text;
-use kv_core::version::{Dot, Object};
 use kv_sim::share_link::Link;
 use kv_sim::{Action, World};
 use serde::Serialize;
@@ -222,7 +222,7 @@ pub struct LinkObject {
 /// The rows of the settings table.
 #[must_use]
 pub fn settings_rows() -> Vec<SettingRow> {
-    let row = |spec: &kv_core::settings::Spec| {
+    let row = |spec: &kv_core::model::settings::Spec| {
         let (switch, min, max) = match spec.kind {
             Kind::Number { min, max } | Kind::PowerOfTwo { min, max } => (false, min, max),
             Kind::Switch => (true, 0, 1),
@@ -249,7 +249,7 @@ pub fn settings(world: &World) -> Vec<SettingState> {
     let latest = views.iter().flatten().max_by_key(|view| {
         (view.choices.latest(), view.layout.as_ref().map(|layout| layout.epoch))
     });
-    let state = |spec: &kv_core::settings::Spec| SettingState {
+    let state = |spec: &kv_core::model::settings::Spec| SettingState {
         name: spec.name.into(),
         value: latest.map_or(spec.default, |view| view.settings.get(spec.setting)),
         nodes: views.iter().map(|view| Some(view.as_ref()?.settings.get(spec.setting))).collect(),
@@ -430,8 +430,9 @@ fn copy(key: &[u8], object: &Object, names: &Names) -> KeyCopy {
 
 fn layout(view: &NodeView) -> Option<LayoutObject> {
     let layout = view.layout.as_ref()?;
-    let claimed = (0..layout.ring.partitions())
-        .filter(|index| layout.ring.claimant(kv_core::id::PartitionId(*index)) == Some(view.node));
+    let claimed = (0..layout.ring.partitions()).filter(|index| {
+        layout.ring.claimant(kv_core::model::id::PartitionId(*index)) == Some(view.node)
+    });
     Some(LayoutObject {
         epoch: layout.epoch.0,
         members: layout.members.values().map(|member| member.name.clone()).collect(),
@@ -449,7 +450,7 @@ pub fn metadata(view: &NodeView) -> Option<&GroupView> {
 
 fn peers(view: &NodeView, names: &Names) -> Vec<PeerObject> {
     let mut peers: Vec<_> = view.peers.iter().collect();
-    ordered::sort_by_key(&mut peers, |peer| names.index(peer.node));
+    collections::sort_by_key(&mut peers, |peer| names.index(peer.node));
     peers
         .into_iter()
         .map(|peer| PeerObject {
@@ -463,8 +464,8 @@ fn peers(view: &NodeView, names: &Names) -> Vec<PeerObject> {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Mono;
     use kv_core::rng::Ratio;
-    use kv_core::time::Mono;
     use kv_sim::{SimConfig, Workload};
 
     use super::*;

@@ -8,7 +8,7 @@
 
 #![forbid(unsafe_code)]
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 use kv_sim::timeline::Timeline;
 use kv_sim::{Action, ActionRefused, Run, Verdicts, World, share_link};
 use serde::Serialize;

@@ -2,10 +2,10 @@
 //!
 //! The texts come from the core. This module replaces ids with the names that the page shows: n1, n2, ….
 
-use kv_core::event::{self, Cause};
-use kv_core::id::NodeId;
-use kv_core::request::strong::StrongReply;
-use kv_core::request::{Receipt, Reply};
+use kv_core::model::event::{self, Cause};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::{Receipt, Reply};
 use kv_core::text;
 use kv_sim::{OperationRecord, TimedAction, TraceEntry, World};
 use serde::Serialize;
@@ -330,8 +330,8 @@ fn receipt_text(receipt: &Receipt, by: &str, names: &Names) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Mono;
     use kv_core::rng::Ratio;
-    use kv_core::time::Mono;
     use kv_sim::{SimConfig, Workload};
 
     use super::*;

@@ -1,8 +1,8 @@
 //! The owners of a key, and whether their copies are current.
 
-use kv_core::ordered::Set;
-use kv_core::ring::layout::Layout;
-use kv_core::version::Dot;
+use kv_core::collections::Set;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::version::Dot;
 use kv_sim::World;
 use serde::Serialize;
 use tsify::Tsify;
@@ -71,9 +71,9 @@ fn has_seen(world: &World, node: u16, key: &[u8], write: Dot) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kv_core::ordered;
-    use kv_core::settings::Setting;
-    use kv_core::time::Mono;
+    use kv_core::collections;
+    use kv_core::model::settings::Setting;
+    use kv_core::model::time::Mono;
     use kv_sim::{Action, SimConfig};
 
     use super::CopyState::{Current, Missing, Old};
@@ -101,7 +101,7 @@ mod tests {
     /// The states of the copies on n1, n2 and n3.
     fn copies(world: &World) -> Vec<Option<CopyState>> {
         let mut owners = inspect::key(world, "ours", &Names::of(world)).owners;
-        ordered::sort_by_key(&mut owners, |owner| owner.node);
+        collections::sort_by_key(&mut owners, |owner| owner.node);
         owners.iter().map(|owner| owner.copy).collect()
     }
 

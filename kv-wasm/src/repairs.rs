@@ -1,8 +1,8 @@
 //! What a node has yet to repair, for the inspector.
 
+use kv_core::collections::Set;
 use kv_core::eventual::ComparisonView;
 use kv_core::node::NodeView;
-use kv_core::ordered::Set;
 use kv_core::text::of_bytes as text;
 use kv_sim::World;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 //!
 //! The page runs several searches, each in its own worker.
 
-use kv_core::settings::Setting;
+use kv_core::model::settings::Setting;
 use kv_sim::checker::Property;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements};

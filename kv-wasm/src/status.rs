@@ -2,13 +2,13 @@
 //!
 //! Counts beyond 32 bits are capped. The inspector shows them exactly.
 
-use kv_core::id::{LogPosition, Term};
-use kv_core::message::Lane;
+use kv_core::collections;
+use kv_core::model::id::{LogPosition, Term};
+use kv_core::model::message::Lane;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
-use kv_core::ordered;
 use kv_core::raft::{GroupView, RoleView};
-use kv_core::settings::Setting;
-use kv_core::time::Micros;
 use kv_sim::clock::Clocks;
 use kv_sim::{ClientOperation, OperationRecord, StrongOperation, World};
 
@@ -97,7 +97,7 @@ pub(crate) fn frame(
         messages: messages(world, kinds),
         operations: operations(world),
         owners: layout.map_or_else(Vec::new, |layout| {
-            let claimant = |index| layout.ring.claimant(kv_core::id::PartitionId(index));
+            let claimant = |index| layout.ring.claimant(kv_core::model::id::PartitionId(index));
             (0..layout.ring.partitions())
                 .map(|index| claimant(index).and_then(|node| names.index(node)).unwrap_or(u16::MAX))
                 .collect()
@@ -207,7 +207,7 @@ fn hints(views: &[Option<NodeView>], names: &Names) -> Vec<HintColumn> {
             Some(HintColumn { keeper, owner: names.index(*owner)?, writes: cap(*writes) })
         }));
     }
-    ordered::sort_by_key(&mut hints, |hint| (hint.keeper, hint.owner));
+    collections::sort_by_key(&mut hints, |hint| (hint.keeper, hint.owner));
     hints
 }
 

@@ -1,6 +1,6 @@
 //! Time travel for the page: the branches of a run, the actions on each, and the verdicts.
 
-use kv_core::settings::Setting;
+use kv_core::model::settings::Setting;
 use kv_sim::checker::{Property, Verdict};
 use kv_sim::timeline::Timeline;
 use kv_sim::{Action, Verdicts, World};

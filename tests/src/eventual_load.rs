@@ -13,8 +13,8 @@
 
 use std::collections::BTreeMap;
 
-use kv_core::id::Incarnation;
-use kv_core::version::{Context, Dot};
+use kv_core::model::id::Incarnation;
+use kv_core::model::version::{Context, Dot};
 use serde_json::{Value, json};
 
 use crate::connection::Sent;

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use kv_core::codec::encode_frame;
-use kv_core::id::{BootCount, Incarnation, MessageId, NodeId};
-use kv_core::message::{Envelope, Hello, Message};
-use kv_core::ring::Placement;
+use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
+use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::ring::Placement;
 use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, eventually};

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::Stdio;
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 use kv_sim::{Action, ClientOperation, Run, SimConfig, World, nemesis, share_link};
 use kv_tests::process::{command, eventually};
 use rustix::process::{Pid, Signal, kill_process};

@@ -5,10 +5,10 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use kv_core::disk::Disk as _;
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::rng::Rng;
 use kv_core::storage::Store;
+use kv_core::storage::disk::Disk as _;
 use kv_native::disk::FileDisk;
 use kv_tests::batches::{self, Contents, OPTIONS};
 

@@ -15,7 +15,7 @@ mod workload;
 
 use std::cell::RefCell;
 
-use kv_core::disk::memory::MemoryDisk;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Store, StoreOptions};
 
 /// Sizes that suit the memory of a browser.

@@ -1,6 +1,6 @@
 //! Simulated clusters for the benchmark.
 
-use kv_core::time::{Micros, Mono};
+use kv_core::model::time::{Micros, Mono};
 use kv_sim::{SimConfig, Workload, World};
 
 /// The simulated time that a cluster gets to start before the measurement.

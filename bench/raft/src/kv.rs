@@ -3,11 +3,11 @@
 //! As in a node, it encodes the entries to be stored into a batch. The batch is then discarded.
 
 use bytes::Bytes;
-use kv_core::id::{FileId, GroupId, Incarnation, Index, LogPosition, NodeId, Replica};
-use kv_core::message::raft::{Membership, Payload, RaftMessage};
+use kv_core::model::id::{FileId, GroupId, Incarnation, Index, LogPosition, NodeId, Replica};
+use kv_core::model::message::raft::{Membership, Payload, RaftMessage};
+use kv_core::model::time::{Micros, Mono};
 use kv_core::raft::{Group, Limits, Opened};
 use kv_core::storage::Batch;
-use kv_core::time::{Micros, Mono};
 
 use crate::cluster::{
     COMPACT_EVERY, ELECTION_TIMEOUT, HEARTBEAT, MESSAGE_BYTES, Node, Options, REPLICAS, TRAILING,

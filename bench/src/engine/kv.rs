@@ -12,8 +12,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use kv_core::id::LogPosition;
 use kv_core::io::Input;
+use kv_core::model::id::LogPosition;
 use kv_core::storage::{Batch, Direction, Job, Store, StoreError, StoreOptions};
 use kv_native::disk::FileDisk;
 use kv_native::workers::Workers;

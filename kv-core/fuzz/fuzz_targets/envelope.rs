@@ -3,7 +3,7 @@
 #![no_main]
 
 use kv_core::codec::{decode_frame, encode_frame};
-use kv_core::message::{Envelope, Hello};
+use kv_core::model::message::{Envelope, Hello};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

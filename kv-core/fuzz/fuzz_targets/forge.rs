@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 pub(crate) use image::{Image, disk_of, image_of};
 use kv_core::codec;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Store, StoreOptions, Suspect, TableMeta};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;

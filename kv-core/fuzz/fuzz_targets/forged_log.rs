@@ -7,8 +7,8 @@
 #[expect(dead_code, reason = "which files are of a kind is of no interest here")]
 mod image;
 
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::LogPosition;
+use kv_core::model::id::LogPosition;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Store, StoreOptions};
 use libfuzzer_sys::fuzz_target;
 

@@ -12,7 +12,8 @@ fuzz_target!(|content: &[u8]| {
     let mut bytes = content.to_vec();
     bytes.extend_from_slice(&crc32fast::hash(content).to_le_bytes());
     if let Ok(found) = share_link::decode(&URL_SAFE_NO_PAD.encode(bytes)) {
-        let again = share_link::decode(&share_link::encode(&found.run)).expect("it was made by this build");
+        let again =
+            share_link::decode(&share_link::encode(&found.run)).expect("it was made by this build");
         assert_eq!(again.run, found.run);
     }
 });

@@ -7,7 +7,7 @@
 mod image;
 
 use image::{Image, disk_of, image_of};
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
 use kv_core::storage::{Batch, Store, StoreOptions, verify_segment};
 use libfuzzer_sys::fuzz_target;
 

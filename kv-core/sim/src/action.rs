@@ -8,9 +8,9 @@ pub mod command;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::id::{FileId, Index};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::model::id::{FileId, Index};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use serde::{Deserialize, Serialize};
 
 use crate::config::{LinkConfig, NetworkConfig, Workload};

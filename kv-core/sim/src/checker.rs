@@ -31,8 +31,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::ordered::{self, Map};
-use kv_core::time::Mono;
+use kv_core::collections::{self, Map};
+use kv_core::model::time::Mono;
 
 /// The result of a checker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ impl Violation {
         at: Mono,
         description: String,
     ) -> Self {
-        ordered::sort(&mut operations);
+        collections::sort(&mut operations);
         operations.dedup();
         let more = operations.len().saturating_sub(Self::OPERATIONS_MAX) as u64;
         operations.truncate(Self::OPERATIONS_MAX);

@@ -12,15 +12,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::id::{RequestId, ShardId};
-use kv_core::ordered::Map;
-use kv_core::request::strong::{
+use kv_core::collections::Map;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{RequestId, ShardId};
+use kv_core::model::request::strong::{
     self, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
 };
-use kv_core::request::{Basis, QuorumOptions, Reply, Request};
-use kv_core::time::Mono;
-use kv_core::version::Context;
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::time::Mono;
+use kv_core::model::version::Context;
 
 use crate::action::{ClientOperation, StrongOperation};
 use crate::queue::Ticket;

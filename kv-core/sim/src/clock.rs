@@ -4,7 +4,7 @@
 //! continues from the value it shows. Wall-clock time runs at the same speed and can also be set ahead or
 //! back. Both clocks belong to the machine, so they survive crashes.
 
-use kv_core::time::{Micros, Mono, Now, Wall};
+use kv_core::model::time::{Micros, Mono, Now, Wall};
 
 use crate::world::World;
 

@@ -8,11 +8,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use kv_core::ring::PARTITIONS;
-use kv_core::ring::layout::SHARDS;
+use kv_core::model::ring::PARTITIONS;
+use kv_core::model::ring::layout::SHARDS;
+use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
-use kv_core::settings::{Setting, Settings};
-use kv_core::time::{Micros, Mono};
 use serde::{Deserialize, Serialize};
 
 use crate::action::TimedAction;

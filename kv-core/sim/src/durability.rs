@@ -27,13 +27,13 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::id::GroupId;
-use kv_core::message::{Envelope, Message, Token};
-use kv_core::ordered::Map;
+use kv_core::collections::Map;
+use kv_core::model::id::GroupId;
+use kv_core::model::message::{Envelope, Message, Token};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Mono;
+use kv_core::model::version::{Dot, Object};
 use kv_core::raft::GroupView;
-use kv_core::request::{Reply, Request};
-use kv_core::time::Mono;
-use kv_core::version::{Dot, Object};
 
 use crate::checker::{Guarantee, Violation};
 use crate::machine::Machine;

@@ -5,12 +5,12 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::ordered::{Map, Set};
-use kv_core::request::Reply;
-use kv_core::request::strong::StrongReply;
-use kv_core::time::Mono;
-use kv_core::version::Dot;
+use kv_core::collections::{Map, Set};
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::time::Mono;
+use kv_core::model::version::Dot;
 
 use crate::action::{ClientOperation, StrongOperation};
 use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
@@ -204,8 +204,8 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Micros;
     use kv_core::rng::Ratio;
-    use kv_core::time::Micros;
 
     use super::*;
     use crate::checker::{Guarantee, Verdict, versions};
@@ -262,7 +262,7 @@ mod tests {
         answer.values.clear();
         let versions = answer.versions.as_mut().unwrap();
         versions.dots.clear();
-        versions.context = kv_core::version::Context::default();
+        versions.context = kv_core::model::version::Context::default();
         let verdict = versions::check_overlapping(&operations);
         let violation = verdict.violation().unwrap();
         assert_eq!(violation.guarantee, Guarantee::NoLostUpdate);

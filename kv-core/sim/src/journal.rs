@@ -28,12 +28,12 @@ pub use recording_disk::RecordingDisk;
 pub use replay::{End, JournalError, Replayed, replay};
 
 use kv_core::codec;
-use kv_core::disk::DiskError;
 use kv_core::hash::Rolling;
-use kv_core::id::FileId;
 use kv_core::io::{Boot, Input, Output};
+use kv_core::model::id::FileId;
+use kv_core::model::time::Now;
+use kv_core::storage::disk::DiskError;
 use kv_core::text::of_bytes;
-use kv_core::time::Now;
 
 use crate::BUILD;
 

@@ -8,14 +8,14 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::NodeId;
 use kv_core::io::{Boot, Founding, Input, Output};
+use kv_core::model::id::NodeId;
+use kv_core::model::ring::Placement;
+use kv_core::model::time::{Micros, Now};
 use kv_core::node::Node;
-use kv_core::ring::Placement;
 use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
-use kv_core::time::{Micros, Now};
 
 use crate::clock::Clocks;
 use crate::config::{RandomSource, SimConfig};

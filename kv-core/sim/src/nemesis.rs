@@ -14,15 +14,15 @@
 
 use alloc::vec::Vec;
 
-use kv_core::disk::Disk;
-use kv_core::id::{FileKind, Incarnation, ShardId};
+use kv_core::collections::Map;
+use kv_core::model::id::{FileKind, Incarnation, ShardId};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::node::NodeView;
-use kv_core::ordered::Map;
 use kv_core::raft::{GroupView, RoleView};
-use kv_core::ring::layout::Layout;
 use kv_core::rng::{Ratio, Rng};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::storage::disk::Disk;
 
 use crate::action::Action;
 use crate::clock::Clocks;

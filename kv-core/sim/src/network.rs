@@ -24,9 +24,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::codec;
-use kv_core::message::{Envelope, Hello, Lane};
-use kv_core::ordered::{Map, Set};
-use kv_core::time::{Micros, Mono};
+use kv_core::collections::{Map, Set};
+use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::model::time::{Micros, Mono};
 
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
 use direction::Direction;
@@ -54,7 +54,7 @@ pub struct InFlight {
     pub from: u16,
     /// The node that receives it.
     pub to: u16,
-    /// The kind of the message ([`kv_core::message::Message::name`]).
+    /// The kind of the message ([`kv_core::model::message::Message::name`]).
     pub kind: &'static str,
     /// The lane of the link that it uses.
     pub lane: Lane,
@@ -330,9 +330,9 @@ fn place_of(from: u16, to: u16) -> usize {
 mod tests {
     use alloc::string::String;
 
-    use kv_core::id::{BootCount, Incarnation, MessageId, NodeId};
-    use kv_core::message::Message;
-    use kv_core::ring::Placement;
+    use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
+    use kv_core::model::message::Message;
+    use kv_core::model::ring::Placement;
     use kv_core::rng::{Ratio, Rng};
 
     use super::direction::Delivery;

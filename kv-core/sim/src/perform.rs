@@ -2,11 +2,11 @@
 
 use alloc::format;
 
-use kv_core::disk::Disk;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::FileId;
-use kv_core::request::Request;
-use kv_core::settings::Setting;
+use kv_core::model::id::FileId;
+use kv_core::model::request::Request;
+use kv_core::model::settings::Setting;
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use crate::action::Action;
 use crate::clients::Purpose;

@@ -6,8 +6,8 @@
 
 use core::cmp::Reverse;
 
-use kv_core::ordered::Map;
-use kv_core::time::Mono;
+use kv_core::collections::Map;
+use kv_core::model::time::Mono;
 
 /// Identifies an entry. Tickets are ordered like their entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

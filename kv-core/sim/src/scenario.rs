@@ -8,7 +8,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 
 use crate::action::TimedAction;
 use crate::checker::Violation;

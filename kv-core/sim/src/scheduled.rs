@@ -2,8 +2,8 @@
 
 use alloc::boxed::Box;
 
-use kv_core::id::{JobId, LogPosition, RequestId};
 use kv_core::io::Input;
+use kv_core::model::id::{JobId, LogPosition, RequestId};
 use kv_core::storage::Job;
 
 use crate::network::Notice;

@@ -15,7 +15,7 @@ use core::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::codec;
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 use serde::{Deserialize, Serialize};
 
 use crate::BUILD;
@@ -209,10 +209,10 @@ impl Packed {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use kv_core::id::FileId;
+    use kv_core::model::id::FileId;
+    use kv_core::model::settings::Setting;
+    use kv_core::model::time::Micros;
     use kv_core::rng::{Ratio, Rng};
-    use kv_core::settings::Setting;
-    use kv_core::time::Micros;
 
     use super::*;
     use crate::{ClientOperation, NetworkConfig};

@@ -11,8 +11,8 @@
 
 use alloc::vec::Vec;
 
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
-use kv_core::time::{Micros, Mono};
 
 use crate::action::{Action, TimedAction};
 use crate::checker::Guarantee;

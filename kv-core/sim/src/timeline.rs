@@ -11,8 +11,8 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use kv_core::ordered::Map;
-use kv_core::time::Mono;
+use kv_core::collections::Map;
+use kv_core::model::time::Mono;
 
 use crate::action::{Action, TimedAction};
 use crate::config::{ActionRefused, Run, SimConfig, refuse};
@@ -460,9 +460,9 @@ impl Timeline {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Micros;
     use kv_core::node::Node;
     use kv_core::rng::Ratio;
-    use kv_core::time::Micros;
 
     use super::*;
     use crate::{NetworkConfig, Workload};

@@ -7,12 +7,12 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::id::NodeId;
-use kv_core::ordered::{self, Map};
-use kv_core::request::strong::StrongReply;
-use kv_core::request::{Receipt, Reply};
+use kv_core::collections::{self, Map};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::{Receipt, Reply};
+use kv_core::model::version::{Dot, Object};
 use kv_core::text;
-use kv_core::version::{Dot, Object};
 
 use crate::clients::{OperationRecord, Outcome};
 use crate::world::World;
@@ -43,7 +43,7 @@ impl Names {
     pub fn list<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
         let name = |node: &NodeId| self.replace_ids(&node.to_string());
         let mut names: Vec<String> = nodes.into_iter().map(name).collect();
-        ordered::sort(&mut names);
+        collections::sort(&mut names);
         names.join(" ")
     }
 

@@ -19,10 +19,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::ordered::{Map, Set};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::collections::{Map, Set};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use crate::action::{Action, ClientOperation, TimedAction};
 use crate::checker::{Guarantee, Property, Verdict, Violation};

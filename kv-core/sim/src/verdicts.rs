@@ -8,7 +8,7 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 
 use crate::checker::{Operation, Property, Verdict, Violation};
 use crate::history::{History, applies_to, limit_contexts, operations_of};

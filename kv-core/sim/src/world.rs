@@ -10,18 +10,18 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::event::{Event, EventKind};
+use kv_core::collections::{Map, Set};
 use kv_core::hash::{self, Rolling};
-use kv_core::id::NodeId;
 use kv_core::io::{Input, Output};
-use kv_core::message::Hello;
+use kv_core::model::event::{Event, EventKind};
+use kv_core::model::id::NodeId;
+use kv_core::model::message::Hello;
+use kv_core::model::request::Request;
+use kv_core::model::time::{Micros, Mono, Wall};
+use kv_core::model::version::Object;
 use kv_core::node::Node;
-use kv_core::ordered::{Map, Set};
-use kv_core::request::Request;
 use kv_core::storage::Job;
-use kv_core::time::{Micros, Mono, Wall};
-use kv_core::version::Object;
+use kv_core::storage::disk::memory::MemoryDisk;
 use serde::Serialize;
 
 use crate::action::{Action, TimedAction};

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use kv_core::injected_bugs::{Bug, inject};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use kv_sim::checker::Guarantee;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};

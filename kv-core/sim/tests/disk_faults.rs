@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kv_core::disk::Disk;
-use kv_core::error::RequestError;
-use kv_core::id::{FileId, FileKind};
-use kv_core::request::Reply;
-use kv_core::request::strong::StrongReply;
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::storage::disk::Disk;
 use kv_sim::{Action, ClientOperation, SimConfig, Workload, World};
 
 const SECOND: u64 = 1_000_000;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kv_core::settings::Setting;
+use kv_core::model::settings::Setting;
 use kv_sim::checker::Property;
 use kv_sim::fault::count::Kind;
 use kv_sim::fault::{Fault, Faults};

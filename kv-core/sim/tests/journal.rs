@@ -1,12 +1,12 @@
 //! Journals of nodes: they are recorded under attack, replayed to the same hash, and refused if they are
 //! damaged.
 
-use kv_core::disk::memory::MemoryDisk;
 use kv_core::io::{Boot, Founding, Input, Output};
+use kv_core::model::ring::Placement;
+use kv_core::model::time::{Mono, Now};
 use kv_core::node::Node;
-use kv_core::ring::Placement;
 use kv_core::storage::StoreOptions;
-use kv_core::time::{Mono, Now};
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_sim::World;
 use kv_sim::journal::{End, JournalError, Recorder, RecordingDisk, Replayed, is_journal, replay};
 use kv_sim::nemesis::Nemesis;

@@ -1,9 +1,9 @@
 //! Time travel: every moment can be visited again unchanged, and no branch is lost.
 
 use bytes::Bytes;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Rng;
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
 use kv_sim::checker::{Property, Verdict};
 use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::timeline::{BRANCHES_MAX, Timeline};

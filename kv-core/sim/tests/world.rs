@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::event::EventKind;
-use kv_core::id::FileId;
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::FileId;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
 use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::{
     Action, ClientOperation, LinkConfig, NetworkConfig, OperationRecord, Run, SimConfig,

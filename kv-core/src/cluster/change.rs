@@ -1,7 +1,7 @@
 //! Changes of a layout, as pure functions: the layout before and a command give the layout after.
 //!
 //! A change of owners never happens at once. It starts a move, or gives a new target to one that is still
-//! copying. Reports of the members then advance the move; [`crate::ring::layout`] explains why. While a
+//! copying. Reports of the members then advance the move; [`crate::model::ring::layout`] explains why. While a
 //! move switches over, a change of members only alters the list of members, and another move follows.
 
 use alloc::format;
@@ -9,13 +9,13 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
 
-use crate::error::RequestError;
-use crate::id::{ClusterId, Epoch, NodeId, ShardId};
-use crate::message::ClusterCommand;
-use crate::ordered::{Map, Set};
-use crate::ring::Ring;
-use crate::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
-use crate::settings::Setting;
+use crate::collections::{Map, Set};
+use crate::model::error::RequestError;
+use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
+use crate::model::message::ClusterCommand;
+use crate::model::ring::Ring;
+use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
+use crate::model::settings::Setting;
 
 /// The maximum number of members of a cluster.
 pub const MEMBERS_MAX: usize = 200;
@@ -313,8 +313,8 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::id::{Incarnation, PartitionId};
-    use crate::ring::Placement;
+    use crate::model::id::{Incarnation, PartitionId};
+    use crate::model::ring::Placement;
 
     fn add(name: &str, incarnation: u64) -> ClusterCommand {
         ClusterCommand::AddMember {

@@ -22,14 +22,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Cluster, RETRY, RETRY_TIMER};
 use crate::codec;
-use crate::event::EventKind;
+use crate::collections::Set;
 use crate::hash;
-use crate::id::{LogPosition, NodeId};
 use crate::io::Founding;
-use crate::message::Message;
-use crate::ordered::Set;
+use crate::model::event::EventKind;
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::Message;
+use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
-use crate::time::{Micros, Mono};
 
 /// How long the other nodes of a list leave the founding to its first node.
 const FIRST_WAIT: Micros = Micros::from_millis(1_000);

@@ -14,15 +14,15 @@ use alloc::string::String;
 
 use super::founding::Ballot;
 use super::{Adoption, CHANGE_TIMEOUT, Cluster, PendingChange, change};
-use crate::error::RequestError;
-use crate::event::EventKind;
-use crate::id::{ClusterId, Epoch, LogPosition, NodeId, RequestId};
+use crate::collections::Set;
 use crate::io::Founding;
-use crate::message::{ClusterCommand, ClusterSize, Hello, Message};
-use crate::ordered::Set;
+use crate::model::error::RequestError;
+use crate::model::event::EventKind;
+use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, RequestId};
+use crate::model::message::{ClusterCommand, ClusterSize, Hello, Message};
+use crate::model::ring::layout::Member;
+use crate::model::time::{Mono, Now};
 use crate::outbox::Outbox;
-use crate::ring::layout::Member;
-use crate::time::{Mono, Now};
 
 /// The progress of a node on its way into a cluster.
 #[derive(Clone, Debug)]

@@ -1,11 +1,11 @@
 //! A preview of a change of members: what each member would store, and have to copy.
 
 use super::change;
-use crate::error::RequestError;
-use crate::id::{NodeId, PartitionId};
-use crate::message::ClusterCommand;
-use crate::ordered::Map;
-use crate::ring::layout::Layout;
+use crate::collections::Map;
+use crate::model::error::RequestError;
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::message::ClusterCommand;
+use crate::model::ring::layout::Layout;
 
 /// What a change would mean for one member, in partitions of the `eventual` keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,9 +47,9 @@ mod tests {
     use alloc::string::{String, ToString};
 
     use super::*;
-    use crate::id::{ClusterId, Epoch, Incarnation};
-    use crate::ring::Placement;
-    use crate::ring::layout::Member;
+    use crate::model::id::{ClusterId, Epoch, Incarnation};
+    use crate::model::ring::Placement;
+    use crate::model::ring::layout::Member;
 
     fn add(name: &str, weight: u8) -> ClusterCommand {
         ClusterCommand::AddMember {

@@ -25,19 +25,19 @@ use super::read::UNAWAITED;
 use super::replica::Changes;
 use super::{Env, Eventual, object_key, parse_object_key};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
+use crate::collections::{Map, Set};
 use crate::hash;
-use crate::id::{LogPosition, NodeId, PartitionId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::Message;
-use crate::message::anti_entropy::{AntiEntropy, Covered, Root, Versions};
-use crate::ordered::{Map, Set};
-use crate::settings::Setting;
+use crate::model::event::EventKind;
+use crate::model::id::{LogPosition, NodeId, PartitionId};
+use crate::model::message::Message;
+use crate::model::message::anti_entropy::{AntiEntropy, Covered, Root, Versions};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono, Stamp};
+use crate::model::version::{Clock, Dot, Object};
 use crate::storage::Item;
-use crate::time::{Micros, Mono, Stamp};
+use crate::storage::disk::Disk;
 use crate::timers::earliest;
-use crate::version::{Clock, Dot, Object};
 
 pub use view::{ComparisonView, RepairView};
 

@@ -13,12 +13,12 @@ use bytes::Bytes;
 
 use super::operation::Origin;
 use super::{Env, Eventual};
-use crate::disk::Disk;
-use crate::id::PartitionId;
-use crate::request::{Basis, QuorumOptions, Request};
-use crate::settings::Setting;
-use crate::time::{Micros, Wall};
-use crate::version::Context;
+use crate::model::id::PartitionId;
+use crate::model::request::{Basis, QuorumOptions, Request};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Wall};
+use crate::model::version::Context;
+use crate::storage::disk::Disk;
 
 /// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
 const GRACE: Micros = Micros::from_millis(10_000);

@@ -14,16 +14,16 @@ use bytes::Bytes;
 use super::replica::Changes;
 use super::{Env, Eventual, OBJECTS, parse_object_key, report_unreadable};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
-use crate::id::{Epoch, LogPosition, NodeId};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::{Message, Token};
-use crate::ordered::Map;
-use crate::ring::layout::Stage;
+use crate::model::event::EventKind;
+use crate::model::id::{Epoch, LogPosition, NodeId};
+use crate::model::message::{Message, Token};
+use crate::model::ring::layout::Stage;
+use crate::model::time::{Micros, Mono};
+use crate::model::version::Object;
 use crate::storage::Item;
-use crate::time::{Micros, Mono};
-use crate::version::Object;
+use crate::storage::disk::Disk;
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;

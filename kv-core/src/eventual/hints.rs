@@ -18,16 +18,16 @@ use super::anti_entropy::STEP_OBJECTS;
 use super::partition_clock::PartitionClocks;
 use super::replica::Changes;
 use super::{Env, Eventual};
-use crate::disk::Disk;
-use crate::event::EventKind;
-use crate::id::{NodeId, PartitionId};
+use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::anti_entropy::{AntiEntropy, Covered, Versions};
-use crate::message::{Message, Token};
-use crate::ordered::{Map, Set};
-use crate::settings::Setting;
-use crate::time::{Micros, Mono};
-use crate::version::Object;
+use crate::model::event::EventKind;
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::message::anti_entropy::{AntiEntropy, Covered, Versions};
+use crate::model::message::{Message, Token};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
+use crate::model::version::Object;
+use crate::storage::disk::Disk;
 
 /// The maximum number of keys to remember for one owner.
 const KEYS_MAX: usize = 10_000;

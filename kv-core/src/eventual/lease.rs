@@ -13,11 +13,11 @@
 use alloc::vec::Vec;
 
 use crate::codec;
-use crate::disk::Disk;
+use crate::collections::Map;
 use crate::hash;
-use crate::id::{Incarnation, PartitionId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::ordered::Map;
+use crate::model::id::{Incarnation, PartitionId};
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
 /// The number of counters in one lease.
@@ -147,8 +147,8 @@ pub fn parse_lease(bytes: &[u8]) -> Option<(u64, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::memory::MemoryDisk;
     use crate::storage::StoreOptions;
+    use crate::storage::disk::memory::MemoryDisk;
 
     #[test]
     fn after_a_restart_counters_continue_after_the_lease() {

@@ -16,11 +16,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::collections::{Map, Set};
 use crate::hash::{self, Rolling};
-use crate::id::PartitionId;
-use crate::ordered::{Map, Set};
-use crate::time::Wall;
-use crate::version::Object;
+use crate::model::id::PartitionId;
+use crate::model::time::Wall;
+use crate::model::version::Object;
 
 /// The number of leaves of a tree, and the maximum number of buckets.
 pub(super) const LEAVES: usize = 1_024;
@@ -286,10 +286,10 @@ impl Building {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::Incarnation;
+    use crate::model::id::Incarnation;
+    use crate::model::time::Stamp;
+    use crate::model::version::{Context, Dot, Sibling};
     use crate::rng::Rng;
-    use crate::time::Stamp;
-    use crate::version::{Context, Dot, Sibling};
 
     const PARTITIONS: u16 = 8;
 
@@ -300,7 +300,7 @@ mod tests {
     fn build(objects: &Map<Bytes, Object>, partition: PartitionId) -> Tree {
         let mut building = Building { partition, next: Bytes::new(), tree: Tree::default() };
         for (key, object) in objects {
-            if crate::ring::partition_of(key, PARTITIONS) == partition.0 {
+            if crate::model::ring::partition_of(key, PARTITIONS) == partition.0 {
                 building.add(key, PARTITIONS, object);
             }
         }
@@ -315,7 +315,7 @@ mod tests {
         let mut objects: Map<Bytes, Object> = Map::new();
         for counter in 1..4_000 {
             let key = key(rng.below(300));
-            let partition = PartitionId(crate::ring::partition_of(&key, PARTITIONS));
+            let partition = PartitionId(crate::model::ring::partition_of(&key, PARTITIONS));
             let before = Summary::of(&key, objects.get(&key));
             let object = objects.entry(key.clone()).or_default();
             let value = (rng.below(3) > 0).then(|| Bytes::from_static(b"v"));
@@ -328,7 +328,7 @@ mod tests {
                 && let Some(mut building) = trees.next_to_build()
             {
                 let in_partition = |key: &Bytes| {
-                    crate::ring::partition_of(key, PARTITIONS) == building.partition.0
+                    crate::model::ring::partition_of(key, PARTITIONS) == building.partition.0
                 };
                 let rest = objects.range::<Bytes>(building.next.clone()..);
                 let rest: Vec<_> = rest.filter(|(key, _)| in_partition(key)).take(8).collect();
@@ -364,7 +364,7 @@ mod tests {
         };
         let mut objects: Map<Bytes, Object> = (0..500).map(|at| (key(at), value(at))).collect();
         let changed = key(77);
-        let partition = PartitionId(crate::ring::partition_of(&changed, PARTITIONS));
+        let partition = PartitionId(crate::model::ring::partition_of(&changed, PARTITIONS));
         let before = build(&objects, partition);
         objects.insert(changed.clone(), value(1_000));
         let after = build(&objects, partition);

@@ -9,16 +9,16 @@ use bytes::Bytes;
 
 use super::read::Copy;
 use super::{Env, check_sizes, key_of};
-use crate::error::RequestError;
-use crate::id::{LogPosition, NodeId, PartitionId, RequestId};
+use crate::collections::Set;
+use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::{Message, Token};
-use crate::ordered::Set;
-use crate::pairs::Pairs;
-use crate::request::{Basis, QuorumOptions, Receipt, Reply, Request};
-use crate::settings::{Setting, Settings};
-use crate::time::{Micros, Mono, Wall};
-use crate::version::{Clock, Context, Dot, Object};
+use crate::model::error::RequestError;
+use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
+use crate::model::message::{Message, Token};
+use crate::model::request::{Basis, QuorumOptions, Receipt, Reply, Request};
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono, Wall};
+use crate::model::version::{Clock, Context, Dot, Object};
 
 /// An operation that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]

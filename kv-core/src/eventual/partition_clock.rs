@@ -13,11 +13,11 @@
 use alloc::vec::Vec;
 
 use crate::codec;
-use crate::disk::Disk;
-use crate::id::{LogPosition, PartitionId};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{LogPosition, PartitionId};
+use crate::model::version::Clock;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::version::Clock;
 
 /// What one node has learned about each partition.
 #[derive(Clone, Debug, Default)]

@@ -14,17 +14,17 @@ use alloc::vec::Vec;
 
 use super::operation::{Group, Intent, Operation, Phase, ReadRepair, Repair, StandIns};
 use super::{Env, Eventual};
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::event::EventKind;
+use crate::collections::pairs::Pairs;
+use crate::collections::{self, Set};
 use crate::hash;
-use crate::id::{LogPosition, NodeId};
-use crate::message::{Message, Refusal, Token};
-use crate::ordered::{self, Set};
-use crate::pairs::Pairs;
-use crate::request::{ReadValue, Reply};
-use crate::time::{Micros, Wall};
-use crate::version::{Clock, Context, Dot, Object, Sibling};
+use crate::model::error::RequestError;
+use crate::model::event::EventKind;
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::{Message, Refusal, Token};
+use crate::model::request::{ReadValue, Reply};
+use crate::model::time::{Micros, Wall};
+use crate::model::version::{Clock, Context, Dot, Object, Sibling};
+use crate::storage::disk::Disk;
 
 /// The token of a repair that nobody waits for.
 pub(super) const UNAWAITED: Token = 0;
@@ -369,7 +369,7 @@ pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
     };
     let mut values: Vec<ReadValue> = object.siblings().filter_map(value).collect();
     // Dots are unique, so no two values are equal in this order.
-    ordered::sort_by_key(&mut values, |value| core::cmp::Reverse((value.stamp, value.dot)));
+    collections::sort_by_key(&mut values, |value| core::cmp::Reverse((value.stamp, value.dot)));
     let mut different: Vec<ReadValue> = Vec::with_capacity(values.len());
     for value in values {
         let repeats = |other: &ReadValue| {

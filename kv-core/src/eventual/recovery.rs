@@ -16,15 +16,15 @@ use super::read::{Copy, merge_all};
 use super::replica::Changes;
 use super::{Env, Eventual, object_key, parse_object_key};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
-use crate::id::{FileId, LogPosition, NodeId, PartitionId};
-use crate::message::scan::{Position, ScanPart, ScanRange, Scanning};
-use crate::message::{Message, Token};
-use crate::ordered::{Map, Set};
+use crate::collections::{Map, Set};
+use crate::model::event::EventKind;
+use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
+use crate::model::message::scan::{Position, ScanPart, ScanRange, Scanning};
+use crate::model::message::{Message, Token};
+use crate::model::time::{Micros, Mono};
+use crate::model::version::{Clock, Object};
+use crate::storage::disk::Disk;
 use crate::storage::{Direction, Store, Unreadable};
-use crate::time::{Micros, Mono};
-use crate::version::{Clock, Object};
 
 /// How long the other owners may take to answer.
 const PATIENCE: Micros = Micros::from_millis(5_000);

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use super::merkle::{Change, Summary};
 use super::{Env, Eventual, UNSYNCED_MAX, object_key};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
 use crate::hash;
-use crate::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::{Message, Refusal, Token};
+use crate::model::event::EventKind;
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::message::{Message, Refusal, Token};
+use crate::model::version::Object;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
-use crate::version::Object;
 
 impl Eventual {
     pub(super) fn on_store<D: Disk>(

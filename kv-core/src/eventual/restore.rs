@@ -18,13 +18,13 @@ use super::partition_clock::PartitionClocks;
 use super::replica::Changes;
 use super::{Env, Eventual, object_key};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
 use crate::hash;
-use crate::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::message::{Refusal, Token};
-use crate::request::{QuorumOptions, Request};
-use crate::version::Object;
+use crate::model::event::EventKind;
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::message::{Refusal, Token};
+use crate::model::request::{QuorumOptions, Request};
+use crate::model::version::Object;
+use crate::storage::disk::Disk;
 
 /// A key that is being restored.
 #[derive(Clone, Debug)]

@@ -6,17 +6,17 @@ use alloc::string::String;
 use super::Node;
 use crate::cluster::{PendingChange, change};
 use crate::codec;
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::event::{EventKind, Operation};
-use crate::id::{LogPosition, NodeId, RequestId, ShardId};
-use crate::message::ClusterCommand;
-use crate::request::strong::StrongRequest;
-use crate::request::{Reply, Request};
-use crate::ring::layout::Shard;
-use crate::settings::{Setting, SettingsDocument};
+use crate::model::error::RequestError;
+use crate::model::event::{EventKind, Operation};
+use crate::model::id::{LogPosition, NodeId, RequestId, ShardId};
+use crate::model::message::ClusterCommand;
+use crate::model::request::strong::StrongRequest;
+use crate::model::request::{Reply, Request};
+use crate::model::ring::layout::Shard;
+use crate::model::settings::{Setting, SettingsDocument};
+use crate::model::time::Now;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
-use crate::time::Now;
 
 impl Node {
     /// Changes settings, all or none. N is changed by a command of the cluster.

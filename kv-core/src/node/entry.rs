@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 
 use crate::codec;
 use crate::eventual::{parse_clock_key, parse_lease, parse_lease_key, parse_object_key};
+use crate::model::version::Object;
 use crate::raft;
 use crate::strong;
-use crate::version::Object;
 
 /// How many bytes of a value are shown.
 const SHOWN: usize = 64;
@@ -94,9 +94,9 @@ fn text(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
     use crate::eventual::object_key;
-    use crate::id::{Incarnation, PartitionId};
-    use crate::time::Stamp;
-    use crate::version::{Context, Dot, Sibling};
+    use crate::model::id::{Incarnation, PartitionId};
+    use crate::model::time::Stamp;
+    use crate::model::version::{Context, Dot, Sibling};
 
     #[test]
     fn keys_are_described_with_their_partition() {

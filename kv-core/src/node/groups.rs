@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 
 use super::Node;
 use super::metadata::METADATA;
-use crate::disk::Disk;
-use crate::event::{EventKind, raft};
-use crate::id::Replica;
-use crate::message::raft::RaftMessage;
+use crate::model::event::{EventKind, raft};
+use crate::model::id::Replica;
+use crate::model::message::raft::RaftMessage;
+use crate::model::time::Now;
 use crate::raft::RaftEvent;
-use crate::time::Now;
+use crate::storage::disk::Disk;
 
 impl Node {
     /// Passes messages to the Raft groups. Each group checks the senders itself, because a new member

@@ -14,16 +14,16 @@ use bytes::Bytes;
 use super::Node;
 use crate::cluster::{Adoption, Cluster};
 use crate::codec;
-use crate::disk::Disk;
 use crate::hash;
-use crate::id::{Epoch, GroupId, Index, Replica, Term};
-use crate::message::ClusterCommand;
-use crate::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::model::id::{Epoch, GroupId, Index, Replica, Term};
+use crate::model::message::ClusterCommand;
+use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::Now;
 use crate::raft::{Group, Limits, OpenError, Opened};
-use crate::ring::layout::{FOUNDED_AT, Layout};
-use crate::settings::{Setting, Settings};
 use crate::storage::Batch;
-use crate::time::Now;
+use crate::storage::disk::Disk;
 
 /// The id of the metadata group.
 pub const METADATA: GroupId = GroupId(0);

@@ -6,15 +6,15 @@ use super::Node;
 use super::metadata::METADATA;
 use super::opening::PROMISE;
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::DropReason;
 use crate::gossip::Digest;
-use crate::id::{ClusterId, Epoch, Incarnation, LogPosition, NodeId, Replica};
-use crate::message::{ClusterCommand, Envelope, Heartbeat, Hello, Message};
+use crate::model::event::DropReason;
+use crate::model::id::{ClusterId, Epoch, Incarnation, LogPosition, NodeId, Replica};
+use crate::model::message::{ClusterCommand, Envelope, Heartbeat, Hello, Message};
+use crate::model::ring::layout::Layout;
+use crate::model::time::Now;
 use crate::raft::Group;
-use crate::ring::layout::Layout;
 use crate::storage::Batch;
-use crate::time::Now;
+use crate::storage::disk::Disk;
 
 impl Node {
     pub(super) fn on_message(&mut self, now: Now, envelope: Envelope, disk: &mut impl Disk) {

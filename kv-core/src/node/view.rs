@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
+use crate::collections::Map;
 use crate::eventual::RepairView;
-use crate::id::{BootCount, Incarnation, NodeId};
-use crate::ordered::Map;
+use crate::model::id::{BootCount, Incarnation, NodeId};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::{Settings, SettingsDocument};
+use crate::model::time::{Micros, Mono};
 use crate::raft::{Group, GroupView};
-use crate::ring::layout::Layout;
-use crate::settings::{Settings, SettingsDocument};
 use crate::storage::StoreView;
-use crate::time::{Micros, Mono};
 
 /// The current state of a node.
 #[derive(Clone, Debug)]

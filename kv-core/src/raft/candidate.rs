@@ -5,9 +5,9 @@
 
 use super::core::{After, Core};
 use super::quorum::{self, Election};
-use crate::id::{Replica, Term};
-use crate::message::raft::RaftBody;
-use crate::ordered::{Map, Set};
+use crate::collections::{Map, Set};
+use crate::model::id::{Replica, Term};
+use crate::model::message::raft::RaftBody;
 
 /// A replica that wants to become leader.
 #[derive(Clone, Debug)]

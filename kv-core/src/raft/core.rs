@@ -12,12 +12,14 @@ use bytes::Bytes;
 use super::log::Log;
 use super::snapshot::Incoming;
 use super::{Limits, RaftEvent, ReadError, ReadId};
-use crate::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage};
-use crate::ordered::Map;
+use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::message::raft::{
+    Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
+};
+use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
-use crate::time::{Micros, Mono};
 
 /// The fields of a replica that do not depend on its role.
 #[derive(Clone, Debug)]

@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 
 use super::core::{After, Core};
 use super::{DropReason, RaftEvent, ReadError, ReadId};
-use crate::id::{Index, Replica, Term};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Appended, Entry, EntryId, RaftBody};
-use crate::ordered::Map;
-use crate::time::Mono;
+use crate::model::id::{Index, Replica, Term};
+use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
+use crate::model::time::Mono;
 
 /// A replica that neither leads nor wants to.
 #[derive(Clone, Debug, Default)]

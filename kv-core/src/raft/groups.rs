@@ -8,14 +8,14 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::{Group, Limits, RaftEvent, ReadError, ReadId};
-use crate::disk::Disk;
-use crate::id::{GroupId, Index, LogPosition, NodeId, Replica};
-use crate::message::raft::{Entry, RaftMessage};
-use crate::message::{Lane, Message};
-use crate::ordered::{Map, Set};
+use crate::collections::{Map, Set};
+use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica};
+use crate::model::message::raft::{Entry, RaftMessage};
+use crate::model::message::{Lane, Message};
+use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::time::{Micros, Mono};
 
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]
@@ -306,13 +306,13 @@ impl Frames {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::memory::MemoryDisk;
-    use crate::id::Incarnation;
     use crate::io::Output;
-    use crate::message::raft::Membership;
+    use crate::model::id::Incarnation;
+    use crate::model::message::raft::Membership;
+    use crate::model::time::{Now, Wall};
     use crate::raft::Opened;
     use crate::storage::StoreOptions;
-    use crate::time::{Now, Wall};
+    use crate::storage::disk::memory::MemoryDisk;
 
     #[test]
     fn a_node_sends_no_messages_to_its_own_earlier_data_folder() {

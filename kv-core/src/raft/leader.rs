@@ -18,11 +18,11 @@ use super::core::{After, Core};
 use super::progress::Progress;
 use super::quorum;
 use super::{RaftEvent, TransferError};
-use crate::id::{Index, Replica};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Entry, Manifest, Payload, RaftBody};
-use crate::ordered::Map;
-use crate::time::Mono;
+use crate::model::id::{Index, Replica};
+use crate::model::message::raft::{Entry, Manifest, Payload, RaftBody};
+use crate::model::time::Mono;
 
 /// The state of a leader.
 #[derive(Clone, Debug)]

@@ -11,9 +11,9 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use crate::id::{Index, LogPosition, Term};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Entry, EntryId, Membership, Payload};
+use crate::model::id::{Index, LogPosition, Term};
+use crate::model::message::raft::{Entry, EntryId, Membership, Payload};
 
 /// The Raft log of one replica.
 #[derive(Clone, Debug)]
@@ -236,7 +236,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::{FileId, Incarnation, NodeId, Replica};
+    use crate::model::id::{FileId, Incarnation, NodeId, Replica};
 
     fn entry(index: u64, term: u64) -> Entry {
         Entry { id: EntryId { term: Term(term), index: Index(index) }, payload: Payload::Empty }

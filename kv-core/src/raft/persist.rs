@@ -30,10 +30,10 @@ use super::core::Core;
 use super::log::Log;
 use super::snapshot::Incoming;
 use crate::codec;
-use crate::disk::Disk;
-use crate::id::{GroupId, Index, LogPosition, Replica, Term};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
 /// A replica of a Raft group as read from disk.

@@ -13,10 +13,10 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use crate::id::Index;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::Manifest;
-use crate::time::Mono;
+use crate::model::id::Index;
+use crate::model::message::raft::Manifest;
+use crate::model::time::Mono;
 
 /// The leader's view of one replica.
 #[derive(Clone, Debug)]

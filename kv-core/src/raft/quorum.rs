@@ -4,10 +4,10 @@
 //! and one of the new (dissertation, 4.3). These are pure functions of the membership and of one value per
 //! voter. They take quadratic time in the number of voters, which is small, and allocate nothing.
 
-use crate::id::Replica;
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::Membership;
-use crate::ordered::Set;
+use crate::model::id::Replica;
+use crate::model::message::raft::Membership;
 
 /// The result of an election so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,11 +69,11 @@ fn reached_by_majority<T: Ord + Copy + Default>(
 
 #[cfg(test)]
 mod tests {
-    use crate::ordered::Map;
+    use crate::collections::Map;
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::id::{Incarnation, Index, NodeId};
+    use crate::model::id::{Incarnation, Index, NodeId};
     use crate::rng::Rng;
 
     fn replica(number: u64) -> Replica {

@@ -11,10 +11,10 @@ use super::follower::{Follower, may_vote};
 use super::leader::{Leader, Leadership};
 use super::quorum::Election;
 use super::{DropReason, Group, RaftEvent, Role, snapshot};
-use crate::id::{Replica, Term};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{EntryId, RaftBody, RaftMessage};
-use crate::time::{Micros, Mono};
+use crate::model::id::{Replica, Term};
+use crate::model::message::raft::{EntryId, RaftBody, RaftMessage};
+use crate::model::time::{Micros, Mono};
 
 /// How far the term of a message may be ahead of this replica's term. No series of elections gets this far
 /// while a replica is away.

@@ -14,9 +14,9 @@ use bytes::Bytes;
 use super::core::{After, Core};
 use super::{DropReason, RaftEvent};
 use crate::hash;
-use crate::id::{Index, Replica, Term};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Appended, Manifest, RaftBody};
+use crate::model::id::{Index, Replica, Term};
+use crate::model::message::raft::{Appended, Manifest, RaftBody};
 
 /// A snapshot of which some chunks have arrived.
 #[derive(Clone, Debug)]

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::progress::Flow;
 use super::{Group, Role};
-use crate::id::{GroupId, Index, Replica, Term};
-use crate::message::raft::{EntryId, Membership};
-use crate::ordered::Set;
-use crate::time::Mono;
+use crate::collections::Set;
+use crate::model::id::{GroupId, Index, Replica, Term};
+use crate::model::message::raft::{EntryId, Membership};
+use crate::model::time::Mono;
 
 /// One replica of a Raft group at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use hashbrown::HashTable;
 
 use super::table::block::Block;
-use crate::id::FileId;
+use crate::model::id::FileId;
 
 /// A cache of blocks.
 #[derive(Clone, Debug, Default)]

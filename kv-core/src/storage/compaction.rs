@@ -10,10 +10,10 @@
 //! and ranges are kept until they reach the deepest level that has any of their keys, because no older
 //! versions can exist there. Data that cannot be read is reported as lost, and never skipped silently.
 
-mod pick;
-mod retain;
+mod picker;
+mod retention;
 
-pub(super) use pick::{Pick, covered, level_target, pick};
+pub(super) use picker::{Pick, covered, level_target, pick};
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,18 +21,18 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use self::retain::Retain;
+use self::retention::Retain;
 use super::job::JobResult;
 use super::memtable::Memtable;
 use super::merge::{Bounds, Direction, Merge, Source};
 use super::options::TableForm;
-use super::ranges::{Ranges, cover};
+use super::range_tombstones::{Ranges, cover};
 use super::root::Suspect;
 use super::table::TableMeta;
 use super::table::reader::{Table, Unreadable};
 use super::table::writer::TableWriter;
-use crate::disk::{DiskError, JobDisk};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{DiskError, JobDisk};
 
 /// A compaction: the tables to merge, and everything that determines the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

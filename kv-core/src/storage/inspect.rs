@@ -14,9 +14,9 @@ use super::recovery::{self, Cut, OpenError, Reading};
 use super::root::{self, Root, Slot, Suspect};
 use super::store::TableView;
 use super::table::reader::Table;
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, FileKind, LogPosition};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 pub use dump::{Entry, dump_log, dump_table};
 pub use verify::{Checked, FileReport, Flaw, verify};

@@ -18,8 +18,8 @@ use super::options::TableForm;
 use super::root::{self, Suspect};
 use super::table::TableMeta;
 use super::verify;
-use crate::disk::{DiskError, JobDisk};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{DiskError, JobDisk};
 
 /// The work to be done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -6,9 +6,9 @@ use core::fmt;
 
 use super::batch::Batch;
 use super::record::{FORMAT, SegmentStart, Writer};
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, LogPosition};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{FileId, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 /// Why a batch was not appended.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
 use self::arena::{Arena, Place};
-use super::ranges::Ranges;
+use super::range_tombstones::Ranges;
 
 /// Versions of keys and removed ranges, in memory.
 #[derive(Clone, Default)]

@@ -13,9 +13,9 @@ use bytes::Bytes;
 
 use super::memtable::{Cursor, Memtable, Version};
 use super::table::Properties;
+use super::table::iterator::TableWalk;
 use super::table::reader::{Table, Unreadable};
-use super::table::walk::TableWalk;
-use crate::disk::Disk;
+use crate::storage::disk::Disk;
 
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

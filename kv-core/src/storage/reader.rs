@@ -7,8 +7,8 @@
 use alloc::vec::Vec;
 
 use super::record::{self, ALIGNMENT, BLOCK, Header, Kind, RECORD_MIN, SegmentStart};
-use crate::disk::{Disk, DiskError};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{Disk, DiskError};
 
 /// The next part of a segment.
 #[derive(Debug)]
@@ -211,8 +211,8 @@ mod tests {
     use super::super::batch::Batch;
     use super::super::record::Writer;
     use super::*;
-    use crate::disk::memory::MemoryDisk;
     use crate::rng::Rng;
+    use crate::storage::disk::memory::MemoryDisk;
 
     const SEGMENT: FileId = FileId::log(1);
 

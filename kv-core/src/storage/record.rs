@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::batch::{Batch, Changes};
-use crate::id::{FileId, LogPosition};
+use crate::model::id::{FileId, LogPosition};
 
 /// Size of a block in bytes. Every block begins with a record header.
 pub(super) const BLOCK: u64 = 32 * 1024;

@@ -10,10 +10,10 @@ use super::memtable::Memtable;
 use super::reader::{Item, RawBatch, Reader};
 use super::record::{self, BLOCK, FORMAT, SegmentStart};
 use super::root::Root;
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, FileKind, LogPosition};
+use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::ordered::Map;
+use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 /// What opening a store found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -21,9 +21,9 @@ use super::recovery::OpenError;
 use super::table::TableMeta;
 use super::table::section::checksum;
 use crate::codec;
-use crate::disk::{Disk, DiskError, JobDisk};
-use crate::id::{FileId, FileKind};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{FileId, FileKind};
+use crate::storage::disk::{Disk, DiskError, JobDisk};
 
 /// The files that belong to a store, and where its log begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,19 +7,19 @@
 
 mod read;
 mod scan;
+mod scheduler;
 mod view;
-mod work;
 
 pub use scan::{Item, Scan};
+pub use scheduler::Outcome;
 pub use view::{LevelView, StoreView, TableView};
-pub use work::Outcome;
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::read::{Counts, Tables};
-use self::work::Work;
+use self::scheduler::Work;
 use super::batch::Batch;
 use super::cache::Cache;
 use super::log::{Log, StoreError, Unsynced};
@@ -27,9 +27,9 @@ use super::memtable::Memtable;
 use super::options::StoreOptions;
 use super::recovery::{self, OpenError, Recovery};
 use super::root::{self, Flushed};
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, FileKind, LogPosition};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 /// All durable state of a node. Clones share memtables, tables and cached blocks until one of them changes.
 #[derive(Clone, Debug)]

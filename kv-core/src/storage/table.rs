@@ -17,16 +17,16 @@
 
 pub(super) mod block;
 pub(super) mod index;
+pub(super) mod iterator;
 pub(super) mod reader;
 pub(super) mod section;
-pub(super) mod walk;
 pub(super) mod writer;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::ranges::Ranges;
-use crate::id::FileId;
+use super::range_tombstones::Ranges;
+use crate::model::id::FileId;
 
 /// The entry of a table in the root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

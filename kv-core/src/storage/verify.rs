@@ -6,8 +6,8 @@ use super::reader::{Item, Reader};
 use super::record::FORMAT;
 use super::table::TableMeta;
 use super::table::reader::Table;
-use crate::disk::{Disk, DiskError};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{Disk, DiskError};
 
 /// Verifies every block of a table, for [`super::Job::VerifyTable`].
 pub(super) fn verify_table(disk: &impl Disk, table: &TableMeta) -> JobResult {

@@ -10,7 +10,7 @@
 //! it. While something expires, the leader moves the clock at least every [`LAG_MAX`], which limits the
 //! extension.
 
-use crate::time::{LogTime, Micros, Mono};
+use crate::model::time::{LogTime, Micros, Mono};
 
 /// The maximum lag of the clock while something in its log expires.
 pub(super) const LAG_MAX: Micros = Micros::from_millis(10_000);

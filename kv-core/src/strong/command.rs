@@ -6,9 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::id::Index;
-use crate::request::strong::WriteOperation;
-use crate::time::LogTime;
+use crate::model::id::Index;
+use crate::model::request::strong::WriteOperation;
+use crate::model::time::LogTime;
 
 /// A command in the log of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::error::RequestError;
-use crate::id::Index;
-use crate::request::strong::KeyChange;
+use crate::model::error::RequestError;
+use crate::model::id::Index;
+use crate::model::request::strong::KeyChange;
 
 /// The approximate memory of a change without its key and value.
 const CHANGE_BYTES: u64 = 96;
@@ -89,7 +89,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::request::strong::Record;
+    use crate::model::request::strong::Record;
 
     fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
         let revision = Index(revision);

@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 
 use super::shard::NotProposed;
 use super::{Env, Strong};
-use crate::disk::Disk;
-use crate::id::ShardId;
-use crate::message::raft::RaftMessage;
+use crate::model::id::ShardId;
+use crate::model::message::raft::RaftMessage;
+use crate::model::settings::Setting;
+use crate::model::time::Micros;
 use crate::raft::Group;
-use crate::settings::Setting;
 use crate::storage::StoreError;
-use crate::time::Micros;
+use crate::storage::disk::Disk;
 
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;

@@ -4,17 +4,17 @@ use alloc::format;
 use alloc::string::String;
 
 use super::Env;
-use crate::error::RequestError;
-use crate::id::{NodeId, RequestId, ShardId};
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::Token;
-use crate::ordered::Set;
-use crate::request::KEY_BYTES;
-use crate::request::strong::{
+use crate::model::error::RequestError;
+use crate::model::id::{NodeId, RequestId, ShardId};
+use crate::model::message::Token;
+use crate::model::request::KEY_BYTES;
+use crate::model::request::strong::{
     Action, Freshness, OPERATIONS_MAX, PAGE_MAX, StrongRequest, TTL_MAX, WriteOperation,
 };
-use crate::settings::Setting;
-use crate::time::{Micros, Mono};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -271,7 +271,7 @@ fn check_operations<D>(
         )));
     }
     let mut keys: alloc::vec::Vec<_> = operations.iter().map(|operation| &operation.key).collect();
-    crate::ordered::sort(&mut keys);
+    crate::collections::sort(&mut keys);
     if keys.windows(2).any(|pair| matches!(pair, [one, other] if one == other)) {
         return Err(RequestError::Invalid(String::from(
             "a batch must not contain a key twice; nothing was changed",

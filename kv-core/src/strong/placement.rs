@@ -14,13 +14,13 @@ use alloc::vec::Vec;
 use super::shard::ShardReplica;
 use super::{Env, Strong};
 use crate::codec;
-use crate::disk::Disk;
-use crate::event::EventKind;
-use crate::id::{Epoch, GroupId, LogPosition, ShardId, Term};
-use crate::message::raft::{EntryId, Membership};
+use crate::model::event::EventKind;
+use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
+use crate::model::message::raft::{EntryId, Membership};
+use crate::model::ring::layout::FOUNDED_AT;
+use crate::model::settings::{Setting, Settings};
 use crate::raft::{Group, Limits, OpenError, Opened, RaftEvent};
-use crate::ring::layout::FOUNDED_AT;
-use crate::settings::{Setting, Settings};
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
 /// The prefix of the keys that contain the stream of each shard.

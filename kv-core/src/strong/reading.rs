@@ -8,12 +8,12 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Env, Strong};
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::event::EventKind;
-use crate::message::Token;
-use crate::message::strong::StrongRefusal;
-use crate::request::strong::{StrongReply, StrongRequest};
+use crate::model::error::RequestError;
+use crate::model::event::EventKind;
+use crate::model::message::Token;
+use crate::model::message::strong::StrongRefusal;
+use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::storage::disk::Disk;
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: u64 = 1 << 20;

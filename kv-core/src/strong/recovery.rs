@@ -6,9 +6,9 @@
 
 use super::snapshot::Transfer;
 use super::{Env, Strong};
-use crate::disk::Disk;
-use crate::event::EventKind;
-use crate::id::{FileId, ShardId};
+use crate::model::event::EventKind;
+use crate::model::id::{FileId, ShardId};
+use crate::storage::disk::Disk;
 use crate::storage::{Store, Unreadable};
 
 impl Strong {

@@ -10,16 +10,16 @@ use alloc::vec::Vec;
 use super::operation::{self, Need, Operation, Origin, Phase, unknown_outcome};
 use super::shard::ShardReplica;
 use super::{BYTES_MAX, Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::id::{Index, LogPosition, NodeId, ShardId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::strong::{StrongMessage, StrongRefusal};
-use crate::message::{Message, Token};
+use crate::model::error::RequestError;
+use crate::model::id::{Index, LogPosition, NodeId, ShardId};
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::message::{Message, Token};
+use crate::model::request::Reply;
+use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::model::time::Micros;
 use crate::outbox::Outbox;
-use crate::request::Reply;
-use crate::request::strong::{StrongReply, StrongRequest};
-use crate::time::Micros;
+use crate::storage::disk::Disk;
 
 /// The first pause between two attempts. It doubles after each failed attempt, up to four times.
 const RETRY_PAUSE: Micros = Micros::from_millis(10);

@@ -16,12 +16,12 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::command::WriteName;
-use crate::error::RequestError;
-use crate::id::Index;
+use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::ordered::{Map, Set};
-use crate::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
-use crate::time::{LogTime, Micros};
+use crate::model::error::RequestError;
+use crate::model::id::Index;
+use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
+use crate::model::time::{LogTime, Micros};
 
 /// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
 const SESSIONS_MAX: usize = 10_000;

@@ -16,14 +16,14 @@ use super::shard::ShardReplica;
 use super::state::{NotApplied, State};
 use super::{Env, Strong, store_key};
 use crate::codec;
-use crate::disk::Disk;
 use crate::hash;
-use crate::id::{Index, ShardId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::Token;
+use crate::model::id::{Index, ShardId};
+use crate::model::message::Token;
+use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, Snapshot, Store, Unreadable};
-use crate::time::{Micros, Mono};
 
 /// The approximate size of the keys and values in a chunk.
 const CHUNK_BYTES: usize = 256 << 10;

@@ -16,13 +16,15 @@ use super::command::{Change, Command, WriteName};
 use super::sessions::{Session, SessionCheck, Sessions};
 use super::store_key::{self, Stored};
 use crate::codec;
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::id::{Index, ShardId};
-use crate::message::raft::{Entry, Payload};
-use crate::request::strong::{Action, Condition, KeyChange, Record, StrongReply, WriteOperation};
+use crate::model::error::RequestError;
+use crate::model::id::{Index, ShardId};
+use crate::model::message::raft::{Entry, Payload};
+use crate::model::request::strong::{
+    Action, Condition, KeyChange, Record, StrongReply, WriteOperation,
+};
+use crate::model::time::LogTime;
+use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError, Unreadable};
-use crate::time::LogTime;
 
 /// How many expired keys one entry removes. The next entries remove the rest.
 const EXPIRED_PER_ENTRY: usize = 64;

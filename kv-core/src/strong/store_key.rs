@@ -17,9 +17,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec;
-use crate::id::{Index, ShardId};
-use crate::request::strong::Record;
-use crate::time::LogTime;
+use crate::model::id::{Index, ShardId};
+use crate::model::request::strong::Record;
+use crate::model::time::LogTime;
 
 /// The first byte of the keys of all shards.
 const SHARDS: u8 = b's';

@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Env, Strong};
-use crate::disk::Disk;
-use crate::error::RequestError;
-use crate::id::{Index, NodeId, ShardId};
-use crate::message::Token;
-use crate::message::strong::StrongRefusal;
-use crate::ordered::Set;
-use crate::request::strong::{KeyChange, StrongReply, StrongRequest};
+use crate::collections::Set;
+use crate::model::error::RequestError;
+use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::message::Token;
+use crate::model::message::strong::StrongRefusal;
+use crate::model::request::strong::{KeyChange, StrongReply, StrongRequest};
+use crate::storage::disk::Disk;
 
 /// The waiting watches of one shard, sorted by prefix.
 #[derive(Clone, Debug, Default)]

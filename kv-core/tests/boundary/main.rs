@@ -5,11 +5,11 @@
 
 mod shell;
 
-use kv_core::disk::DiskError;
-use kv_core::error::RequestError;
-use kv_core::event::EventKind;
 use kv_core::io::{Input, Output};
-use kv_core::request::Reply;
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::request::Reply;
+use kv_core::storage::disk::DiskError;
 use shell::{Shell, get, page_of, put, scan, value_of};
 
 #[test]

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kv_core::disk::DiskError;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::error::RequestError;
-use kv_core::event::EventKind;
-use kv_core::id::{LogPosition, RequestId};
 use kv_core::io::{Boot, Founding, Input, Output};
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::{LogPosition, RequestId};
+use kv_core::model::request::{Basis, QuorumOptions, Record, Reply, Request, ScanRequest};
+use kv_core::model::ring::Placement;
+use kv_core::model::time::{Micros, Mono, Now, Wall};
+use kv_core::model::version::Dot;
 use kv_core::node::Node;
-use kv_core::request::{Basis, QuorumOptions, Record, Reply, Request, ScanRequest};
-use kv_core::ring::Placement;
 use kv_core::rng::Rng;
 use kv_core::storage::StoreOptions;
-use kv_core::time::{Micros, Mono, Now, Wall};
-use kv_core::version::Dot;
+use kv_core::storage::disk::DiskError;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 type Answer = Result<Reply, RequestError>;
 

@@ -1,8 +1,8 @@
 //! The basics: keys have N copies, requests need R or W answers, any node serves them, and every setting can
 //! be changed at any time.
 
-use kv_core::request::{Reply, Request};
-use kv_core::settings::{Kind, Setting, TABLE};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::{Kind, Setting, TABLE};
 
 use crate::net::{Net, get, is_written, put, values};
 use crate::quorum::with_quorums;

@@ -2,11 +2,11 @@
 
 use std::cell::RefCell;
 
-use kv_core::id::RequestId;
 use kv_core::io::Founding;
-use kv_core::request::Request;
+use kv_core::model::id::RequestId;
+use kv_core::model::request::Request;
+use kv_core::model::settings::Setting;
 use kv_core::rng::{Ratio, Rng};
-use kv_core::settings::Setting;
 
 use crate::net::{Net, get, id, is_written, name, put, values};
 

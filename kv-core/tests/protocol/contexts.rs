@@ -1,7 +1,7 @@
 //! Clients that use the context of their own last write.
 
-use kv_core::request::{Basis, Reply};
-use kv_core::version::Context;
+use kv_core::model::request::{Basis, Reply};
+use kv_core::model::version::Context;
 
 use crate::net::{Net, get, put_with, values};
 

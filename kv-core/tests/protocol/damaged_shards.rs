@@ -1,14 +1,14 @@
 //! Shards whose state is damaged on one replica, and is repaired from the others.
 
 use bytes::Bytes;
-use kv_core::disk::Disk;
-use kv_core::error::RequestError;
-use kv_core::id::{FileKind, Index, ShardId};
-use kv_core::raft::RoleView;
-use kv_core::request::strong::{
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{FileKind, Index, ShardId};
+use kv_core::model::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
-use kv_core::request::{Reply, Request};
+use kv_core::model::request::{Reply, Request};
+use kv_core::raft::RoleView;
+use kv_core::storage::disk::Disk;
 
 use crate::net::Net;
 

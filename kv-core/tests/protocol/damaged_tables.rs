@@ -1,10 +1,10 @@
 //! Damaged tables in the `eventual` keyspace, and the other replicas that still have the data.
 
-use kv_core::disk::Disk;
-use kv_core::id::FileKind;
-use kv_core::message::Message;
-use kv_core::request::Basis;
+use kv_core::model::id::FileKind;
+use kv_core::model::message::Message;
+use kv_core::model::request::Basis;
 use kv_core::storage::Suspect;
+use kv_core::storage::disk::Disk;
 
 use crate::net::{Net, get, id, is_written, put, put_with, values};
 use crate::quorum::with_quorums;

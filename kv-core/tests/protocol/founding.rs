@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kv_core::error::RequestError;
-use kv_core::id::ClusterId;
 use kv_core::io::Founding;
-use kv_core::message::Message;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::ClusterId;
+use kv_core::model::message::Message;
 use kv_core::rng::{Ratio, Rng};
 
 use crate::net::{Net, get, id, is_written, name, put, values};

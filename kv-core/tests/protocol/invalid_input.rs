@@ -1,13 +1,13 @@
 //! Input that no correct client or member would send.
 
-use kv_core::error::RequestError;
-use kv_core::id::{Epoch, Incarnation};
-use kv_core::message::{ClusterCommand, Message};
-use kv_core::request::{Basis, Reply, Request};
-use kv_core::ring::Placement;
-use kv_core::settings::Setting;
-use kv_core::time::Stamp;
-use kv_core::version::{Clock, Context, Dot};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Epoch, Incarnation};
+use kv_core::model::message::{ClusterCommand, Message};
+use kv_core::model::request::{Basis, Reply, Request};
+use kv_core::model::ring::Placement;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Stamp;
+use kv_core::model::version::{Clock, Context, Dot};
 
 use crate::net::{Net, get, is_written, put, put_with, values};
 
@@ -19,7 +19,7 @@ fn claiming(key: &str, actor: Incarnation, counter: u64) -> Context {
 }
 
 fn two_keys_of_one_partition() -> [String; 2] {
-    let partition = |key: &str| kv_core::ring::partition_of(key.as_bytes(), 8);
+    let partition = |key: &str| kv_core::model::ring::partition_of(key.as_bytes(), 8);
     let second =
         (0..).map(|number| format!("k{number}")).find(|key| partition(key) == partition("a"));
     ["a".into(), second.expect("some key is in the same partition")]
@@ -64,10 +64,10 @@ fn a_context_of_another_key_is_refused() {
 fn an_invalid_layout_is_not_adopted() {
     let mut net = Net::cluster(2);
     let layout = net.layout(1).expect("the node is a member");
-    let last = kv_core::ring::layout::Layout { epoch: Epoch(u64::MAX), ..layout.clone() };
-    let finer = kv_core::ring::layout::Layout {
+    let last = kv_core::model::ring::layout::Layout { epoch: Epoch(u64::MAX), ..layout.clone() };
+    let finer = kv_core::model::ring::layout::Layout {
         epoch: Epoch(layout.epoch.0 + 1),
-        ring: kv_core::ring::Ring::new(16, layout.founder),
+        ring: kv_core::model::ring::Ring::new(16, layout.founder),
         ..layout.clone()
     };
     for invalid in [last, finer] {

@@ -1,14 +1,14 @@
 //! Nodes that join, leave and merge, and fail in the meantime.
 
-use kv_core::auth::{AuthChange, Hidden, ROOT};
-use kv_core::error::RequestError;
-use kv_core::id::PartitionId;
 use kv_core::io::Founding;
-use kv_core::message::{ClusterCommand, Message};
-use kv_core::request::{Reply, Request};
-use kv_core::ring::Placement;
-use kv_core::ring::layout::Stage;
-use kv_core::settings::Setting;
+use kv_core::model::auth::{AuthChange, Hidden, ROOT};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::PartitionId;
+use kv_core::model::message::{ClusterCommand, Message};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::ring::Placement;
+use kv_core::model::ring::layout::Stage;
+use kv_core::model::settings::Setting;
 
 use crate::net::{Net, get, id, is_written, name, put, values};
 

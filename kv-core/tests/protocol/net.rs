@@ -5,19 +5,19 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::error::RequestError;
-use kv_core::id::{Index, NodeId, RequestId, ShardId};
 use kv_core::io::{Boot, Founding, Input, Output};
-use kv_core::message::{Envelope, Hello, Message};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
+use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::ring::Placement;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::time::{Micros, Mono, Now, Wall};
+use kv_core::model::version::Object;
 use kv_core::node::Node;
-use kv_core::request::{Basis, QuorumOptions, Reply, Request};
-use kv_core::ring::Placement;
-use kv_core::ring::layout::Layout;
 use kv_core::rng::Rng;
 use kv_core::storage::StoreOptions;
-use kv_core::time::{Micros, Mono, Now, Wall};
-use kv_core::version::Object;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 pub(crate) type Answer = Result<Reply, RequestError>;
 
@@ -264,7 +264,7 @@ impl Net {
     pub(crate) fn inject(&mut self, from: usize, to: usize, message: Message) {
         let Hello { node, incarnation, cluster, .. } = self.hello(from);
         let (from, to_node) = (node, id(to));
-        let id = kv_core::id::MessageId(0);
+        let id = kv_core::model::id::MessageId(0);
         let envelope = Envelope { id, cluster, from, incarnation, to: to_node, message };
         self.handle(to, Input::Message(Box::new(envelope)));
         self.deliver();

@@ -1,9 +1,9 @@
 //! Options of single requests: lifetimes, and how many owners must take part.
 
-use kv_core::message::Message;
-use kv_core::request::{Basis, QuorumOptions, Reply, Request};
-use kv_core::settings::Setting;
-use kv_core::version::Context;
+use kv_core::model::message::Message;
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::version::Context;
 
 use crate::net::{Net, get, id, is_written, put, put_with, values};
 
@@ -18,7 +18,7 @@ fn with(mut request: Request, set: impl FnOnce(&mut QuorumOptions)) -> Request {
 fn a_value_with_a_lifetime_disappears_everywhere() {
     let mut net = Net::cluster(3);
     let short = with(put("k", "v"), |options| {
-        options.ttl = Some(kv_core::time::Micros::from_millis(5_000));
+        options.ttl = Some(kv_core::model::time::Micros::from_millis(5_000));
     });
     assert!(is_written(Some(&net.ask(0, short.clone()))));
     assert!(is_written(Some(&net.ask(0, put("lasting", "v")))));

@@ -1,10 +1,10 @@
 //! Quorums must overlap, even while layouts change and replicas fail.
 
 use kv_core::io::Founding;
-use kv_core::message::Message;
-use kv_core::request::{QuorumOptions, Request};
-use kv_core::ring::layout::Stage;
-use kv_core::settings::Setting;
+use kv_core::model::message::Message;
+use kv_core::model::request::{QuorumOptions, Request};
+use kv_core::model::ring::layout::Stage;
+use kv_core::model::settings::Setting;
 
 use crate::net::{Net, get, id, is_written, put, values};
 
@@ -152,7 +152,7 @@ fn a_wiped_replica_does_not_count_for_a_write() {
     });
     let mut request = with_quorums(put("k", "v"), None, Some(3));
     if let Request::Put { options, .. } = &mut request {
-        options.timeout = Some(kv_core::time::Micros::from_millis(60_000));
+        options.timeout = Some(kv_core::model::time::Micros::from_millis(60_000));
     }
     let write = net.request(0, request);
     net.run(100);

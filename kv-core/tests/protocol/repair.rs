@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use kv_core::io::Founding;
-use kv_core::message::anti_entropy::AntiEntropy;
-use kv_core::message::{Envelope, Message};
-use kv_core::request::{Basis, QuorumOptions, Reply, Request};
-use kv_core::settings::Setting;
-use kv_core::version::Object;
+use kv_core::model::message::anti_entropy::AntiEntropy;
+use kv_core::model::message::{Envelope, Message};
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::version::Object;
 
 use crate::net::{Net, get, id, is_written, put, values};
 

@@ -1,8 +1,8 @@
 //! Requests that must not use ever more memory.
 
-use kv_core::error::RequestError;
-use kv_core::request::Basis;
-use kv_core::version::Context;
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Basis;
+use kv_core::model::version::Context;
 
 use crate::net::{Net, get, id, is_written, put, put_with};
 

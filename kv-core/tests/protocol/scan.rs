@@ -1,9 +1,9 @@
 //! Scans list every live key of the whole keyspace once, whichever node is asked.
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::message::Message;
-use kv_core::request::{Basis, QuorumOptions, Reply, Request, ScanRequest};
+use kv_core::model::error::RequestError;
+use kv_core::model::message::Message;
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request, ScanRequest};
 
 use crate::net::{Net, id, is_written, put, put_with};
 
@@ -65,7 +65,7 @@ fn a_scan_lists_each_live_key_once() {
 fn a_scan_shows_all_values_that_concurrent_writes_left() {
     let mut net = Net::cluster(3);
     for value in ["old", "new"] {
-        let basis = Basis::Context(kv_core::version::Context::default());
+        let basis = Basis::Context(kv_core::model::version::Context::default());
         assert!(is_written(Some(&net.ask(0, put_with("k", value.into(), basis)))));
     }
     let found = scan_all(&mut net, 1, &all_of(10));

@@ -1,15 +1,15 @@
 //! The `strong` keyspace while nodes fail, join and leave.
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::id::{Index, ShardId};
-use kv_core::message::Message;
-use kv_core::message::raft::RaftMessage;
-use kv_core::request::strong::{
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::message::Message;
+use kv_core::model::message::raft::RaftMessage;
+use kv_core::model::request::strong::{
     Action, Condition, Freshness, Session, SessionSeq, StrongReply, StrongRequest, WriteOperation,
 };
-use kv_core::request::{Reply, Request};
-use kv_core::time::Micros;
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 
 use crate::net::{Net, id};
 
@@ -269,7 +269,7 @@ fn a_write_whose_answer_is_lost_is_unknown_without_a_session() {
     let session = open_session(&mut net, 1);
     let first = leader(&net);
     let other = (first + 1) % 3;
-    let answers = move |envelope: &kv_core::message::Envelope| {
+    let answers = move |envelope: &kv_core::model::message::Envelope| {
         envelope.from == id(first) && envelope.message.name() == "strong_answer"
     };
     net.hold = Box::new(answers);
@@ -509,7 +509,7 @@ fn a_repeated_request_is_carried_out_once() {
     let mut net = Net::cluster(3);
     let first = leader(&net);
     let other = (first + 1) % 3;
-    let is_request = move |envelope: &kv_core::message::Envelope| {
+    let is_request = move |envelope: &kv_core::model::message::Envelope| {
         envelope.to == id(first) && envelope.message.name() == "strong_ask"
     };
     net.hold = Box::new(is_request);

@@ -1,13 +1,13 @@
 //! Watches of the `strong` keyspace report every change once and in order, even while nodes fail.
 
-use kv_core::error::RequestError;
-use kv_core::id::{Index, RequestId, ShardId};
 use kv_core::io::Founding;
-use kv_core::request::strong::{StrongReply, StrongRequest};
-use kv_core::request::{Reply, Request};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Index, RequestId, ShardId};
+use kv_core::model::request::strong::{StrongReply, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_core::strong::{OPERATIONS_MAX, WATCHES_MAX};
-use kv_core::time::Micros;
 
 use crate::net::{Net, id};
 use crate::strong::{bytes, get, put, value, written};
@@ -28,7 +28,7 @@ fn watch(prefix: &str, after: u64) -> Request {
 fn changes(answer: &Result<Reply, RequestError>) -> (Vec<(u64, String)>, u64) {
     match answer {
         Ok(Reply::Strong(StrongReply::Changes { changes, upto })) => {
-            let of = |change: &kv_core::request::strong::KeyChange| {
+            let of = |change: &kv_core::model::request::strong::KeyChange| {
                 (change.revision.0, String::from_utf8_lossy(&change.key).into_owned())
             };
             (changes.iter().map(of).collect(), upto.0)

@@ -1,7 +1,7 @@
 //! Simple cases whose steps are easy to follow.
 
-use kv_core::id::{GroupId, Index};
-use kv_core::time::Micros;
+use kv_core::model::id::{GroupId, Index};
+use kv_core::model::time::Micros;
 
 use crate::harness::{Cluster, Config};
 

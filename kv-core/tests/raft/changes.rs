@@ -1,9 +1,9 @@
 //! Membership changes.
 
-use kv_core::id::{GroupId, Replica};
-use kv_core::ordered::Set;
+use kv_core::collections::Set;
+use kv_core::model::id::{GroupId, Replica};
+use kv_core::model::time::Micros;
 use kv_core::raft::RaftEvent;
-use kv_core::time::Micros;
 
 use crate::harness::{Cluster, Config};
 

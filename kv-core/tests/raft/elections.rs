@@ -1,9 +1,9 @@
 //! How long a group is without a leader, in simulated time, and whether a healthy leader stays.
 
-use kv_core::id::GroupId;
+use kv_core::model::id::GroupId;
+use kv_core::model::time::Micros;
 use kv_core::raft::RaftEvent;
 use kv_core::rng::Rng;
-use kv_core::time::Micros;
 
 use crate::harness::{Cluster, Config};
 

@@ -1,8 +1,8 @@
 //! Reads while messages are late or lost.
 
-use kv_core::id::GroupId;
-use kv_core::message::raft::RaftBody;
-use kv_core::time::Micros;
+use kv_core::model::id::GroupId;
+use kv_core::model::message::raft::RaftBody;
+use kv_core::model::time::Micros;
 
 use crate::harness::network::Envelope;
 use crate::harness::{Cluster, Config};

@@ -1,6 +1,6 @@
 //! Backpressure: a store refuses writes while too much data waits for flushes or compactions.
 
-use kv_core::disk::memory::MemoryDisk;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Job, Store, StoreError};
 
 use crate::history::SMALL;

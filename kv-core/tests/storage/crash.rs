@@ -1,10 +1,10 @@
 //! Power fails at every disk operation, of the store and of its jobs. What remains is a prefix of the batches
 //! that contains everything acknowledged.
 
-use kv_core::disk::Disk;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Recovery, Store, StoreOptions};
 
 use crate::history::{
@@ -301,7 +301,7 @@ fn a_large_batch_is_atomic() {
 /// The process crashes, but the machine does not: everything it wrote is there, but may not be synced.
 #[test]
 fn recovered_data_is_not_durable_until_the_next_sync() {
-    use kv_core::id::LogPosition;
+    use kv_core::model::id::LogPosition;
     let mut history = History::new(StoreOptions::SIMULATED);
     let required =
         |history: &mut History| history.store.get(b"a", &history.disk).unwrap().unwrap().1;

@@ -3,10 +3,10 @@
 //! These tests damage every byte of a small store in turn. [`crate::log_damage`] tests the log alone.
 
 use bytes::Bytes;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::disk::{Disk, DiskError};
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{
     Direction, Job, JobResult, OpenError, Outcome, Store, StoreError, StoreOptions, Suspect,
     TableMeta, Unreadable,

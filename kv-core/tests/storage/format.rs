@@ -1,6 +1,6 @@
 //! The exact bytes of files. Every later release must be able to read what this one writes.
 
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
 use kv_core::storage::{Batch, Store, StoreOptions};
 
 use crate::history::{Change, History, SMALL, Step, contents_of};

@@ -1,8 +1,8 @@
 //! A full disk refuses writes and changes nothing. A disk that fails stops the store for good.
 
-use kv_core::disk::{Disk, DiskError};
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Store, StoreError, StoreOptions, StoreView};
 
 use crate::history::{Change, History, SMALL, Step, any_changes, any_step, contents_of};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kv_core::disk::DiskError;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{JobId, LogPosition};
+use kv_core::model::id::{JobId, LogPosition};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::DiskError;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{
     Batch, Direction, Job, JobResult, Outcome, Scan, Store, StoreError, StoreOptions, Unreadable,
 };

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kv_core::disk::Disk;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 /// All files with their contents.
 pub(crate) type Image = BTreeMap<FileId, Vec<u8>>;
@@ -20,7 +20,7 @@ pub(crate) fn image_of(disk: &MemoryDisk) -> Image {
 
 /// A disk with these durable contents.
 pub(crate) fn disk_of(image: &Image) -> MemoryDisk {
-    use kv_core::disk::JobDisk;
+    use kv_core::storage::disk::JobDisk;
     let mut disk = MemoryDisk::default();
     for (&file, bytes) in image {
         disk.create(file, 0).unwrap();

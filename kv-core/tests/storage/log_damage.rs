@@ -1,8 +1,8 @@
 //! Damage to the log, which must be distinguished from a torn write at its end.
 
-use kv_core::disk::DiskError;
-use kv_core::id::{FileId, LogPosition};
+use kv_core::model::id::{FileId, LogPosition};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::DiskError;
 use kv_core::storage::{
     Batch, Damage, Fault, Job, JobResult, OpenError, Outcome, Recovery, Store, StoreOptions,
     verify_segment,

@@ -1,7 +1,7 @@
 //! Compares the store with a map, over long random histories with snapshots and restarts, and with jobs in
 //! any order.
 
-use kv_core::id::LogPosition;
+use kv_core::model::id::LogPosition;
 use kv_core::rng::Rng;
 use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions};
 

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use kv_core::error::RequestError;
-use kv_core::request::Reply;
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
 use serde_json::{Value, json};
 
 /// The format of failures in a part of the API.

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use kv_core::settings::Setting;
+use kv_core::model::settings::Setting;
 use tonic::Code;
 
 use super::App;

@@ -14,7 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
-use kv_core::auth::Auth;
+use kv_core::model::auth::Auth;
 
 use super::{App, LINK, is_grpc, refusal};
 use crate::auth::{Identity, user_of};

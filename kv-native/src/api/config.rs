@@ -5,8 +5,8 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kv_core::request::{Reply, Request};
-use kv_core::settings::{Kind, Setting, Settings, Spec, TABLE};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::{Kind, Setting, Settings, Spec, TABLE};
 use serde_json::{Map, Value, json};
 
 use super::answer::{Failure, Style};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::http::Method;
 use axum::response::Html;
-use kv_core::settings::{Kind, TABLE};
+use kv_core::model::settings::{Kind, TABLE};
 use serde_json::{Map, Value, json};
 
 use super::config::value_json;
@@ -102,7 +102,7 @@ fn content(body: Body) -> Option<Value> {
 
 /// The JSON schema of the settings, generated from their table.
 fn settings() -> Value {
-    let property = |spec: &kv_core::settings::Spec| {
+    let property = |spec: &kv_core::model::settings::Spec| {
         let description = format!("{} {}", spec.meaning, spec.trade_off);
         let mut schema = match spec.kind {
             Kind::Switch => json!({ "type": "boolean" }),

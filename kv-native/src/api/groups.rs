@@ -1,12 +1,12 @@
 //! The Raft groups of a node, as `/v1/status` and `/metrics` show them.
 
-use kv_core::id::{NodeId, ShardId};
+use kv_core::model::id::{NodeId, ShardId};
 use kv_core::raft::{GroupView, RoleView};
 use serde_json::{Value, json};
 
 /// One group for `/v1/status`. `name` returns the name of a node.
 pub(super) fn status(group: &GroupView, name: impl Fn(NodeId) -> String) -> Value {
-    let names = |replicas: &kv_core::ordered::Set<kv_core::id::Replica>| -> Vec<String> {
+    let names = |replicas: &kv_core::collections::Set<kv_core::model::id::Replica>| -> Vec<String> {
         let mut names: Vec<String> = replicas.iter().map(|replica| name(replica.node)).collect();
         names.sort();
         names

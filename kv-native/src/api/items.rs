@@ -13,8 +13,8 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::request::{Basis, QuorumOptions, Reply, Request};
-use kv_core::settings::Setting;
+use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::settings::Setting;
 use serde_json::json;
 use serde_json::value::RawValue;
 

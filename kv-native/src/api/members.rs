@@ -7,9 +7,9 @@ use axum::body::Body;
 use axum::extract::Path;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::id::NodeId;
-use kv_core::request::Request;
-use kv_core::ring::layout::Layout;
+use kv_core::model::id::NodeId;
+use kv_core::model::request::Request;
+use kv_core::model::ring::layout::Layout;
 use serde_json::{Value, json};
 
 use super::answer::{Failure, Style};

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use kv_core::request::Reply;
-use kv_core::ring::layout::{Layout, Stage};
+use kv_core::model::request::Reply;
+use kv_core::model::ring::layout::{Layout, Stage};
 use serde_json::{Value, json};
 
 use super::App;

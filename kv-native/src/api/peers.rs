@@ -9,10 +9,10 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::error::RequestError;
-use kv_core::id::NodeId;
-use kv_core::message::Hello;
-use kv_core::request::Request;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::NodeId;
+use kv_core::model::message::Hello;
+use kv_core::model::request::Request;
 use serde_json::{Value, json};
 
 use super::answer::{Failure, Style};

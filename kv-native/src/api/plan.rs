@@ -4,10 +4,10 @@ use axum::Json;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::cluster::preview::preview;
-use kv_core::id::Incarnation;
-use kv_core::message::ClusterCommand;
-use kv_core::ring::layout::Layout;
-use kv_core::ring::{Placement, WEIGHT_MAX};
+use kv_core::model::id::Incarnation;
+use kv_core::model::message::ClusterCommand;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::ring::{Placement, WEIGHT_MAX};
 use serde_json::{Value, json};
 
 use super::answer::{Failure, Style};

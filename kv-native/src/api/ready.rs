@@ -5,9 +5,9 @@ use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use kv_core::id::PartitionId;
+use kv_core::model::id::PartitionId;
+use kv_core::model::settings::Setting;
 use kv_core::node::NodeView;
-use kv_core::settings::Setting;
 use serde_json::json;
 
 use super::answer::{Failure, Style};

@@ -4,12 +4,12 @@ use axum::Json;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use kv_core::id::{NodeId, ShardId};
+use kv_core::model::id::{NodeId, ShardId};
+use kv_core::model::request::strong::{StrongReply, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 use kv_core::raft::GroupView;
-use kv_core::request::strong::{StrongReply, StrongRequest};
-use kv_core::request::{Reply, Request};
-use kv_core::time::Micros;
 use serde_json::{Value, json};
 
 use super::answer::{Failure, Style};

@@ -6,10 +6,10 @@ use axum::Json;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use kv_core::eventual::RepairView;
-use kv_core::id::PartitionId;
+use kv_core::model::id::PartitionId;
+use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
 use kv_core::node::entry::{describe_key, describe_last_key};
-use kv_core::ring::layout::Layout;
 use kv_core::storage::{LevelView, StoreView, Suspect, TableView};
 use serde_json::{Value, json};
 

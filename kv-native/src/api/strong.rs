@@ -18,10 +18,10 @@ mod watch;
 
 use axum::http::{HeaderValue, StatusCode, header as http_header};
 use axum::response::{IntoResponse, Response};
-use kv_core::id::{Index, ShardId};
-use kv_core::request::strong::{Record, StrongReply, StrongRequest};
-use kv_core::request::{Reply, Request};
-use kv_core::time::Micros;
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::request::strong::{Record, StrongReply, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 use serde_json::{Map, Value, json};
 
 use super::answer::{Failure, Style};

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
-use kv_core::auth::Hidden;
+use kv_core::model::auth::Hidden;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kv_core::auth::{Auth, Hidden, User};
+use kv_core::model::auth::{Auth, Hidden, User};
 use ring::hmac::{self, HMAC_SHA256, Key};
 
 /// The lifetime of a token.

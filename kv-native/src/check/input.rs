@@ -10,7 +10,7 @@ use std::mem::size_of;
 use std::path::Path;
 
 use bytes::Bytes;
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 use kv_sim::checker::{Answer, End as Ended, Kind, Operation, Outcome};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::{Map, Value};

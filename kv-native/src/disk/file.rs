@@ -20,7 +20,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use kv_core::disk::DiskError;
+use kv_core::storage::disk::DiskError;
 
 use super::folder::{disk_error, is_exhausted};
 

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use kv_core::disk::DiskError;
-use kv_core::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::storage::disk::DiskError;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
 

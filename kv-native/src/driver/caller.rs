@@ -1,8 +1,8 @@
 //! The caller of a request, and what it may do.
 
-use kv_core::auth::{AuthChange, Rights};
-use kv_core::error::RequestError;
-use kv_core::request::Request;
+use kv_core::model::auth::{AuthChange, Rights};
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Request;
 use tracing::info;
 
 use super::Handle;

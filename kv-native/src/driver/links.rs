@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kv_core::codec;
-use kv_core::id::{BootCount, Incarnation, NodeId};
 use kv_core::io::Input;
-use kv_core::message::{Envelope, Hello, Lane};
+use kv_core::model::id::{BootCount, Incarnation, NodeId};
+use kv_core::model::message::{Envelope, Hello, Lane};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
@@ -233,9 +233,9 @@ fn replaces(new: &Connection, old: &Connection, own: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kv_core::id::{BootCount, Incarnation, MessageId};
-    use kv_core::message::Message;
-    use kv_core::ring::Placement;
+    use kv_core::model::id::{BootCount, Incarnation, MessageId};
+    use kv_core::model::message::Message;
+    use kv_core::model::ring::Placement;
 
     fn connection(id: ConnectionId, peer: u64, boot: u64, dialled_by_peer: bool) -> Connection {
         let peer = Hello {

@@ -1,11 +1,11 @@
 //! The queues of the driver, and what they carry.
 
-use kv_core::error::RequestError;
-use kv_core::id::{NodeId, RequestId};
 use kv_core::io::Input;
-use kv_core::message::Envelope;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::message::Envelope;
+use kv_core::model::request::{Reply, Request};
 use kv_core::node::NodeView;
-use kv_core::request::{Reply, Request};
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 

@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use kv_core::version::Context;
+use kv_core::model::version::Context;
 use tracing::debug;
 
 use super::placement::Placement;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kv_core::hash;
-use kv_core::ring::partition_of;
+use kv_core::model::ring::partition_of;
 use serde::Deserialize;
 
 use super::server::Server;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 use kv_sim::journal::Recorder;
 use kv_sim::{Run, TimedAction, World};
 use rustix::fs::{Access, access};

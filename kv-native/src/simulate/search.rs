@@ -247,7 +247,7 @@ fn save(folder: &Path, seed: u64, report: &Report) -> Result<PathBuf, String> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use kv_core::settings::Setting;
+    use kv_core::model::settings::Setting;
     use kv_sim::checker::Property;
     use kv_sim::trial::Requirements;
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use indicatif::HumanCount;
-use kv_core::time::Micros;
+use kv_core::model::time::Micros;
 use kv_sim::fault::count::Kind;
 use kv_sim::trial::Report;
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
-use kv_core::id::NodeId;
-use kv_core::message::Hello;
+use kv_core::model::id::NodeId;
+use kv_core::model::message::Hello;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;

@@ -9,9 +9,9 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-use kv_core::disk::DiskError;
-use kv_core::id::LogPosition;
 use kv_core::io::Input;
+use kv_core::model::id::LogPosition;
+use kv_core::storage::disk::DiskError;
 use kv_core::storage::{Store, StoreError};
 use kv_native::disk::FileDisk;
 use kv_native::workers::Workers;

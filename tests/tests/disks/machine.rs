@@ -1,9 +1,9 @@
 //! The real disk and the simulated one behind a common trait, with crashes.
 
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::disk::{DiskError, JobDisk};
-use kv_core::id::LogPosition;
+use kv_core::model::id::LogPosition;
 use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::disk::{DiskError, JobDisk};
 use kv_native::disk::{FileDisk, LogSync};
 
 /// A machine with a disk.

@@ -15,9 +15,9 @@
 use std::error::Error;
 
 use goldenscript::{Command, Context, Runner};
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::disk::{Disk, DiskError, JobDisk};
-use kv_core::id::{FileId, LogPosition};
+use kv_core::model::id::{FileId, LogPosition};
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 
 use crate::machine::{Machine, Process};
 use crate::scripts::{file_named, run_all, shown};

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs, io};
 
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
 
 /// Runs all scripts in a folder below `scripts/`. `run` returns the transcripts of a script on the simulated
 /// disk and on the real one.

@@ -23,10 +23,10 @@ use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command, Context, Runner};
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::disk::{Disk, JobDisk};
 use kv_core::hash;
-use kv_core::id::{FileId, LogPosition};
+use kv_core::model::id::{FileId, LogPosition};
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::disk::{Disk, JobDisk};
 use kv_core::storage::{Batch, Direction, Outcome, Snapshot, Store, StoreOptions};
 
 use crate::machine::{Machine, Process};

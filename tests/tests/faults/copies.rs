@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kv_core::version::Dot;
+use kv_core::model::version::Dot;
 use kv_tests::eventual_load::{Write, parse_dot};
 use kv_tests::process::{NodeProcess, eventually};
 use serde_json::Value;

@@ -2,11 +2,11 @@
 //! tables on every level, compressed or not. The results of reads and the files on the disk must be the same
 //! on every platform.
 
-use kv_core::disk::Disk;
-use kv_core::disk::memory::MemoryDisk;
 use kv_core::hash;
-use kv_core::id::JobId;
+use kv_core::model::id::JobId;
 use kv_core::rng::Rng;
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Job, Snapshot, Store, StoreError, StoreOptions};
 
 /// The number of recorded histories.

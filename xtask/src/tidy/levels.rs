@@ -23,21 +23,12 @@ use Level::{Independent, Ordered};
 
 /// All modules of kv-core, from the bottom up. See ARCHITECTURE.md.
 const LEVELS: [Level; 8] = [
+    Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
+    // The modules in `model`.
     Ordered(&[
-        "injected_bugs",
-        "time",
-        "hash",
-        "id",
-        "rng",
-        "error",
-        "codec",
-        "ordered",
-        "pairs",
-        "text",
-        "timers",
+        "time", "id", "error", "settings", "version", "auth", "ring", "event", "request", "message",
     ]),
-    Ordered(&["settings", "version", "auth", "ring", "event"]),
-    Ordered(&["disk", "request", "message", "replay_window"]),
+    Ordered(&["timers", "replay_window"]),
     Ordered(&["storage"]),
     Ordered(&["io", "outbox"]),
     Ordered(&["raft"]),
@@ -48,11 +39,16 @@ const LEVELS: [Level; 8] = [
 /// Items that `lib.rs` itself defines. All modules may use them.
 const ROOT: [&str; 1] = ["BUILD"];
 
+/// The folder whose modules have levels of their own.
+const MODEL: &str = "model";
+
 const RULE: &str = "module levels";
 
 /// Checks one file of kv-core.
 pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
-    let Some(path) = source.path.strip_prefix("kv-core/src/").filter(|path| *path != "lib.rs")
+    let only_lists_modules = |path: &&str| ["lib.rs", "model.rs"].contains(path);
+    let Some(path) =
+        source.path.strip_prefix("kv-core/src/").filter(|path| !only_lists_modules(path))
     else {
         return Ok(Vec::new());
     };
@@ -61,6 +57,7 @@ pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
         return Ok(Vec::new());
     }
     let names: Vec<_> = path.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+    let names = names.strip_prefix(&[MODEL]).unwrap_or(&names);
     let Some(own) = place(names[0]) else {
         let text = format!("`{}` has no level; add it to xtask/src/tidy/levels.rs", names[0]);
         return Ok(vec![source.finding(1, RULE, text)]);
@@ -138,6 +135,8 @@ fn first_modules(tokens: &[TokenTree], uses: &mut Vec<(String, usize)>) {
         for path in inner.split(|token| is_punct(token, ',')) {
             first_modules(path, uses);
         }
+    } else if is_path_segment(tokens, 0, MODEL) {
+        first_modules(&tokens[3..], uses);
     } else {
         uses.push((first.to_string(), line(first)));
     }
@@ -162,8 +161,8 @@ mod tests {
 
     #[test]
     fn a_module_may_use_only_lower_levels() {
-        assert!(lines("storage/log.rs", "use crate::{id::NodeId, disk::{Disk}};").is_empty());
-        assert_eq!(lines("id.rs", "use crate::ring::Ring;"), [1]);
+        assert!(lines("storage/log.rs", "use crate::{model::id::NodeId, rng::{Rng}};").is_empty());
+        assert_eq!(lines("model/id.rs", "use crate::model::ring::Ring;"), [1]);
         assert_eq!(lines("id.rs", "use crate::{\n    ring::Ring,\n    node::Node,\n};"), [2, 3]);
     }
 

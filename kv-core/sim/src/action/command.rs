@@ -12,12 +12,12 @@ use core::iter::Peekable;
 use core::str::Chars;
 
 use bytes::Bytes;
-use kv_core::id::{FileId, Index};
-use kv_core::ordered;
+use kv_core::collections;
+use kv_core::model::id::{FileId, Index};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::rng::Ratio;
-use kv_core::settings::Setting;
 use kv_core::text::is_printable;
-use kv_core::time::Micros;
 
 use super::{Action, ClientOperation, StrongOperation};
 use crate::World;
@@ -514,7 +514,7 @@ pub fn node_of(name: &str) -> Result<u16, ActionRefused> {
 /// The nodes of each group, joined with hyphens.
 fn sides(groups: &[u8]) -> Vec<String> {
     let mut numbers = groups.to_vec();
-    ordered::sort(&mut numbers);
+    collections::sort(&mut numbers);
     numbers.dedup();
     let side = |group: &u8| {
         let nodes = (0..).zip(groups).filter(|(_, of)| *of == group);

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use kv_core::ordered;
+use kv_core::collections;
 
 /// Returns the earliest of these moments at which the history, as far as it was known then, violates the
 /// promise. It must do so at the last moment. Uses binary search.
@@ -11,7 +11,7 @@ pub(super) fn first_moment<M: Ord + Copy + Default>(
     mut moments: Vec<M>,
     mut is_wrong: impl FnMut(M) -> bool,
 ) -> M {
-    ordered::sort(&mut moments);
+    collections::sort(&mut moments);
     moments.dedup();
     let (mut low, mut high) = (0, moments.len().saturating_sub(1));
     while low < high {

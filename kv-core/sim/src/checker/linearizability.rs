@@ -22,8 +22,8 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::ordered::Map;
-use kv_core::time::Mono;
+use kv_core::collections::Map;
+use kv_core::model::time::Mono;
 
 use self::item::{Item, Value};
 use self::search::Found;

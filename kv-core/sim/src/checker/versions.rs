@@ -14,10 +14,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::id::Incarnation;
-use kv_core::ordered::{self, Map, Set};
-use kv_core::time::Mono;
-use kv_core::version::{Context, Dot};
+use kv_core::collections::{self, Map, Set};
+use kv_core::model::id::Incarnation;
+use kv_core::model::time::Mono;
+use kv_core::model::version::{Context, Dot};
 
 use super::history::{End, Kind, Operation, Outcome, Versions, value_text};
 use super::{Guarantee, Verdict, Violation, by_key, list};
@@ -83,7 +83,7 @@ fn ended<'a>(operations: &[&'a Operation]) -> Vec<(Mono, &'a Versions, &'a Opera
         operation.versions().map(|(at, versions)| (at, versions, *operation))
     });
     let mut ended: Vec<_> = done.collect();
-    ordered::sort_by_key(&mut ended, |(at, _, operation)| (*at, operation.number));
+    collections::sort_by_key(&mut ended, |(at, _, operation)| (*at, operation.number));
     ended
 }
 

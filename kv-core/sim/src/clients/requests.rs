@@ -3,13 +3,13 @@
 use alloc::boxed::Box;
 use alloc::format;
 
-use kv_core::error::RequestError;
-use kv_core::id::RequestId;
 use kv_core::io::Input;
-use kv_core::request::strong::{SessionSeq, StrongRequest};
-use kv_core::request::{Reply, Request};
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
+use kv_core::model::error::RequestError;
+use kv_core::model::id::RequestId;
+use kv_core::model::request::strong::{SessionSeq, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 
 use crate::action::ClientOperation;
 use crate::clients::{self, Open, Outcome, Purpose};

@@ -6,11 +6,11 @@
 
 use alloc::vec::Vec;
 
-use kv_core::error::RequestError;
-use kv_core::id::ShardId;
-use kv_core::ordered::Map;
-use kv_core::request::Reply;
-use kv_core::request::strong::{Session, SessionSeq, StrongReply};
+use kv_core::collections::Map;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::ShardId;
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::{Session, SessionSeq, StrongReply};
 
 use crate::clients::Outcome;
 

@@ -9,8 +9,8 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
-use kv_core::time::{Micros, Mono};
 
 use crate::action::ClientOperation;
 use crate::config::{RandomSource, Workload};

@@ -1,13 +1,13 @@
 //! What a node's disk would contain after a power failure. The store on it is opened once, and used until the
 //! disk changes.
 
-use kv_core::disk::memory::MemoryDisk;
 use kv_core::eventual::Eventual;
-use kv_core::id::{GroupId, PartitionId};
+use kv_core::model::id::{GroupId, PartitionId};
+use kv_core::model::ring::partition_of;
+use kv_core::model::version::Dot;
 use kv_core::raft::PersistedState;
-use kv_core::ring::partition_of;
+use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Store, StoreOptions};
-use kv_core::version::Dot;
 
 /// The durable part of a disk, with the store on it.
 #[derive(Clone, Debug)]

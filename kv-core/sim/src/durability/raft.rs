@@ -4,12 +4,12 @@
 use alloc::format;
 use alloc::string::String;
 
-use kv_core::disk::Disk;
-use kv_core::id::{GroupId, Index, Replica, Term};
-use kv_core::message::Envelope;
-use kv_core::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
-use kv_core::ordered::Map;
+use kv_core::collections::Map;
+use kv_core::model::id::{GroupId, Index, Replica, Term};
+use kv_core::model::message::Envelope;
+use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, PersistedState};
+use kv_core::storage::disk::Disk;
 
 use super::durable_disk::Image;
 

@@ -3,8 +3,8 @@
 //! Most faults are actions. The disks themselves count what crashes did to unsynced writes ([`CrashDamage`]).
 //! One action sets all faults of the network, so each of them is counted separately.
 
-use kv_core::disk::memory::CrashDamage;
-use kv_core::ordered::{Map, Set};
+use kv_core::collections::{Map, Set};
+use kv_core::storage::disk::memory::CrashDamage;
 
 use crate::action::{Action, TimedAction};
 use crate::config::{NetworkConfig, SimConfig};
@@ -194,8 +194,8 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
 mod tests {
     use alloc::vec::Vec;
 
+    use kv_core::model::time::{Micros, Mono};
     use kv_core::rng::Ratio;
-    use kv_core::time::{Micros, Mono};
 
     use super::*;
     use crate::LinkConfig;

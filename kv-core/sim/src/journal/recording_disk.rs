@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 use core::cell::RefCell;
 
 use kv_core::codec;
-use kv_core::disk::{Disk, DiskError};
 use kv_core::hash;
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
+use kv_core::storage::disk::{Disk, DiskError};
 
 use super::{Answer, Notes, Recorder};
 

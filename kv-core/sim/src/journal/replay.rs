@@ -7,10 +7,10 @@ use core::cell::RefCell;
 use core::fmt;
 
 use kv_core::codec;
-use kv_core::disk::{Disk, DiskError};
 use kv_core::hash::Rolling;
-use kv_core::id::FileId;
+use kv_core::model::id::FileId;
 use kv_core::node::Node;
+use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::text::of_bytes;
 
 use super::frame::{self, Found};
@@ -265,8 +265,8 @@ impl Disk for ReplayDisk {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Mono;
     use kv_core::rng::Rng;
-    use kv_core::time::Mono;
 
     use super::*;
     use crate::{SimConfig, World};

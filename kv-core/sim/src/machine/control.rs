@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
-use kv_core::id::{Index, ShardId};
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
-use kv_core::time::{Micros, Mono};
 
 use crate::clock::Clocks;
 use crate::config::LinkConfig;
@@ -141,7 +141,7 @@ impl World {
 
 #[cfg(test)]
 mod tests {
-    use kv_core::settings::Setting;
+    use kv_core::model::settings::Setting;
 
     use super::*;
     use crate::{Action, SimConfig, Workload};

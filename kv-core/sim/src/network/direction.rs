@@ -3,9 +3,9 @@
 //! Every message draws the same number of random values in the same order, whatever the settings are. So
 //! changing one setting does not change the effects of the others.
 
-use kv_core::message::Lane;
+use kv_core::model::message::Lane;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Rng;
-use kv_core::time::{Micros, Mono};
 
 use super::Link;
 use crate::config::{LinkConfig, NetworkConfig, SimConfig};

@@ -7,8 +7,8 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
-use kv_core::message::Envelope;
-use kv_core::ordered::Map;
+use kv_core::collections::Map;
+use kv_core::model::message::Envelope;
 
 use super::InFlight;
 
@@ -127,10 +127,10 @@ mod tests {
     use alloc::string::String;
     use alloc::vec::Vec;
 
-    use kv_core::id::{Incarnation, MessageId, NodeId};
-    use kv_core::message::{Lane, Message};
+    use kv_core::model::id::{Incarnation, MessageId, NodeId};
+    use kv_core::model::message::{Lane, Message};
+    use kv_core::model::time::Mono;
     use kv_core::rng::Rng;
-    use kv_core::time::Mono;
 
     use super::*;
 

@@ -5,10 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::id::{Index, ShardId};
+use kv_core::collections::Map;
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, Queue};
-use kv_core::ordered::Map;
-use kv_core::version::{Dot, Object};
 
 use crate::{Action, OperationRecord, TimedAction, World};
 

@@ -7,10 +7,10 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use kv_core::error::RequestError;
-use kv_core::request::Reply;
-use kv_core::request::strong::{SESSION_TTL, StrongReply};
-use kv_core::time::{Micros, Mono};
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::{SESSION_TTL, StrongReply};
+use kv_core::model::time::{Micros, Mono};
 
 use crate::checker::{Guarantee, Violation};
 use crate::clock::Clocks;

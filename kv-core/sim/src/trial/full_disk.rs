@@ -6,8 +6,8 @@ use alloc::format;
 use alloc::string::String;
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::settings::Setting;
+use kv_core::model::error::RequestError;
+use kv_core::model::settings::Setting;
 
 use super::{ANSWER_LIMIT, RECOVERY, Trial, end_state};
 use crate::checker::Guarantee;

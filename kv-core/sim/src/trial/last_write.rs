@@ -8,9 +8,9 @@ use alloc::format;
 use alloc::string::String;
 
 use bytes::Bytes;
-use kv_core::error::RequestError;
-use kv_core::ordered::Map;
-use kv_core::request::Reply;
+use kv_core::collections::Map;
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
 
 use crate::checker::{Guarantee, Violation};
 use crate::{ClientOperation, History, OperationRecord};

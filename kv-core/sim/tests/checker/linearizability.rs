@@ -2,8 +2,8 @@
 //! histories of atomic registers in which one answer was changed.
 
 use bytes::Bytes;
+use kv_core::model::time::Mono;
 use kv_core::rng::Rng;
-use kv_core::time::Mono;
 use kv_sim::checker::linearizability::{Bounds, check};
 use kv_sim::checker::{End, Kind, Operation, Outcome, Verdict, Violation};
 

@@ -8,8 +8,8 @@ mod sessions;
 mod versions;
 
 use bytes::Bytes;
+use kv_core::model::time::Mono;
 use kv_core::rng::Rng;
-use kv_core::time::Mono;
 use kv_sim::checker::{Answer, End, Kind, Operation, Outcome, Verdict, Violation};
 
 fn value(text: &str) -> Bytes {

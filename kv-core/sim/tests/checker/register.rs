@@ -1,8 +1,8 @@
 //! Generates histories of atomic registers. The checkers must accept them, even if some outcomes are unknown.
 
 use bytes::Bytes;
+use kv_core::model::time::Mono;
 use kv_core::rng::{Ratio, Rng};
-use kv_core::time::Mono;
 use kv_sim::checker::{Answer, End, Kind, Operation, Outcome};
 
 use super::{expected, value, written};

@@ -18,9 +18,9 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use goldenscript::{ArgumentConsumer, Block, Command, Context as Script, Runner};
-use kv_core::id::{Epoch, Incarnation};
-use kv_core::time::{Mono, Stamp};
-use kv_core::version::{Clock, Context, Dot};
+use kv_core::model::id::{Epoch, Incarnation};
+use kv_core::model::time::{Mono, Stamp};
+use kv_core::model::version::{Clock, Context, Dot};
 use kv_sim::checker::linearizability::Bounds;
 use kv_sim::checker::{
     Answer, End, Kind, Operation, Outcome, Verdict, Versions, linearizability, sessions, versions,

@@ -2,8 +2,8 @@
 //! order of the values.
 
 use bytes::Bytes;
+use kv_core::model::time::Mono;
 use kv_core::rng::Rng;
-use kv_core::time::Mono;
 use kv_sim::checker::sessions::check;
 use kv_sim::checker::{Kind, Operation, Outcome, Verdict, Violation};
 

@@ -1,9 +1,9 @@
 //! Tests that the checkers of versions find minimal counterexamples in random histories.
 
-use kv_core::id::{Epoch, Incarnation};
+use kv_core::model::id::{Epoch, Incarnation};
+use kv_core::model::time::{Mono, Stamp};
+use kv_core::model::version::{Clock, Context, Dot};
 use kv_core::rng::{Ratio, Rng};
-use kv_core::time::{Mono, Stamp};
-use kv_core::version::{Clock, Context, Dot};
 use kv_sim::checker::{
     Answer, End, Kind, Operation, Outcome, Verdict, Versions, sessions, versions,
 };

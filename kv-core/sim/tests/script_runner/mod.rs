@@ -4,10 +4,10 @@ use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command, Context, Runner};
-use kv_core::event::{EventKind, Severity};
+use kv_core::model::event::{EventKind, Severity};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::node::PeerView;
-use kv_core::settings::Setting;
-use kv_core::time::{Micros, Mono};
 use kv_sim::action::command::settings_of;
 use kv_sim::transcript::{self, Names};
 use kv_sim::{Action, NetworkConfig, OperationRecord, SimConfig, World, scenario};

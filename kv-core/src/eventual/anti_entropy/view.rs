@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use super::KnownDifference;
 use crate::eventual::Eventual;
 use crate::eventual::merkle::{Tree, bucket_of};
-use crate::id::{NodeId, PartitionId};
-use crate::ring;
-use crate::ring::layout::Layout;
-use crate::time::{Micros, Mono};
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::ring;
+use crate::model::ring::layout::Layout;
+use crate::model::time::{Micros, Mono};
 
 /// The maximum number of comparisons in a view.
 const COMPARISONS_MAX: usize = 16;

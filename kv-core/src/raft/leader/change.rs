@@ -14,13 +14,13 @@
 use alloc::boxed::Box;
 
 use super::{Leader, Leadership};
-use crate::id::{Index, Replica};
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::message::raft::{Membership, Payload, RaftBody};
-use crate::ordered::Set;
+use crate::model::id::{Index, Replica};
+use crate::model::message::raft::{Membership, Payload, RaftBody};
+use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
 use crate::raft::{ChangeError, RaftEvent};
-use crate::time::Mono;
 
 /// A requested membership change.
 #[derive(Clone, Debug)]

@@ -6,10 +6,10 @@
 use serde::de::DeserializeOwned;
 
 use super::{BASE, STATE, entry_key, key, parse_entry, read_value};
-use crate::disk::Disk;
-use crate::id::{GroupId, Index, Replica, Term};
-use crate::message::raft::{EntryId, Membership};
+use crate::model::id::{GroupId, Index, Replica, Term};
+use crate::model::message::raft::{EntryId, Membership};
 use crate::storage::Store;
+use crate::storage::disk::Disk;
 
 /// A Raft group in a store.
 #[derive(Clone, Copy, Debug)]

@@ -7,10 +7,10 @@ use super::super::batch::{Change, Changes};
 use super::super::reader::{Item, Reader};
 use super::super::recovery::{Chain, OpenError};
 use super::super::root::{self, Root};
+use super::super::table::iterator::TableWalk;
 use super::super::table::reader::{Table, Unreadable};
-use super::super::table::walk::TableWalk;
-use crate::disk::Disk;
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::Disk;
 
 /// A change that a file contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

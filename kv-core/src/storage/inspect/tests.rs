@@ -7,8 +7,8 @@ use core::ops::ControlFlow;
 
 use super::super::{Batch, Change, Store, StoreOptions};
 use super::*;
-use crate::disk::JobDisk;
-use crate::disk::memory::MemoryDisk;
+use crate::storage::disk::JobDisk;
+use crate::storage::disk::memory::MemoryDisk;
 
 /// A store with tables in several levels and a log, after a clean shutdown.
 fn stored() -> MemoryDisk {

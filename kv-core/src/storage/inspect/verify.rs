@@ -10,9 +10,9 @@ use super::super::recovery::{self, Cut, Damage, OpenError};
 use super::super::root::{self, Root, Slot};
 use super::super::table::reader::{Table, Unreadable};
 use super::LogView;
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, FileKind, LogPosition};
-use crate::ordered::Set;
+use crate::collections::Set;
+use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 /// The result of verifying one file.
 #[derive(Clone, Debug, PartialEq, Eq)]

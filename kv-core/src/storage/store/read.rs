@@ -12,9 +12,9 @@ use super::super::memtable::Memtable;
 use super::super::root::{Root, Suspect};
 use super::super::table::reader::{Found, Table, Unreadable};
 use super::{Frozen, Snapshot, Store};
-use crate::disk::Disk;
-use crate::id::{FileId, LogPosition};
-use crate::ordered::Map;
+use crate::collections::Map;
+use crate::model::id::{FileId, LogPosition};
+use crate::storage::disk::Disk;
 
 /// The open tables of a root.
 #[derive(Clone, Debug)]

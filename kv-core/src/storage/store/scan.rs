@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::super::merge::{Bounds, Direction, Merge, Source};
-use super::super::ranges::{self, Ranges};
+use super::super::range_tombstones::{self, Ranges};
 use super::super::table::reader::{Table, Unreadable};
 use super::{Snapshot, Store};
-use crate::disk::{Disk, DiskError};
-use crate::id::{FileId, LogPosition};
+use crate::model::id::{FileId, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
 
 /// A scan over a range of keys. It shows the store as it was when the scan began.
 #[derive(Debug)]
@@ -86,7 +86,8 @@ impl Store {
         table.map(|table| &table.meta.properties).is_some_and(|table| {
             let span = (start.max(&table.first), end.min(&table.end));
             let removed: Vec<&Ranges> = self.removed().collect();
-            table.overlaps(start, end) && !ranges::cover(removed, span, table.newest + 1, u64::MAX)
+            table.overlaps(start, end)
+                && !range_tombstones::cover(removed, span, table.newest + 1, u64::MAX)
         })
     }
 
@@ -98,7 +99,7 @@ impl Store {
             let (first, last) = (start.max(&suspect.start), end.min(&suspect.end));
             let removed: Vec<&Ranges> = self.removed().collect();
             let after = suspect.revision.saturating_add(1);
-            first < last && !ranges::cover(removed, (first, last), after, u64::MAX)
+            first < last && !range_tombstones::cover(removed, (first, last), after, u64::MAX)
         })
     }
 
@@ -238,7 +239,7 @@ impl Scan<'_> {
         let start = start.max(&self.bounds.start);
         let end = self.bounds.end.as_ref().map_or(end, |bound| bound.min(end));
         let removed = self.ranges.iter().copied();
-        ranges::cover(removed, (start, end), revision.saturating_add(1), self.upto)
+        range_tombstones::cover(removed, (start, end), revision.saturating_add(1), self.upto)
     }
 
     /// Versions come oldest first, so the last one of each key that is visible at `upto` decides.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::super::root::Suspect;
 use super::super::table::reader::{Table, Unreadable};
 use super::Store;
-use crate::id::{FileId, LogPosition};
+use crate::model::id::{FileId, LogPosition};
 
 /// Statistics of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::super::cache::Cache;
 use super::super::filter::Filter;
-use super::super::ranges::Ranges;
+use super::super::range_tombstones::Ranges;
 use super::block::{Block, Search};
 use super::index::{Index, Span};
 use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
 use crate::codec;
-use crate::disk::{Disk, DiskError};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{Disk, DiskError};
 
 /// A part of a table that cannot be read. Its keys must not be treated as absent: the reader has to ask
 /// another replica.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::id::FileId;
+use crate::model::id::FileId;
 
 /// The bytes after the payload: one for the kind of compression, and eight for the checksum.
 pub(super) const TRAILER: u64 = 9;

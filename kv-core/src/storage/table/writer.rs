@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::super::filter;
 use super::super::memtable::Version;
-use super::super::ranges::Ranges;
+use super::super::range_tombstones::Ranges;
 use super::index::{self, separator};
 use super::section::{self, TRAILER, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta, block, successor};
 use crate::codec;
-use crate::disk::{DiskError, JobDisk};
-use crate::id::FileId;
+use crate::model::id::FileId;
+use crate::storage::disk::{DiskError, JobDisk};
 use crate::storage::options::TableForm;
 
 /// A table that is being written. It cannot be used before [`Self::finish`].

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kv_core::id::{GroupId, Index};
-use kv_core::message::raft::{Entry, EntryId, Payload};
+use kv_core::model::id::{GroupId, Index};
+use kv_core::model::message::raft::{Entry, EntryId, Payload};
 use kv_core::raft::{ReadError, ReadId};
 
 /// All clients of a cluster.

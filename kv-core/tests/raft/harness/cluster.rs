@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kv_core::id::{GroupId, Replica};
-use kv_core::message::raft::{EntryId, Membership, RaftMessage};
-use kv_core::ordered::Set;
+use kv_core::collections::Set;
+use kv_core::model::id::{GroupId, Replica};
+use kv_core::model::message::raft::{EntryId, Membership, RaftMessage};
+use kv_core::model::time::{Micros, Mono};
 use kv_core::raft::{
     ChangeError, Group, GroupView, Limits, ProposeError, RaftEvent, TransferError,
 };
-use kv_core::time::{Micros, Mono};
 
 use super::clients::Clients;
 use super::host::Host;

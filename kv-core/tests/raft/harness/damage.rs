@@ -4,11 +4,11 @@
 //! is either refused or complete. One case is left out, because no log can detect it: damage to the last
 //! record looks like a torn write, unless a later record proves that it was durable.
 
-use kv_core::disk::Disk as _;
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{FileId, FileKind, LogPosition};
+use kv_core::model::id::{FileId, FileKind, LogPosition};
 use kv_core::raft::Opened;
 use kv_core::storage::Store;
+use kv_core::storage::disk::Disk as _;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::host::Host;
 use super::process::{ProcessError, STORE};

@@ -17,13 +17,13 @@ mod recovery;
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 
-use kv_core::id::{GroupId, Replica};
-use kv_core::message::raft::{Membership, Payload};
-use kv_core::ordered::Set;
+use kv_core::collections::Set;
+use kv_core::model::id::{GroupId, Replica};
+use kv_core::model::message::raft::{Membership, Payload};
+use kv_core::model::time::Micros;
 use kv_core::raft::Group;
 use kv_core::raft::log::Log;
 use kv_core::rng::Rng;
-use kv_core::time::Micros;
 
 pub(crate) use self::profile::Profile;
 use super::{Cluster, Config};

@@ -1,12 +1,12 @@
 //! A host: a disk that survives crashes, a clock that drifts, and at most one process.
 
-use kv_core::disk::memory::MemoryDisk;
-use kv_core::id::{GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
-use kv_core::message::raft::EntryId;
+use kv_core::model::id::{GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
+use kv_core::model::message::raft::EntryId;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::raft::Opened;
 use kv_core::rng::Rng;
 use kv_core::storage::Store;
-use kv_core::time::{Micros, Mono};
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::cluster::Config;
 use super::process::{Process, ProcessError, STORE};

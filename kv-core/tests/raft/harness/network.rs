@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kv_core::id::Replica;
-use kv_core::message::raft::RaftMessage;
+use kv_core::model::id::Replica;
+use kv_core::model::message::raft::RaftMessage;
+use kv_core::model::time::Micros;
 use kv_core::rng::{Ratio, Rng};
-use kv_core::time::Micros;
 
 /// A message in flight.
 #[derive(Clone, Debug)]

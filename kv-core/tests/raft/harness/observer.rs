@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kv_core::codec;
 use kv_core::hash;
-use kv_core::id::{GroupId, Index, Replica, Term};
-use kv_core::message::raft::{EntryId, Membership};
+use kv_core::model::id::{GroupId, Index, Replica, Term};
+use kv_core::model::message::raft::{EntryId, Membership};
 use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, Limits, RoleView};
 

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use kv_core::id::{Index, Replica};
-use kv_core::message::raft::{Appended, Entry, Membership, Payload, RaftBody, RaftMessage};
+use kv_core::model::id::{Index, Replica};
+use kv_core::model::message::raft::{Appended, Entry, Membership, Payload, RaftBody, RaftMessage};
 use kv_core::raft::log::Log;
 use kv_core::raft::{DropReason, GroupView, RaftEvent};
 

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use kv_core::id::Replica;
+use kv_core::model::id::Replica;
 
 use super::forge::NamedArgs;
 use crate::harness::Cluster;

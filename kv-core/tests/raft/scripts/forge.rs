@@ -19,8 +19,10 @@ use std::error::Error;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use kv_core::id::{Index, Replica, Term};
-use kv_core::message::raft::{Appended, Entry, EntryId, Manifest, Membership, Payload, RaftBody};
+use kv_core::model::id::{Index, Replica, Term};
+use kv_core::model::message::raft::{
+    Appended, Entry, EntryId, Manifest, Membership, Payload, RaftBody,
+};
 
 /// The named arguments of a command.
 pub(super) type NamedArgs<'a> = BTreeMap<&'a str, &'a str>;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
 use goldenscript::{Command, Context, Runner};
-use kv_core::id::{Incarnation, Index, NodeId, Replica, Term};
-use kv_core::message::raft::{EntryId, RaftBody, RaftMessage};
-use kv_core::ordered::Set;
+use kv_core::collections::Set;
+use kv_core::model::id::{Incarnation, Index, NodeId, Replica, Term};
+use kv_core::model::message::raft::{EntryId, RaftBody, RaftMessage};
+use kv_core::model::time::Micros;
 use kv_core::raft::Limits;
-use kv_core::time::Micros;
 
 use super::describe;
 use super::filter::{Filter, host, hosts};

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-use kv_core::id::{GroupId, Incarnation, Replica, Term};
-use kv_core::message::raft::{RaftBody, RaftMessage};
+use kv_core::model::id::{GroupId, Incarnation, Replica, Term};
+use kv_core::model::message::raft::{RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, Limits};
 
 use super::describe;

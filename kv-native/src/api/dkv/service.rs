@@ -1,13 +1,13 @@
 //! The calls that gRPC and REST share, and the translation of errors into gRPC codes.
 
-use kv_core::error::RequestError;
-use kv_core::id::{NodeId, ShardId};
-use kv_core::request::strong::{
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{NodeId, ShardId};
+use kv_core::model::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
-use kv_core::request::{Reply, Request};
-use kv_core::ring::layout::Layout;
-use kv_core::settings::Setting;
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::Setting;
 use tonic::Status;
 
 use super::proto::{

@@ -1,9 +1,9 @@
 //! The query parameters of reads and writes in the `eventual` keyspace.
 
 use axum::http::{StatusCode, Uri};
-use kv_core::request::QuorumOptions;
-use kv_core::settings::{Setting, Settings};
-use kv_core::time::Micros;
+use kv_core::model::request::QuorumOptions;
+use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::time::Micros;
 
 use super::super::answer::{Failure, Style};
 use super::super::query;

@@ -8,8 +8,8 @@ use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kv_core::request::{Record, Reply, Request, ScanRequest};
-use kv_core::time::Micros;
+use kv_core::model::request::{Record, Reply, Request, ScanRequest};
+use kv_core::model::time::Micros;
 use serde_json::{Value, json};
 
 use super::super::answer::{Failure, Style};

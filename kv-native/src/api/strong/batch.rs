@@ -9,10 +9,12 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::id::Index;
-use kv_core::request::strong::{Action, Condition, StrongReply, StrongRequest, WriteOperation};
-use kv_core::settings::Setting;
-use kv_core::time::Micros;
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::{
+    Action, Condition, StrongReply, StrongRequest, WriteOperation,
+};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use serde::Deserialize;
 use serde_json::json;
 

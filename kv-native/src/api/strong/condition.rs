@@ -5,8 +5,8 @@
 //! the client.
 
 use axum::http::HeaderMap;
-use kv_core::id::Index;
-use kv_core::request::strong::Condition;
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::Condition;
 
 use super::super::answer::Failure;
 use super::{bad_request, header};

@@ -5,11 +5,11 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header as http_header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use kv_core::id::Index;
-use kv_core::request::strong::{
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::{
     Action, Condition, Record, SessionSeq, StrongReply, StrongRequest, WriteOperation,
 };
-use kv_core::time::Micros;
+use kv_core::model::time::Micros;
 use serde::Serialize;
 use serde_json::json;
 

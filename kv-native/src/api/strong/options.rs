@@ -2,8 +2,8 @@
 
 use axum::http::Uri;
 use bytes::Bytes;
-use kv_core::request::strong::{Freshness, PAGE_MAX};
-use kv_core::time::Micros;
+use kv_core::model::request::strong::{Freshness, PAGE_MAX};
+use kv_core::model::time::Micros;
 
 use super::super::answer::Failure;
 use super::super::eventual::unsupported_option;

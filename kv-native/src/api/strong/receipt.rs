@@ -2,8 +2,8 @@
 
 use axum::http::HeaderValue;
 use axum::response::Response;
-use kv_core::id::Index;
-use kv_core::request::strong::Freshness;
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::Freshness;
 use serde_json::{Value, json};
 
 use super::super::App;

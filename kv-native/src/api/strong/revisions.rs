@@ -3,7 +3,7 @@
 //! The text has the revisions in the order of the shards, separated by dots. Each list has exactly one
 //! text.
 
-use kv_core::id::Index;
+use kv_core::model::id::Index;
 
 use super::header;
 

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use kv_core::request::strong::{Record, StrongReply, StrongRequest};
+use kv_core::model::request::strong::{Record, StrongReply, StrongRequest};
 use serde_json::{Value, json};
 
 use super::super::answer::Failure;

@@ -9,8 +9,8 @@ use axum::Json;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kv_core::id::{Index, ShardId};
-use kv_core::request::strong::{
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::request::strong::{
     SESSION_TTL, SESSION_WINDOW, Session, SessionSeq, StrongReply, StrongRequest,
 };
 use serde_json::json;

@@ -23,11 +23,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use kv_core::error::RequestError;
-use kv_core::id::{Index, ShardId};
-use kv_core::request::strong::{KeyChange, StrongReply, StrongRequest};
-use kv_core::request::{Reply, Request};
-use kv_core::time::Micros;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::request::strong::{KeyChange, StrongReply, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 use serde_json::{Value, json};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use indicatif::{HumanCount, ProgressBar};
-use kv_core::version::Context;
+use kv_core::model::version::Context;
 
 use super::super::node::{CONNECTIONS_MAX, Node};
 use super::super::retry::{call, retry};

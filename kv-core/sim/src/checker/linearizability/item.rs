@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use kv_core::time::Mono;
+use kv_core::model::time::Mono;
 
 /// The number of a value; [`Item::ABSENT`] if the key is absent.
 pub(super) type Value = u32;

@@ -22,8 +22,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use kv_core::ordered::Set;
-use kv_core::time::Mono;
+use kv_core::collections::Set;
+use kv_core::model::time::Mono;
 
 use super::Bounds;
 use super::item::{Item, Value, replaced_by};

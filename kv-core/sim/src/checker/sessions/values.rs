@@ -22,8 +22,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::ordered::{self, Map, Set};
-use kv_core::time::Mono;
+use kv_core::collections::{self, Map, Set};
+use kv_core::model::time::Mono;
 
 use super::{clients, guarantee_of};
 use crate::checker::counterexample::{first_moment, shrink};
@@ -217,7 +217,7 @@ impl<'a> Order<'a> {
                 }
             }
         }
-        ordered::sort_by_key(&mut pairs, |pair| (pair.at, pair.second.number));
+        collections::sort_by_key(&mut pairs, |pair| (pair.at, pair.second.number));
         Self { versions, pairs }
     }
 

@@ -12,10 +12,10 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::id::Incarnation;
-use kv_core::ordered::Map;
-use kv_core::time::Mono;
-use kv_core::version::Dot;
+use kv_core::collections::Map;
+use kv_core::model::id::Incarnation;
+use kv_core::model::time::Mono;
+use kv_core::model::version::Dot;
 
 use super::{clients, guarantee_of};
 use crate::checker::history::{Kind, Operation, Versions, value_text};

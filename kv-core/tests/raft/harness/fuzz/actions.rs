@@ -1,9 +1,9 @@
 //! The actions of the nemesis.
 
-use kv_core::id::{GroupId, Replica};
-use kv_core::message::raft::RaftBody;
-use kv_core::ordered::Set;
-use kv_core::time::Micros;
+use kv_core::collections::Set;
+use kv_core::model::id::{GroupId, Replica};
+use kv_core::model::message::raft::RaftBody;
+use kv_core::model::time::Micros;
 
 use super::{Nemesis, Profile, voter_sets_of};
 use crate::harness::damage::Damage;

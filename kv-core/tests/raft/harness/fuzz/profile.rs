@@ -3,9 +3,9 @@
 //! Some bugs need three or four events in a row, which rarely happen by chance. Each seed therefore also
 //! draws a profile, which makes some events more likely and others less.
 
+use kv_core::model::time::Micros;
 use kv_core::raft::Limits;
 use kv_core::rng::Rng;
-use kv_core::time::Micros;
 
 use super::TIMEOUT;
 use super::actions::Action;

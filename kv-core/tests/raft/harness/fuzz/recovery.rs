@@ -1,8 +1,8 @@
 //! The recovery after an attack: without faults, the cluster must become healthy.
 
-use kv_core::id::{GroupId, Replica};
-use kv_core::message::raft::Membership;
-use kv_core::ordered::Set;
+use kv_core::collections::Set;
+use kv_core::model::id::{GroupId, Replica};
+use kv_core::model::message::raft::Membership;
 use kv_core::raft::RoleView;
 
 use super::{Nemesis, RECOVERY_TIMEOUTS, TIMEOUT};

@@ -2,8 +2,8 @@
 //!
 //! To check this, the disk is opened as it would be after a power failure at this moment.
 
-use kv_core::id::{GroupId, Index, Replica, Term};
-use kv_core::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
+use kv_core::model::id::{GroupId, Index, Replica, Term};
+use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
 use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, Opened};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use kv_core::codec;
-use kv_core::id::{GroupId, Index, Replica, Term};
-use kv_core::message::raft::{Entry, EntryId, Membership, Payload};
+use kv_core::model::id::{GroupId, Index, Replica, Term};
+use kv_core::model::message::raft::{Entry, EntryId, Membership, Payload};
 use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, RoleView};
 

@@ -1,0 +1,14 @@
+//! The data that all protocols share: names, time, versions, placement, requests, messages and events.
+//!
+//! These modules define values and pure functions on them. Nothing here sends, stores or waits.
+
+pub mod auth;
+pub mod error;
+pub mod event;
+pub mod id;
+pub mod message;
+pub mod request;
+pub mod ring;
+pub mod settings;
+pub mod time;
+pub mod version;

@@ -1,0 +1,160 @@
+//! Users and roles, and what they may do.
+//!
+//! [`Auth`] is part of the layout, so every member has it, and the metadata group puts its changes in
+//! order. A user has roles, and a role is a list of [`Grant`]s for ranges of keys. This is the model of
+//! etcd, with a keyspace added. Grants only allow something; none can forbid what another one allows. The
+//! module [`crate::model::request`] defines which rights each request needs.
+
+mod change;
+mod range;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub use change::{AuthChange, BYTES_MAX, NAME_BYTES};
+pub use range::KeyRange;
+
+use crate::collections::{Map, Set};
+
+/// The role that allows everything. It always exists.
+pub const ROOT: &str = "root";
+
+/// The role that allows viewing the state of the cluster: members, settings, status and metrics. It always
+/// exists.
+pub const VIEW: &str = "view";
+
+/// The users and roles of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Auth {
+    /// Whether clients must authenticate. If not, everyone may do everything.
+    pub enabled: bool,
+    /// The users, by name.
+    pub users: Map<String, User>,
+    /// The roles, by name, except for [`ROOT`] and [`VIEW`].
+    pub roles: Map<String, Vec<Grant>>,
+}
+
+/// A person or program that may use the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    /// The hash of the password, in the format of the code that verifies it. Without a password, the user
+    /// can only use tokens.
+    pub password: Option<Hidden<String>>,
+    /// The key that signs the user's tokens. A new key invalidates all earlier tokens.
+    pub key: Hidden<[u8; 32]>,
+    /// The roles of the user.
+    pub roles: Set<String>,
+}
+
+/// A secret value, which `Debug` does not print.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hidden<T>(pub T);
+
+impl<T> fmt::Debug for Hidden<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("hidden")
+    }
+}
+
+/// A set of keys with one consistency model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Keyspace {
+    /// The eventually consistent keyspace.
+    Eventual,
+    /// The linearizable keyspace.
+    Strong,
+}
+
+/// What a role allows for a range of keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// The keyspace.
+    pub keyspace: Keyspace,
+    /// The range of keys.
+    pub keys: KeyRange,
+    /// Whether the keys may be read.
+    pub read: bool,
+    /// Whether the keys may be written and deleted.
+    pub write: bool,
+}
+
+/// What a user may do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Rights<'a> {
+    /// Everything.
+    All,
+    /// What the roles of the user allow.
+    Some {
+        /// What is allowed for keys.
+        grants: Vec<&'a Grant>,
+        /// Whether viewing the state of the cluster is allowed.
+        views: bool,
+    },
+}
+
+impl Auth {
+    /// What a user may do. An unknown user may do nothing.
+    #[must_use]
+    pub fn rights_of(&self, user: &str) -> Rights<'_> {
+        let Some(user) = self.users.get(user) else { return Rights::none() };
+        if user.roles.contains(ROOT) {
+            return Rights::All;
+        }
+        Rights::Some {
+            grants: user.roles.iter().filter_map(|role| self.roles.get(role)).flatten().collect(),
+            views: user.roles.contains(VIEW),
+        }
+    }
+}
+
+impl Rights<'_> {
+    /// No rights at all.
+    #[must_use]
+    pub const fn none() -> Self {
+        Self::Some { grants: Vec::new(), views: false }
+    }
+
+    /// Whether changing settings, members, users and roles is allowed.
+    #[must_use]
+    pub fn administers(&self) -> bool {
+        *self == Self::All
+    }
+
+    /// Whether viewing the state of the cluster is allowed.
+    #[must_use]
+    pub fn views(&self) -> bool {
+        matches!(self, Self::All | Self::Some { views: true, .. })
+    }
+
+    /// Whether reading every key of a range is allowed.
+    #[must_use]
+    pub fn reads(&self, keyspace: Keyspace, keys: &KeyRange) -> bool {
+        self.covers(keys, |grant| grant.keyspace == keyspace && grant.read)
+    }
+
+    /// Whether writing every key of a range is allowed.
+    #[must_use]
+    pub fn writes(&self, keyspace: Keyspace, keys: &KeyRange) -> bool {
+        self.covers(keys, |grant| grant.keyspace == keyspace && grant.write)
+    }
+
+    /// Whether writing at least one key is allowed.
+    #[must_use]
+    pub fn writes_something(&self, keyspace: Keyspace) -> bool {
+        match self {
+            Self::All => true,
+            Self::Some { grants, .. } => {
+                grants.iter().any(|grant| grant.keyspace == keyspace && grant.write)
+            }
+        }
+    }
+
+    fn covers(&self, keys: &KeyRange, counts: impl Fn(&Grant) -> bool) -> bool {
+        let Self::Some { grants, .. } = self else { return true };
+        let ranges = grants.iter().filter(|grant| counts(grant)).map(|grant| &grant.keys);
+        keys.is_covered_by(&ranges.collect::<Vec<_>>())
+    }
+}

@@ -1,0 +1,272 @@
+//! Changes of users and roles, as pure functions.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Auth, Grant, Hidden, ROOT, User, VIEW};
+use crate::codec;
+use crate::collections::Set;
+use crate::model::error::RequestError;
+
+/// The range for the length of the name of a user or role, in bytes.
+pub const NAME_BYTES: core::ops::RangeInclusive<usize> = 1..=64;
+
+/// The maximum size of all users and roles together, in bytes. Every member keeps them in memory, and
+/// receives them with each new layout.
+pub const BYTES_MAX: usize = 512 << 10;
+
+/// A change of users or roles. It states the result, so repeating it changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuthChange {
+    /// Creates a user, or changes the given properties of one.
+    User {
+        /// The name.
+        name: String,
+        /// The hash of the new password. `None` keeps the current one.
+        password: Option<Hidden<String>>,
+        /// The key that signs the tokens, if the user is new or gets a new password.
+        key: Hidden<[u8; 32]>,
+        /// All roles of the user. `None` keeps the current ones.
+        roles: Option<Set<String>>,
+        /// Whether the user may be created. If not, a change that arrives after the removal of the user is
+        /// refused.
+        is_new: bool,
+    },
+    /// Removes a user.
+    RemoveUser(String),
+    /// Creates, replaces or removes a role.
+    Role {
+        /// The name.
+        name: String,
+        /// What it allows. `None` removes the role, also from its users.
+        grants: Option<Vec<Grant>>,
+    },
+    /// Sets whether clients must authenticate.
+    Enabled(bool),
+}
+
+impl Auth {
+    /// Whether a change is already in effect.
+    #[must_use]
+    pub fn is_after(&self, change: &AuthChange) -> bool {
+        match change {
+            AuthChange::User { name, password, roles, .. } => {
+                self.users.get(name).is_some_and(|user| {
+                    roles.as_ref().is_none_or(|roles| *roles == user.roles)
+                        && (password.is_none() || *password == user.password)
+                })
+            }
+            AuthChange::RemoveUser(name) => !self.users.contains_key(name),
+            AuthChange::Role { name, grants } => self.roles.get(name) == grants.as_ref(),
+            AuthChange::Enabled(enabled) => self.enabled == *enabled,
+        }
+    }
+
+    /// Returns the users and roles after a change. An error says why the change is refused.
+    pub fn after(&self, change: &AuthChange) -> Result<Self, RequestError> {
+        let mut after = self.clone();
+        match change {
+            AuthChange::User { name, password, key, roles, is_new } => {
+                check_name("user", name)?;
+                if !is_new && !self.users.contains_key(name) {
+                    return Err(RequestError::Conflict(format!(
+                        "user {name} was removed in the meantime; nothing was changed"
+                    )));
+                }
+                self.check_roles(roles.iter().flatten())?;
+                let user = after.users.entry(name.clone()).or_insert_with(|| User {
+                    password: None,
+                    key: key.clone(),
+                    roles: Set::new(),
+                });
+                if password.is_some() && user.password != *password {
+                    (user.password, user.key) = (password.clone(), key.clone());
+                }
+                if let Some(roles) = roles {
+                    user.roles = roles.clone();
+                }
+            }
+            AuthChange::RemoveUser(name) => drop(after.users.remove(name)),
+            AuthChange::Role { name, grants } => {
+                check_name("role", name)?;
+                if name == ROOT || name == VIEW {
+                    return Err(RequestError::Conflict(format!(
+                        "the role {name} is built in and cannot be changed; nothing was changed"
+                    )));
+                }
+                match grants {
+                    Some(grants) => drop(after.roles.insert(name.clone(), grants.clone())),
+                    None => {
+                        after.roles.remove(name);
+                        for user in after.users.values_mut() {
+                            user.roles.remove(name);
+                        }
+                    }
+                }
+            }
+            AuthChange::Enabled(enabled) => after.enabled = *enabled,
+        }
+        if after.enabled && !after.has_administrator() {
+            return Err(RequestError::Conflict(String::from(
+                "a user with a password and the role root must exist, or no one could administer \
+                 the cluster; nothing was changed",
+            )));
+        }
+        if codec::encode(&after).len() > BYTES_MAX && *change != AuthChange::Enabled(false) {
+            return Err(RequestError::Conflict(format!(
+                "all users and roles together may take at most {BYTES_MAX} bytes; nothing was \
+                 changed. Remove some first"
+            )));
+        }
+        Ok(after)
+    }
+
+    fn check_roles<'a>(
+        &self,
+        mut roles: impl Iterator<Item = &'a String>,
+    ) -> Result<(), RequestError> {
+        let is_role =
+            |name: &&String| *name == ROOT || *name == VIEW || self.roles.contains_key(*name);
+        match roles.find(|role| !is_role(role)) {
+            None => Ok(()),
+            Some(role) => Err(RequestError::Invalid(format!(
+                "there is no role {role:?}; nothing was changed. Create it first"
+            ))),
+        }
+    }
+
+    fn has_administrator(&self) -> bool {
+        self.users.values().any(|user| user.password.is_some() && user.roles.contains(ROOT))
+    }
+}
+
+fn check_name(what: &str, name: &str) -> Result<(), RequestError> {
+    if NAME_BYTES.contains(&name.len())
+        && name.chars().all(|it| it.is_alphanumeric() || "-_.@+".contains(it))
+    {
+        return Ok(());
+    }
+    Err(RequestError::Invalid(format!(
+        "the name of a {what} must have {} to {} bytes and contain only letters, digits and -_.@+; \
+         nothing was changed",
+        NAME_BYTES.start(),
+        NAME_BYTES.end()
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString;
+    use alloc::vec;
+
+    use super::*;
+    use crate::model::auth::{KeyRange, Keyspace, Rights};
+
+    /// A new user with these roles, and perhaps a password.
+    fn user(name: &str, password: Option<&str>, roles: &[&str]) -> AuthChange {
+        AuthChange::User {
+            name: name.into(),
+            password: password.map(|password| Hidden(password.into())),
+            key: Hidden([password.map_or(0, |password| password.len() as u8); 32]),
+            roles: Some(roles.iter().map(ToString::to_string).collect()),
+            is_new: true,
+        }
+    }
+
+    fn remove(name: &str) -> AuthChange {
+        AuthChange::RemoveUser(name.into())
+    }
+
+    fn error(auth: &Auth, change: AuthChange) -> String {
+        auth.after(&change).unwrap_err().to_string()
+    }
+
+    fn all(changes: impl IntoIterator<Item = AuthChange>) -> Auth {
+        changes.into_iter().fold(Auth::default(), |auth, change| auth.after(&change).unwrap())
+    }
+
+    #[test]
+    fn the_last_administrator_cannot_be_removed() {
+        assert!(error(&Auth::default(), AuthChange::Enabled(true)).contains("the role root"));
+        let unable = all([user("ann", None, &[ROOT])]);
+        assert!(unable.after(&AuthChange::Enabled(true)).is_err(), "no administrator can log in");
+        let auth = all([user("ann", Some("a"), &[ROOT]), AuthChange::Enabled(true)]);
+        assert!(error(&auth, remove("ann")).contains("the role root"));
+        assert!(auth.after(&user("ann", None, &[VIEW])).is_err());
+        let auth = auth.after(&user("bob", Some("b"), &[ROOT])).unwrap();
+        assert!(auth.after(&remove("ann")).is_ok());
+    }
+
+    #[test]
+    fn a_change_of_a_user_keeps_the_other_properties() {
+        let auth = all([user("ann", Some("old"), &[ROOT]), user("ann", None, &[])]);
+        let ann = &auth.users["ann"];
+        assert_eq!((ann.password.clone(), ann.roles.len()), (Some(Hidden("old".into())), 0));
+        let password = AuthChange::User {
+            name: "ann".into(),
+            password: Some(Hidden("newer".into())),
+            key: Hidden([5; 32]),
+            roles: None,
+            is_new: false,
+        };
+        assert!(!auth.is_after(&password));
+        let renewed = auth.after(&password).unwrap();
+        assert!(renewed.is_after(&password) && renewed.users["ann"].roles.is_empty());
+        assert_ne!(
+            renewed.users["ann"].key, auth.users["ann"].key,
+            "a new password invalidates tokens"
+        );
+        assert_eq!(renewed.after(&password).unwrap(), renewed, "repeating it changes nothing");
+        let removed = renewed.after(&user("bob", Some("b"), &[ROOT])).unwrap();
+        let removed = removed.after(&remove("ann")).unwrap();
+        assert!(error(&removed, password).contains("was removed"));
+    }
+
+    #[test]
+    fn removing_a_role_removes_it_from_its_users() {
+        let grant = Grant {
+            keyspace: Keyspace::Strong,
+            keys: KeyRange::of_prefix(b"app/"),
+            read: true,
+            write: false,
+        };
+        let role = |grants| AuthChange::Role { name: "app".into(), grants };
+        let ann = user("ann", None, &["app"]);
+        assert!(error(&Auth::default(), ann.clone()).contains("no role \"app\""));
+        let auth = all([role(Some(vec![grant.clone()])), ann.clone()]);
+        assert!(auth.is_after(&ann));
+        assert_eq!(auth.rights_of("ann"), Rights::Some { grants: vec![&grant], views: false });
+        let auth = auth.after(&role(None)).unwrap();
+        assert_eq!(auth.rights_of("ann"), Rights::none());
+        let again = auth.after(&role(Some(vec![grant]))).unwrap();
+        assert_eq!(
+            again.rights_of("ann"),
+            Rights::none(),
+            "a new role with the same name is not assigned"
+        );
+    }
+
+    #[test]
+    fn invalid_names_and_too_much_data_are_refused() {
+        let auth = Auth::default();
+        assert!(error(&auth, user("", None, &[])).contains("1 to 64 bytes"));
+        for name in ["a/b", "a\nb", "ann\u{200b}"] {
+            assert!(auth.after(&user(name, None, &[])).is_err(), "{name:?}");
+        }
+        let key = vec![b'k'; 1_024];
+        let grant = Grant {
+            keyspace: Keyspace::Eventual,
+            keys: KeyRange::of_key(&key),
+            read: true,
+            write: true,
+        };
+        let grants = Some(vec![grant; 300]);
+        let many = AuthChange::Role { name: "many".into(), grants };
+        assert!(error(&auth, many).contains("at most 524288 bytes"));
+        let root = AuthChange::Role { name: ROOT.into(), grants: None };
+        assert!(error(&auth, root).contains("built in"));
+    }
+}

@@ -1,0 +1,107 @@
+//! Ranges of keys.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// All keys from `from` up to but not including `to`, in the order of their bytes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRange {
+    /// The first key.
+    pub from: Bytes,
+    /// The end of the range, exclusive. `None` if there is no upper limit.
+    pub to: Option<Bytes>,
+}
+
+impl KeyRange {
+    /// The range that contains only this key.
+    #[must_use]
+    pub fn of_key(key: &[u8]) -> Self {
+        Self { from: Bytes::copy_from_slice(key), to: Some([key, &[0]].concat().into()) }
+    }
+
+    /// The range of all keys with this prefix.
+    #[must_use]
+    pub fn of_prefix(prefix: &[u8]) -> Self {
+        let mut to = prefix.to_vec();
+        while to.pop_if(|last| *last == u8::MAX).is_some() {}
+        if let Some(last) = to.last_mut() {
+            *last += 1;
+        }
+        Self { from: Bytes::copy_from_slice(prefix), to: (!to.is_empty()).then(|| to.into()) }
+    }
+
+    /// Whether the range contains a key.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.from <= key && self.to.as_ref().is_none_or(|to| key < to)
+    }
+
+    /// Whether each key of the range is in at least one of the given ranges.
+    #[must_use]
+    pub fn is_covered_by(&self, ranges: &[&Self]) -> bool {
+        let mut next = &self.from;
+        loop {
+            if self.to.as_ref().is_some_and(|to| to <= next) {
+                return true;
+            }
+            let around: Vec<&&Self> = ranges.iter().filter(|range| range.contains(next)).collect();
+            if around.iter().any(|range| range.to.is_none()) {
+                return true;
+            }
+            // Everything before the furthest end is covered.
+            match around.into_iter().filter_map(|range| range.to.as_ref()).max() {
+                Some(to) => next = to,
+                None => return false,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collections::Set;
+    use crate::rng::Rng;
+
+    #[test]
+    fn a_prefix_is_a_range() {
+        let end = |prefix: &[u8]| KeyRange::of_prefix(prefix).to;
+        assert_eq!(end(b"ab"), Some("ac".into()));
+        assert_eq!(end(b"a\xff\xff"), Some("b".into()));
+        assert_eq!(end(b""), None);
+        assert_eq!(end(b"\xff"), None);
+        assert!(KeyRange::of_key(b"a").contains(b"a"));
+        assert!(!KeyRange::of_key(b"a").contains(b"a\0"));
+    }
+
+    #[test]
+    fn a_range_is_covered_if_each_of_its_keys_is() {
+        // All keys of up to two letters. Ranges begin and end with them, so every other key is in the same
+        // ranges as the last of these keys before it.
+        let letters = [&b""[..], b"\0", b"a", b"b"];
+        let keys = letters.iter().flat_map(|one| letters.map(|other| [*one, other].concat()));
+        let keys: Set<Vec<u8>> = keys.collect();
+        let mut rng = Rng::new(1);
+        let mut covered = 0;
+        for _ in 0..20_000 {
+            let mut random_key = || {
+                let number = rng.below(keys.len() as u64) as usize;
+                keys.iter().nth(number).map(|key| Bytes::from(key.clone())).unwrap()
+            };
+            let mut range = || {
+                let (one, other) = (random_key(), random_key());
+                let to = Some(one.clone().max(other.clone())).filter(|to| *to != "bb");
+                KeyRange { from: one.min(other), to }
+            };
+            let (requested, granted) = (range(), [range(), range(), range()]);
+            let is_granted = |key: &Vec<u8>| granted.iter().any(|range| range.contains(key));
+            let expected = keys.iter().filter(|key| requested.contains(key)).all(is_granted);
+            let is_covered = requested.is_covered_by(&granted.each_ref());
+            assert_eq!(is_covered, expected, "{requested:?} by {granted:?}");
+            covered += u32::from(is_covered);
+        }
+        assert!((1_000..19_000).contains(&covered), "both results must be frequent: {covered}");
+    }
+}

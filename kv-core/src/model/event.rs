@@ -1,0 +1,409 @@
+//! Events: what happened on a node, when, and which input caused it.
+//!
+//! The simulator, live nodes and recordings all use these events. Log lines, metrics and the page are views
+//! of them. The core itself writes no log lines. It emits [`Event`]s, and the shell decides what to do with
+//! them. The wording is the same everywhere ([`EventKind::describe`]).
+
+mod describe;
+pub mod raft;
+
+use alloc::string::String;
+use serde::{Deserialize, Serialize};
+
+use crate::model::error::RequestError;
+use crate::model::id::{
+    BootCount, ClusterId, Epoch, EventId, FileId, GroupId, Incarnation, JobId, LogPosition,
+    MessageId, NodeId, PartitionId, RequestId, ShardId,
+};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Now};
+use crate::model::version::Dot;
+
+/// Something that happened on a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// The number of the event, counted since the node was opened.
+    pub id: EventId,
+    /// When it happened.
+    pub at: Now,
+    /// The input that caused it.
+    pub cause: Cause,
+    /// What happened.
+    pub kind: EventKind,
+}
+
+/// The input that caused an event or a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// The node was opened.
+    Boot,
+    /// A timer expired.
+    Timer,
+    /// Another node sent a message.
+    Message {
+        /// The sender.
+        from: NodeId,
+        /// The sender's number for the message.
+        id: MessageId,
+    },
+    /// A client sent a request, withdrew one, or can take more of an answer.
+    Request(RequestId),
+    /// The log became durable up to a position.
+    Synced(LogPosition),
+    /// A link came up or went down.
+    Link(NodeId),
+    /// A background job ended.
+    Job(JobId),
+}
+
+/// The kind of a client's request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "each is named after the request it stands for")]
+pub enum Operation {
+    Get,
+    Put,
+    Delete,
+    Set,
+    AddPeer,
+    RemoveMember,
+    ChangeAuth,
+    Write,
+    Scan,
+    Watch,
+    OpenSession,
+    Leader,
+}
+
+/// Why a message was dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DropReason {
+    /// It came from another cluster.
+    ForeignCluster,
+    /// Its sender is not a member, or is an earlier incarnation of one.
+    NotAMember,
+    /// It was addressed to another node.
+    Misdirected,
+    /// Its contents are invalid.
+    Nonsense,
+}
+
+/// What happened, with the details.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    /// The node opened its data folder.
+    Opened {
+        /// The incarnation of the data folder.
+        incarnation: Incarnation,
+        /// How often the folder has been opened.
+        boot: BootCount,
+        /// How many log records were read back.
+        records: u64,
+    },
+    /// The log ended in a record that a crash had cut short, and the node removed it. It contained nothing
+    /// that was acknowledged.
+    LogCut {
+        /// Where the log ends now.
+        at: LogPosition,
+        /// How many bytes were removed.
+        bytes: u64,
+    },
+    /// Something happened in a Raft group.
+    Raft {
+        /// The Raft group.
+        group: GroupId,
+        /// What happened in it.
+        event: raft::RaftEvent,
+    },
+    /// This node no longer holds a shard of the strong keyspace.
+    ShardLeft(ShardId),
+    /// A link to another node came up.
+    LinkUp(NodeId),
+    /// A link to another node went down.
+    LinkDown(NodeId),
+    /// A member is suspected: it has been silent for too long.
+    Suspected {
+        /// The member.
+        node: NodeId,
+        /// How long it has been silent.
+        silent: Micros,
+    },
+    /// A suspected member was heard from again.
+    Trusted(NodeId),
+    /// This node founded a cluster.
+    Founded(ClusterId),
+    /// This node became a member of another cluster.
+    Joined(ClusterId),
+    /// A member refused to take this node in.
+    JoinRefused {
+        /// The member that refused.
+        by: NodeId,
+        /// Why, and what the operator can do about it.
+        reason: String,
+    },
+    /// This node belongs to no cluster yet, and waits.
+    Waiting {
+        /// What it waits for, and what to do if that takes too long.
+        reason: String,
+    },
+    /// The cluster has a new layout.
+    LayoutChanged {
+        /// The epoch of the layout.
+        epoch: Epoch,
+        /// The number of members.
+        members: u64,
+        /// Whether partitions are moving.
+        moving: bool,
+    },
+    /// This node handed objects over to a new owner.
+    HandedOff {
+        /// The new owner.
+        to: NodeId,
+        /// The number of objects.
+        objects: u64,
+    },
+    /// This node and another owner hold different values of a partition.
+    Differs {
+        /// The other owner.
+        from: NodeId,
+        /// The partition.
+        partition: PartitionId,
+        /// The number of buckets in which their Merkle trees differ.
+        buckets: u64,
+    },
+    /// Tombstones were removed, because no old copy of their keys can return any more.
+    TombstonesRemoved {
+        /// The partition of the keys.
+        partition: PartitionId,
+        /// The number of keys.
+        keys: u64,
+    },
+    /// An owner has received the writes that it had missed.
+    HintsDelivered {
+        /// The owner.
+        to: NodeId,
+        /// The number of objects.
+        objects: u64,
+    },
+    /// This node removed objects of a partition that it does not own. All owners have them.
+    UnownedRemoved {
+        /// The partition.
+        partition: PartitionId,
+        /// The number of objects.
+        objects: u64,
+    },
+    /// Damaged objects of a partition were replaced by those of the other owners.
+    Recovered {
+        /// The partition.
+        partition: PartitionId,
+        /// The number of objects that were written.
+        objects: u64,
+    },
+    /// A setting changed.
+    SettingChanged {
+        /// The setting.
+        setting: Setting,
+        /// The new value.
+        value: u64,
+        /// The node on which it was changed.
+        author: NodeId,
+    },
+    /// Users or roles changed.
+    AuthChanged {
+        /// The number of users.
+        users: u64,
+        /// Whether clients must authenticate.
+        enabled: bool,
+    },
+    /// A client's request arrived.
+    Requested {
+        /// The id of the request.
+        request: RequestId,
+        /// The kind of request.
+        operation: Operation,
+    },
+    /// A client's request was answered.
+    Answered {
+        /// The id of the request.
+        request: RequestId,
+        /// Why it failed. `None` if it succeeded.
+        error: Option<RequestError>,
+    },
+    /// A replica wrote an object to its log.
+    Stored {
+        /// The partition of the key.
+        partition: PartitionId,
+        /// The hash of the key.
+        key: u64,
+        /// The newest write in the object.
+        dot: Dot,
+    },
+    /// Read repair: a read found a stale replica and sent it the writes that it lacked.
+    Repaired {
+        /// The stale replica.
+        replica: NodeId,
+        /// The hash of the key.
+        key: u64,
+    },
+    /// A version vector exceeded its limit, and its oldest pairs were dropped.
+    ClockPruned {
+        /// The hash of the key.
+        key: u64,
+        /// How many pairs were dropped.
+        pairs: u64,
+    },
+    /// A message was dropped. Nothing changed.
+    Dropped {
+        /// The sender.
+        from: NodeId,
+        /// Why it was dropped.
+        reason: DropReason,
+    },
+    /// The disk is full. Writes are refused, and reads continue.
+    DiskFull,
+    /// The disk has room again.
+    DiskFreed,
+    /// A memtable was written to a table.
+    Flushed {
+        /// The size of the table in bytes.
+        bytes: u64,
+    },
+    /// Tables were merged into a level.
+    Compacted {
+        /// The level.
+        level: u64,
+        /// How many bytes were read.
+        read: u64,
+        /// How many bytes were written.
+        written: u64,
+    },
+    /// A part of the store cannot be read. Its contents must come from other replicas.
+    Unreadable {
+        /// The damaged file.
+        file: FileId,
+        /// The position of the damage in the file.
+        offset: u64,
+    },
+    /// A file was read completely, and every checksum matched.
+    FileVerified {
+        /// The file.
+        file: FileId,
+        /// The number of records or blocks in it.
+        records: u64,
+    },
+    /// A file was read completely, and it is damaged. If it is a segment of the log, memory still holds its
+    /// contents. Do not restart the node before other nodes have a copy.
+    FileDamaged {
+        /// The file.
+        file: FileId,
+        /// Where the damage begins. `None` if the file could not be read at all.
+        offset: Option<u64>,
+    },
+    /// The node stopped for good, because its log could not be made durable.
+    Halted {
+        /// The error message of the disk.
+        reason: String,
+    },
+    /// Part of a shard's state cannot be read here. The node requests a snapshot from the shard's leader.
+    ShardDamaged(ShardId),
+}
+
+/// How much attention an event deserves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Severity {
+    /// Routine: individual requests, messages and jobs.
+    Trace,
+    /// A change that is worth a line in the log.
+    Info,
+    /// Something that an operator may want to look into.
+    Warning,
+    /// Something that an operator must look into.
+    Error,
+}
+
+impl EventKind {
+    /// How much attention the event deserves.
+    #[must_use]
+    pub fn severity(&self) -> Severity {
+        match self {
+            Self::Raft { event, .. } => event.severity(),
+            Self::Requested { .. }
+            | Self::Answered { .. }
+            | Self::Stored { .. }
+            | Self::ClockPruned { .. }
+            | Self::Differs { .. }
+            | Self::TombstonesRemoved { .. }
+            | Self::Flushed { .. }
+            | Self::Compacted { .. }
+            | Self::FileVerified { .. } => Severity::Trace,
+            Self::Opened { .. }
+            | Self::ShardLeft(_)
+            | Self::LinkUp(_)
+            | Self::LinkDown(_)
+            | Self::Trusted(_)
+            | Self::Founded(_)
+            | Self::Joined(_)
+            | Self::LayoutChanged { .. }
+            | Self::HandedOff { .. }
+            | Self::HintsDelivered { .. }
+            | Self::UnownedRemoved { .. }
+            | Self::Recovered { .. }
+            | Self::SettingChanged { .. }
+            | Self::AuthChanged { .. }
+            | Self::Repaired { .. }
+            // Harmless: while a node joins, some members do not know it yet.
+            | Self::Dropped { reason: DropReason::NotAMember, .. }
+            | Self::DiskFreed => Severity::Info,
+            Self::LogCut { .. }
+            | Self::Suspected { .. }
+            | Self::JoinRefused { .. }
+            | Self::Waiting { .. }
+            | Self::Dropped { .. }
+            | Self::ShardDamaged(_)
+            | Self::DiskFull => Severity::Warning,
+            Self::Unreadable { .. } | Self::FileDamaged { .. } | Self::Halted { .. } => Severity::Error,
+        }
+    }
+
+    /// The name under which events of this kind are counted.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Raft { event, .. } => event.name(),
+            Self::Opened { .. } => "opened",
+            Self::LogCut { .. } => "log_cut",
+            Self::ShardLeft(_) => "shard_left",
+            Self::ShardDamaged(_) => "shard_damaged",
+            Self::LinkUp(_) => "link_up",
+            Self::LinkDown(_) => "link_down",
+            Self::Suspected { .. } => "suspected",
+            Self::Trusted(_) => "trusted",
+            Self::Founded(_) => "founded",
+            Self::Joined(_) => "joined",
+            Self::JoinRefused { .. } => "join_refused",
+            Self::Waiting { .. } => "waiting",
+            Self::LayoutChanged { .. } => "layout_changed",
+            Self::HandedOff { .. } => "handed_off",
+            Self::HintsDelivered { .. } => "hints_delivered",
+            Self::UnownedRemoved { .. } => "unowned_removed",
+            Self::Recovered { .. } => "recovered",
+            Self::Differs { .. } => "differs",
+            Self::TombstonesRemoved { .. } => "tombstones_removed",
+            Self::SettingChanged { .. } => "setting_changed",
+            Self::AuthChanged { .. } => "auth_changed",
+            Self::Requested { .. } => "requested",
+            Self::Answered { .. } => "answered",
+            Self::Stored { .. } => "stored",
+            Self::Repaired { .. } => "repaired",
+            Self::ClockPruned { .. } => "clock_pruned",
+            Self::Dropped { .. } => "dropped",
+            Self::DiskFull => "disk_full",
+            Self::DiskFreed => "disk_freed",
+            Self::Flushed { .. } => "flushed",
+            Self::Compacted { .. } => "compacted",
+            Self::Unreadable { .. } => "unreadable",
+            Self::FileVerified { .. } => "file_verified",
+            Self::FileDamaged { .. } => "file_damaged",
+            Self::Halted { .. } => "halted",
+        }
+    }
+}

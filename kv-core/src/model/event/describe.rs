@@ -1,0 +1,182 @@
+//! Describes events for people, in one sentence each. Some sentences also say what to do.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+
+use super::{DropReason, EventKind};
+use crate::model::id::NodeId;
+use crate::text;
+
+impl EventKind {
+    /// Describes the event in one sentence. `name` returns the name of a node.
+    #[must_use]
+    pub fn describe(&self, name: impl Fn(NodeId) -> String) -> String {
+        match self {
+            Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
+            Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
+            Self::ShardDamaged(shard) => {
+                format!(
+                    "cannot read all of shard {} and requests a snapshot from its leader",
+                    shard.0
+                )
+            }
+            Self::LinkUp(node) => format!("link to {} is up", name(*node)),
+            Self::LinkDown(node) => format!("link to {} is down", name(*node)),
+            Self::Suspected { node, silent } => {
+                format!("{} is suspected: no heartbeat for {} ms", name(*node), silent.as_millis())
+            }
+            Self::Trusted(node) => format!("{} is no longer suspected", name(*node)),
+            Self::Founded(cluster) => format!("founded cluster {cluster}"),
+            Self::Joined(cluster) => format!("joined cluster {cluster}"),
+            Self::JoinRefused { by, reason } => {
+                format!("{} refused to admit this node: {}", name(*by), text::line(reason))
+            }
+            Self::Waiting { reason } => format!("is not in a cluster yet: {}", text::line(reason)),
+            Self::LayoutChanged { epoch, members, moving } => format!(
+                "layout of epoch {}: {members} members{}",
+                epoch.0,
+                if *moving { ", partitions are moving" } else { "" }
+            ),
+            Self::HandedOff { to, objects } => {
+                format!("handed over {objects} objects to {}", name(*to))
+            }
+            Self::SettingChanged { setting, value, author } => {
+                format!("{} is now {value}, set on {}", setting.spec().name, name(*author))
+            }
+            Self::AuthChanged { users, enabled } => format!(
+                "users or roles changed; {}",
+                match enabled {
+                    true => format!("clients must authenticate as one of {users} users"),
+                    false => String::from("clients need not authenticate"),
+                }
+            ),
+            Self::Dropped { from, reason } => {
+                format!("dropped a message from {}: {}", name(*from), reason.describe())
+            }
+            Self::Repaired { .. }
+            | Self::HintsDelivered { .. }
+            | Self::UnownedRemoved { .. }
+            | Self::Recovered { .. }
+            | Self::Differs { .. }
+            | Self::TombstonesRemoved { .. } => self.describe_repair(name),
+            Self::Requested { .. }
+            | Self::Answered { .. }
+            | Self::Stored { .. }
+            | Self::ClockPruned { .. } => self.describe_request(),
+            Self::Opened { .. }
+            | Self::LogCut { .. }
+            | Self::DiskFull
+            | Self::DiskFreed
+            | Self::Flushed { .. }
+            | Self::Compacted { .. }
+            | Self::Unreadable { .. }
+            | Self::FileVerified { .. }
+            | Self::FileDamaged { .. }
+            | Self::Halted { .. } => self.describe_storage(),
+        }
+    }
+
+    fn describe_repair(&self, name: impl Fn(NodeId) -> String) -> String {
+        match self {
+            Self::Repaired { replica, .. } => {
+                format!("sent {} a write that it had missed", name(*replica))
+            }
+            Self::HintsDelivered { to, objects } => {
+                format!("{} now has the writes that it had missed ({objects} in total)", name(*to))
+            }
+            Self::UnownedRemoved { partition, objects } => format!(
+                "removed its copy of partition {}, which other nodes own (keys: {objects})",
+                partition.0
+            ),
+            Self::Recovered { partition, objects } => format!(
+                "replaced what it could not read in partition {} with the copies of the other owners \
+                 (keys: {objects})",
+                partition.0
+            ),
+            Self::Differs { from, partition, buckets } => format!(
+                "holds different values than {} in partition {} (buckets: {buckets})",
+                name(*from),
+                partition.0
+            ),
+            Self::TombstonesRemoved { partition, keys } => {
+                format!("removed the tombstones of partition {} (keys: {keys})", partition.0)
+            }
+            other => other.name().to_string(),
+        }
+    }
+
+    fn describe_request(&self) -> String {
+        match self {
+            Self::Requested { request, operation } => {
+                format!("request {}: {operation:?}", request.0)
+            }
+            Self::Answered { request, error: None } => format!("request {} succeeded", request.0),
+            Self::Answered { request, error: Some(error) } => {
+                format!("request {} failed: {error}", request.0)
+            }
+            Self::Stored { partition, dot, .. } => {
+                format!("stored write {}:{} in partition {}", dot.actor, dot.counter, partition.0)
+            }
+            Self::ClockPruned { pairs, .. } => {
+                format!("dropped the {pairs} oldest pairs of a version vector")
+            }
+            other => other.name().to_string(),
+        }
+    }
+
+    fn describe_storage(&self) -> String {
+        match self {
+            Self::Opened { incarnation, boot, records } => {
+                format!("opened folder {incarnation}, boot {}, {records} records read", boot.0)
+            }
+            Self::LogCut { at, bytes } => format!(
+                "removed {bytes} bytes that a crash left incomplete in segment {} at offset {}; no \
+                 acknowledged write was lost",
+                at.segment.0, at.offset
+            ),
+            Self::DiskFull => {
+                String::from("the disk is full: writes are refused until there is free space")
+            }
+            Self::DiskFreed => String::from("the disk has free space again: writes are accepted"),
+            Self::Flushed { bytes } => format!("wrote a memtable to a table of {bytes} bytes"),
+            Self::Compacted { level, read, written } => {
+                format!("merged tables of {read} bytes into {written} bytes in level {level}")
+            }
+            Self::Unreadable { file, offset } => {
+                format!("{file} cannot be read at offset {offset}; other replicas must answer")
+            }
+            Self::FileVerified { file, records } => {
+                format!("{file} is intact: {records} valid checksums")
+            }
+            Self::FileDamaged { file, offset: Some(offset) } => {
+                format!("{file} is damaged at offset {offset}")
+            }
+            Self::FileDamaged { file, offset: None } => format!("{file} cannot be read"),
+            Self::Halted { reason } => format!(
+                "halted, and acknowledges nothing more: {reason}; check the disk, then restart the \
+                 node"
+            ),
+            other => other.name().to_string(),
+        }
+    }
+}
+
+impl fmt::Display for EventKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(|node| node.to_string()))
+    }
+}
+
+impl DropReason {
+    /// Describes the reason.
+    #[must_use]
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::ForeignCluster => "it is from another cluster",
+            Self::NotAMember => "its sender is not a member of this cluster",
+            Self::Misdirected => "it is for another node",
+            Self::Nonsense => "its content is invalid",
+        }
+    }
+}

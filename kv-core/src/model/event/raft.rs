@@ -1,0 +1,164 @@
+//! Events of a Raft group.
+
+use alloc::format;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use super::Severity;
+use crate::model::id::{Index, NodeId, Replica, Term};
+
+/// Something that happened on a replica of a Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RaftEvent {
+    /// This replica started a pre-vote: it asks whether it would win an election.
+    Asked {
+        /// The term in which it would stand.
+        term: Term,
+    },
+    /// This replica started an election.
+    Stood {
+        /// The term in which it stands.
+        term: Term,
+    },
+    /// This replica became leader.
+    Elected {
+        /// The term in which it leads.
+        term: Term,
+    },
+    /// This replica began to follow a leader.
+    Follows {
+        /// The leader.
+        leader: Replica,
+        /// The term of the leader.
+        term: Term,
+    },
+    /// This replica is no longer leader.
+    SteppedDown {
+        /// Its current term.
+        term: Term,
+    },
+    /// This replica received a snapshot in place of missing entries.
+    Installed {
+        /// The last entry that the snapshot covers.
+        last: Index,
+    },
+    /// A membership change is complete.
+    Changed {
+        /// The entry that contains the new membership.
+        at: Index,
+    },
+    /// A membership change was given up, because a new voter did not catch up. It remains a learner.
+    ChangeFailed,
+    /// No successor took over leadership in time. This replica still leads.
+    TransferFailed,
+    /// This replica was told that it is no longer a member of the group.
+    Removed,
+    /// A message was dropped. Nothing changed.
+    Dropped {
+        /// The sender.
+        from: Replica,
+        /// Why it was dropped.
+        reason: DropReason,
+    },
+}
+
+/// Why a Raft message was dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DropReason {
+    /// It was addressed to another incarnation of this node.
+    Misdirected,
+    /// It contradicts itself, or something that the sender must know.
+    Nonsense,
+    /// Its term is further ahead than any series of elections could lead.
+    FutureTerm,
+    /// It claims to come from this replica itself.
+    Impostor,
+    /// It asks for a vote while there is a leader.
+    LeaderIsThere,
+}
+
+impl DropReason {
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Misdirected => "it is not for this replica",
+            Self::Nonsense => "it violates the protocol",
+            Self::FutureTerm => "its term is impossibly high",
+            Self::Impostor => "it claims to come from this replica itself",
+            Self::LeaderIsThere => "it asks for a vote while there is a leader",
+        }
+    }
+}
+
+impl RaftEvent {
+    /// How much attention the event deserves.
+    #[must_use]
+    pub(super) fn severity(self) -> Severity {
+        match self {
+            Self::Asked { .. }
+            | Self::Stood { .. }
+            | Self::Follows { .. }
+            // A node that lost its data folder gets messages for the old one until all members know of the
+            // new one.
+            | Self::Dropped {
+                reason: DropReason::LeaderIsThere | DropReason::Misdirected,
+                ..
+            } => Severity::Trace,
+            Self::Elected { .. }
+            | Self::SteppedDown { .. }
+            | Self::Installed { .. }
+            | Self::Changed { .. }
+            | Self::Removed => Severity::Info,
+            Self::ChangeFailed | Self::TransferFailed | Self::Dropped { .. } => Severity::Warning,
+        }
+    }
+
+    /// Describes the event in one sentence. `name` returns the name of a node.
+    pub(super) fn describe(self, name: impl Fn(NodeId) -> String) -> String {
+        match self {
+            Self::Asked { term } => format!("started a pre-vote for term {}", term.0),
+            Self::Stood { term } => format!("started an election in term {}", term.0),
+            Self::Elected { term } => format!("became leader in term {}", term.0),
+            Self::Follows { leader, term } => {
+                format!("follows {} in term {}", name(leader.node), term.0)
+            }
+            Self::SteppedDown { term } => format!("is no longer leader, in term {}", term.0),
+            Self::Installed { last } => format!("received a snapshot up to entry {}", last.0),
+            Self::Changed { at } => format!("completed the membership change of entry {}", at.0),
+            Self::ChangeFailed => {
+                String::from("gave up a membership change: a new voter did not catch up")
+            }
+            Self::TransferFailed => {
+                String::from("remains leader: its successor was not elected in time")
+            }
+            Self::Removed => String::from("learned that it is no longer a member"),
+            Self::Dropped { from, reason } => {
+                format!("dropped a message from {}: {}", name(from.node), reason.describe())
+            }
+        }
+    }
+
+    /// The name under which events of this kind are counted.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Asked { .. } => "raft_asked",
+            Self::Stood { .. } => "raft_stood",
+            Self::Elected { .. } => "raft_elected",
+            Self::Follows { .. } => "raft_follows",
+            Self::SteppedDown { .. } => "raft_stepped_down",
+            Self::Installed { .. } => "raft_installed",
+            Self::Changed { .. } => "raft_changed",
+            Self::ChangeFailed => "raft_change_failed",
+            Self::TransferFailed => "raft_transfer_failed",
+            Self::Removed => "raft_removed",
+            Self::Dropped { reason, .. } => match reason {
+                DropReason::Misdirected => "raft_dropped_misdirected",
+                DropReason::Nonsense => "raft_dropped_nonsense",
+                DropReason::FutureTerm => "raft_dropped_future_term",
+                DropReason::Impostor => "raft_dropped_impostor",
+                DropReason::LeaderIsThere => "raft_dropped_leader_is_there",
+            },
+        }
+    }
+}

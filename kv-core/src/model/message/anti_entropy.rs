@@ -1,0 +1,98 @@
+//! The messages with which owners find and repair differences between their copies of a partition.
+//!
+//! ```text
+//! owner ── Roots ────▶ owner     for all partitions that both hold
+//! owner ◀─ Buckets ─── owner     for each partition that differs
+//! owner ── Versions ─▶ owner     for the keys in the buckets that differ
+//! owner ◀─ Missing ─── owner     these objects I lack; Objects go both ways
+//! ```
+//!
+//! A lost message does no harm: the next comparison finds what is still different.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Token;
+use crate::model::id::PartitionId;
+use crate::model::version::{Clock, Object};
+
+/// A message of anti-entropy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AntiEntropy {
+    /// Compare your Merkle trees with mine.
+    Roots(Vec<Root>),
+    /// Our trees of this partition differ. These are the hashes of my buckets.
+    Buckets {
+        /// The partition.
+        partition: PartitionId,
+        /// The hash of each bucket. Their number is a power of two.
+        hashes: Vec<u64>,
+    },
+    /// Compare your objects with mine.
+    Versions(Versions),
+    /// I lack parts of these objects.
+    Missing {
+        /// The token of the question.
+        token: Token,
+        /// The keys of the objects.
+        keys: Vec<Bytes>,
+    },
+    /// Merge these objects with yours. No confirmation is needed.
+    Objects(Vec<(Bytes, Object)>),
+}
+
+/// The root of a Merkle tree.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Root {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The hash of all live values in it.
+    pub hash: u64,
+    /// What the sender has seen of the partition. Empty if the receiver does not need to know.
+    pub seen: Clock,
+}
+
+/// The versions of some keys, without their values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versions {
+    /// Returned in the answer.
+    pub token: Token,
+    /// The partition of all keys.
+    pub partition: PartitionId,
+    /// What the sender has seen of the partition.
+    pub seen: Clock,
+    /// The keys, ascending, each with what the sender holds under it.
+    pub objects: Vec<(Bytes, Object)>,
+    /// Which keys the list covers completely. `None` if the sender only asks about the keys in it, and does
+    /// not want any others.
+    pub covers: Option<Covered>,
+}
+
+/// The keys that a list of versions covers completely: those in some buckets and within a range.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Covered {
+    /// The first key of the range.
+    pub start: Bytes,
+    /// The end of the range, exclusive. `None` if it has none.
+    pub end: Option<Bytes>,
+    /// The number of buckets into which the partition is divided.
+    pub buckets: u32,
+    /// The numbers of the covered buckets, ascending.
+    pub numbers: Vec<u32>,
+}
+
+impl AntiEntropy {
+    /// The kind of message, for metrics and the page.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Roots(_) => "roots",
+            Self::Buckets { .. } => "buckets",
+            Self::Versions(_) => "versions",
+            Self::Missing { .. } => "missing",
+            Self::Objects(_) => "objects",
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The messages with which a node collects a page of the `eventual` keyspace from other members.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{Refusal, Token};
+use crate::model::id::{Epoch, PartitionId};
+use crate::model::version::{Clock, Object};
+
+/// A message about a scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Scanning {
+    /// Coordinator to replica: return what you hold in this range.
+    Scan {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch. A replica with a later one refuses.
+        epoch: Epoch,
+        /// Which objects to return.
+        range: ScanRange,
+    },
+    /// Replica to coordinator: what I hold there. Everything in it is durable.
+    Scanned {
+        /// The token of the question.
+        token: Token,
+        /// The objects, or why the replica refused.
+        part: Result<ScanPart, Refusal>,
+    },
+}
+
+/// A place in the keyspace. Keys are ordered by partition, and then by key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The key. Empty at the start of the partition.
+    pub key: Bytes,
+}
+
+/// Which objects a scan wants from a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanRange {
+    /// Where the range begins.
+    pub start: Position,
+    /// The first partition after the range.
+    pub end: u16,
+    /// Only keys with this prefix belong to it.
+    pub prefix: Bytes,
+    /// The maximum number of objects to return.
+    pub limit: u32,
+    /// Whether the values are wanted, too.
+    pub values: bool,
+    /// Whether to leave out what is damaged. Otherwise, the node refuses to answer.
+    pub salvages: bool,
+}
+
+/// What a node holds in a [`ScanRange`], from its start on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanPart {
+    /// The objects in the order of their positions, including tombstones.
+    pub objects: Vec<(Position, Object)>,
+    /// What the node has seen of the partitions, where the objects alone do not say enough.
+    pub seen: Vec<(PartitionId, Clock)>,
+    /// Where the node stopped because of a limit. `None` if it has returned everything.
+    pub next: Option<Position>,
+}

@@ -1,0 +1,48 @@
+//! Questions and answers between nodes about the strong keyspace.
+//!
+//! ```text
+//! any member ── Ask ──▶ a member that has the shard ── Answer ─▶ any member
+//! ```
+//!
+//! A node never forwards a question that it was asked. All messages of a turn to one node travel together.
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+
+use super::Token;
+use crate::model::error::RequestError;
+use crate::model::id::NodeId;
+use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::model::time::Micros;
+
+/// A question or an answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StrongMessage {
+    /// Asks the receiver to carry out a request for the sender's client.
+    Ask {
+        /// Returned in the answer.
+        token: Token,
+        /// The request.
+        request: Box<StrongRequest>,
+        /// How much longer the client waits.
+        timeout: Micros,
+    },
+    /// Answers a question.
+    Answer {
+        /// The token of the question.
+        token: Token,
+        /// The result.
+        result: Result<Box<StrongReply>, StrongRefusal>,
+    },
+}
+
+/// Why a request was not carried out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StrongRefusal {
+    /// The sender cannot carry it out, and nothing changed. Contains the node to ask instead, if it is
+    /// known.
+    NotHere(Option<NodeId>),
+    /// The error to give to the client.
+    Error(RequestError),
+}

@@ -1,0 +1,170 @@
+//! Which rights a request needs. Every interface uses these rules.
+//!
+//! | request | needed right |
+//! | --- | --- |
+//! | read, scan or watch | read every key that the answer could contain |
+//! | write or delete | write the key, and read it if the result depends on its current value |
+//! | open a session | write at least one key of the keyspace |
+//! | ask for the leader of a shard | view the state of the cluster |
+//! | change settings, members, users or roles | administer the cluster |
+
+use super::Request;
+use super::strong::{Action, Condition, StrongRequest, WriteOperation};
+use crate::model::auth::{KeyRange, Keyspace, Rights};
+
+impl Request {
+    /// Whether these rights allow the request.
+    #[must_use]
+    pub fn is_allowed_by(&self, rights: &Rights<'_>) -> bool {
+        let eventual = Keyspace::Eventual;
+        match self {
+            Self::Get { key, .. } => rights.reads(eventual, &KeyRange::of_key(key)),
+            Self::Put { key, .. } | Self::Delete { key, .. } => {
+                rights.writes(eventual, &KeyRange::of_key(key))
+            }
+            Self::Scan(request) => rights.reads(eventual, &KeyRange::of_prefix(&request.prefix)),
+            Self::Set { .. }
+            | Self::AddPeer { .. }
+            | Self::RemoveMember { .. }
+            | Self::ChangeAuth(_) => rights.administers(),
+            Self::Strong { request, .. } => is_strong_allowed(request, rights),
+        }
+    }
+}
+
+fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
+    let reads = |keys: KeyRange| rights.reads(Keyspace::Strong, &keys);
+    match request {
+        StrongRequest::Get { key, .. } => reads(KeyRange::of_key(key)),
+        StrongRequest::Write { operations, .. } => {
+            operations.iter().all(|operation| is_operation_allowed(operation, rights))
+        }
+        StrongRequest::Scan { prefix, .. } | StrongRequest::Watch { prefix, .. } => {
+            reads(KeyRange::of_prefix(prefix))
+        }
+        StrongRequest::OpenSession { .. } => rights.writes_something(Keyspace::Strong),
+        StrongRequest::Leader { .. } => rights.views(),
+    }
+}
+
+fn is_operation_allowed(operation: &WriteOperation, rights: &Rights<'_>) -> bool {
+    let keys = KeyRange::of_key(&operation.key);
+    let (reads, writes) = match operation.action {
+        Action::Check => (true, false),
+        Action::Put { .. } | Action::Delete => (operation.condition != Condition::Any, true),
+    };
+    (!reads || rights.reads(Keyspace::Strong, &keys))
+        && (!writes || rights.writes(Keyspace::Strong, &keys))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+    use alloc::vec::Vec;
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::model::auth::{AuthChange, Grant};
+    use crate::model::id::{NodeId, ShardId};
+    use crate::model::request::strong::Freshness;
+    use crate::model::request::{Basis, QuorumOptions, ScanRequest};
+
+    /// One request of each kind, for the key `app/1` or the prefix `app/`. A new kind fails to compile in
+    /// [`Request::is_allowed_by`]. Add it here too.
+    fn requests() -> Vec<(&'static str, Request)> {
+        let (key, prefix) = (Bytes::from("app/1"), Bytes::from("app/"));
+        let (options, shard) = (QuorumOptions::default(), ShardId(0));
+        let freshness = Freshness::Linearizable;
+        let strong = |request| Request::Strong { request, timeout: None };
+        let write = |condition, action| {
+            let operation = WriteOperation { key: Bytes::from("app/1"), condition, action };
+            strong(StrongRequest::Write { operations: vec![operation], session: None })
+        };
+        let value = Bytes::from("v");
+        let put = Action::Put { value: value.clone(), ttl: None };
+        vec![
+            ("get", Request::Get { key: key.clone(), options }),
+            ("put", Request::Put { key: key.clone(), value, basis: Basis::ReadFirst, options }),
+            ("delete", Request::Delete { key: key.clone(), basis: Basis::ReadFirst, options }),
+            (
+                "scan",
+                Request::Scan(ScanRequest { prefix: prefix.clone(), ..ScanRequest::default() }),
+            ),
+            ("set", Request::Set { changes: Vec::new() }),
+            ("add peer", Request::AddPeer { peer: NodeId(1) }),
+            ("remove member", Request::RemoveMember { node: NodeId(1), force: false }),
+            ("change auth", Request::ChangeAuth(AuthChange::Enabled(false))),
+            ("strong get", strong(StrongRequest::Get { key, freshness })),
+            ("strong put", write(Condition::Any, put.clone())),
+            ("strong put if absent", write(Condition::Absent, put)),
+            ("strong delete", write(Condition::Any, Action::Delete)),
+            ("strong check", write(Condition::Present, Action::Check)),
+            (
+                "strong scan",
+                strong(StrongRequest::Scan {
+                    shard,
+                    prefix: prefix.clone(),
+                    after: None,
+                    limit: 1,
+                    freshness,
+                }),
+            ),
+            ("strong watch", strong(StrongRequest::Watch { shard, prefix, after: None, limit: 1 })),
+            ("strong session", strong(StrongRequest::OpenSession { shard })),
+            ("strong leader", strong(StrongRequest::Leader { shard })),
+        ]
+    }
+
+    #[test]
+    fn each_role_allows_only_its_own_requests() {
+        let grant = |keyspace, read, write| Grant {
+            keyspace,
+            keys: KeyRange::of_prefix(b"app/"),
+            read,
+            write,
+        };
+        let (eventual, strong) = (Keyspace::Eventual, Keyspace::Strong);
+        let one_key = Grant { keys: KeyRange::of_key(b"app/1"), ..grant(strong, true, true) };
+        let other = Grant { keys: KeyRange::of_prefix(b"other"), ..grant(strong, true, true) };
+        let some = |grant| Rights::Some { grants: vec![grant], views: false };
+        let all: Vec<&str> = requests().iter().map(|(name, _)| *name).collect();
+        for (role, rights, allowed) in [
+            ("root", Rights::All, all),
+            ("nobody", Rights::none(), vec![]),
+            ("view", Rights::Some { grants: vec![], views: true }, vec!["strong leader"]),
+            ("reader of eventual", some(&grant(eventual, true, false)), vec!["get", "scan"]),
+            ("writer of eventual", some(&grant(eventual, false, true)), vec!["put", "delete"]),
+            (
+                "reader of strong",
+                some(&grant(strong, true, false)),
+                vec!["strong get", "strong check", "strong scan", "strong watch"],
+            ),
+            (
+                "writer of strong",
+                some(&grant(strong, false, true)),
+                vec!["strong put", "strong delete", "strong session"],
+            ),
+            (
+                "owner of one key",
+                some(&one_key),
+                vec![
+                    "strong get",
+                    "strong put",
+                    "strong put if absent",
+                    "strong delete",
+                    "strong check",
+                    "strong session",
+                ],
+            ),
+            ("owner of other keys", some(&other), vec!["strong session"]),
+        ] {
+            let found: Vec<&str> = requests()
+                .iter()
+                .filter(|(_, request)| request.is_allowed_by(&rights))
+                .map(|(name, _)| *name)
+                .collect();
+            assert_eq!(found, allowed, "{role}");
+        }
+    }
+}

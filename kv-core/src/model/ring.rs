@@ -1,0 +1,274 @@
+//! Partitioning: the hash space is divided into Q equal partitions, each claimed by one member.
+//!
+//! The top bits of a key's hash name its partition. The replicas of the key are the first N distinct
+//! members met when walking the ring from that partition on (DeCandia et al., "Dynamo", 2007, section
+//! 6.2, strategy 3), in as many zones as possible. A [`Ring`] is a pure function of the members and the
+//! previous ring: equal inputs give equal bytes, and a change moves no more partitions than balance
+//! requires.
+//!
+//! [`layout`] describes a whole cluster, including a move in progress.
+
+mod claims;
+pub mod layout;
+mod placement;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+pub use placement::{Placement, WEIGHT_MAX};
+
+use serde::{Deserialize, Serialize};
+
+use crate::collections::Map;
+use crate::hash;
+use crate::model::id::{NodeId, PartitionId};
+
+/// The range for the number of partitions of a cluster, which must be a power of two.
+pub const PARTITIONS: core::ops::RangeInclusive<u16> = 8..=4096;
+
+/// The member that claims each partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ring {
+    claimants: Vec<NodeId>,
+    /// The zones of the members that are in one. During a move, the previous ring must still give the same
+    /// owners as before, even if members have changed their zone or are gone. So it keeps the zones.
+    zones: Map<NodeId, String>,
+}
+
+impl Ring {
+    /// The ring of a new cluster: its founder claims all partitions. `partitions` is a power of two within
+    /// [`PARTITIONS`].
+    #[must_use]
+    pub fn new(partitions: u16, founder: NodeId) -> Self {
+        debug_assert!(partitions.is_power_of_two() && PARTITIONS.contains(&partitions));
+        Self { claimants: alloc::vec![founder; usize::from(partitions)], zones: Map::new() }
+    }
+
+    /// The ring for other members, or for other weights and zones, that moves as few partitions as possible.
+    #[must_use]
+    pub fn with_members(&self, members: &Map<NodeId, Placement>) -> Self {
+        let zones = members.iter().filter(|(_, placement)| !placement.zone.is_empty());
+        Self {
+            claimants: claims::divide(&self.claimants, members),
+            zones: zones.map(|(node, placement)| (*node, placement.zone.clone())).collect(),
+        }
+    }
+
+    /// The number of partitions (Q).
+    #[must_use]
+    pub fn partitions(&self) -> u16 {
+        self.claimants.len() as u16
+    }
+
+    /// The partition that a key belongs to.
+    #[must_use]
+    pub fn partition_of(&self, key: &[u8]) -> PartitionId {
+        PartitionId(partition_of(key, self.partitions()))
+    }
+
+    /// The member that claims a partition.
+    #[must_use]
+    pub fn claimant(&self, partition: PartitionId) -> Option<NodeId> {
+        self.claimants.get(usize::from(partition.0)).copied()
+    }
+
+    /// The first `replicas` distinct members from this partition on, wrapping around. Members of a zone that
+    /// is already in the list are passed over until every zone is in it. If there are fewer members, all of
+    /// them.
+    #[must_use]
+    pub fn preference_list(&self, partition: PartitionId, replicas: u64) -> Vec<NodeId> {
+        let start = usize::from(partition.0).min(self.claimants.len());
+        let (before, from) = self.claimants.split_at(start);
+        let mut list: Vec<NodeId> =
+            Vec::with_capacity(replicas.min(self.claimants.len() as u64) as usize);
+        loop {
+            // Each round adds at most one member of each zone.
+            let round = list.len();
+            for claimant in from.iter().chain(before) {
+                if list.len() as u64 >= replicas {
+                    return list;
+                }
+                let shares_zone = |other: &NodeId| self.share_zone(*other, *claimant);
+                if !list.contains(claimant) && !list[round..].iter().any(shares_zone) {
+                    list.push(*claimant);
+                }
+            }
+            if list.len() == round || self.zones.is_empty() {
+                return list;
+            }
+        }
+    }
+
+    /// Whether some replicas of a key must be in the same zone, because there are too few zones.
+    #[must_use]
+    pub fn lacks_zones(&self, replicas: u64) -> bool {
+        // Every list contains as many zones as possible, so all of them lack zones or none does.
+        let list = self.preference_list(PartitionId(0), replicas);
+        let repeats_zone = |(at, node): (usize, &NodeId)| {
+            list[..at].iter().any(|other| self.share_zone(*other, *node))
+        };
+        list.iter().enumerate().any(repeats_zone)
+    }
+
+    fn share_zone(&self, one: NodeId, other: NodeId) -> bool {
+        self.zones.get(&one).is_some_and(|zone| self.zones.get(&other) == Some(zone))
+    }
+}
+
+/// The number of the partition that a key belongs to, if there are `partitions` of them.
+#[must_use]
+pub fn partition_of(key: &[u8], partitions: u16) -> u16 {
+    let bits = partitions.max(1).ilog2();
+    if bits == 0 { 0 } else { (hash::of(key) >> (64 - bits)) as u16 }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::string::ToString;
+
+    use super::*;
+    use crate::collections::Set;
+    use crate::rng::Rng;
+
+    /// Members that have stated neither a weight nor a zone.
+    fn members(ids: impl IntoIterator<Item = u64>) -> Map<NodeId, Placement> {
+        ids.into_iter().map(|id| (NodeId(id), Placement::default())).collect()
+    }
+
+    /// Checks the shares of the members, and the owners of each partition.
+    fn check(ring: &Ring, members: &Map<NodeId, Placement>) {
+        let partitions = usize::from(ring.partitions());
+        let weight = |placement: &Placement| usize::from(placement.weight);
+        let total: usize = members.values().map(weight).sum();
+        for (member, placement) in members {
+            let claimed = ring.claimants.iter().filter(|claimant| *claimant == member).count();
+            let share = partitions * weight(placement);
+            let rounded = share / total..=share.div_ceil(total);
+            assert!(rounded.contains(&claimed), "{claimed} of {partitions}, not {rounded:?}");
+        }
+        let zone = |node: &NodeId| match members[node].zone.as_str() {
+            "" => node.to_string(),
+            zone => zone.to_string(),
+        };
+        let zones: Set<String> = members.keys().map(zone).collect();
+        for partition in (0..ring.partitions()).map(PartitionId) {
+            let owners = ring.preference_list(partition, 3);
+            let different: Set<NodeId> = owners.iter().copied().collect();
+            let different_zones: Set<String> = owners.iter().map(zone).collect();
+            assert_eq!((owners.len(), different.len()), (members.len().min(3), owners.len()));
+            assert_eq!(different_zones.len(), zones.len().min(3));
+        }
+        assert_eq!(ring.lacks_zones(3), zones.len() < members.len().min(3));
+    }
+
+    #[test]
+    fn rings_stay_balanced_and_move_little_while_members_join_and_leave() {
+        for partitions in [32, 64] {
+            let mut rng = Rng::new(5);
+            let mut current = members([1]);
+            let mut ring = Ring::new(partitions, NodeId(1));
+            for _ in 0..60 {
+                let node = NodeId(rng.between(1, 8));
+                let joins = !current.contains_key(&node);
+                if joins {
+                    let weight = rng.between(1, 4) as u8;
+                    let zone = ["", "a", "b", "c"][rng.below(4) as usize].to_string();
+                    current.insert(node, Placement { weight, zone });
+                } else if current.len() > 1 {
+                    current.remove(&node);
+                }
+                let before = ring;
+                ring = before.with_members(&current);
+                check(&ring, &current);
+                for (old, new) in before.claimants.iter().zip(&ring.claimants) {
+                    let moves_for = if joins { new } else { old };
+                    assert!(
+                        old == new || *moves_for == node,
+                        "only {node} gains or loses partitions"
+                    );
+                }
+                assert_eq!(before.with_members(&current), ring);
+                assert_eq!(ring.with_members(&current), ring, "nothing is left to move");
+            }
+        }
+    }
+
+    /// The hashes of simulated runs depend on these rings.
+    #[test]
+    fn without_weights_and_zones_the_ring_is_always_the_same() {
+        let mut current = members([1]);
+        let mut ring = Ring::new(32, NodeId(1));
+        for (joins_or_leaves, expected) in [
+            (2, "21212121212121212121212121212121"),
+            (3, "23212321232131312321313123213121"),
+            (4, "23412341232431414324314123243121"),
+            (5, "23512541232435415324514123243151"),
+            (2, "33513541431435415354514143543151"),
+            (6, "36513541631435416364564163543151"),
+            (7, "36513741631475417367564163543751"),
+            (1, "36543743635475467367564763543754"),
+            (5, "36743743636473467367464763743764"),
+        ] {
+            if current.remove(&NodeId(joins_or_leaves)).is_none() {
+                current.insert(NodeId(joins_or_leaves), Placement::default());
+            }
+            ring = ring.with_members(&current);
+            let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
+            assert_eq!(claimants.collect::<String>(), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_new_member_receives_partitions() {
+        let before = Ring::new(64, NodeId(1)).with_members(&members(1..=3));
+        let after = before.with_members(&members(1..=4));
+        let moved: Vec<(&NodeId, &NodeId)> =
+            before.claimants.iter().zip(&after.claimants).filter(|(old, new)| old != new).collect();
+        assert_eq!(moved.len(), 16);
+        assert!(moved.iter().all(|(_, new)| **new == NodeId(4)));
+    }
+
+    #[test]
+    fn every_member_claims_a_partition_whatever_its_weight() {
+        let mut members = members(1..=3);
+        members.insert(NodeId(2), Placement { weight: WEIGHT_MAX, ..Placement::default() });
+        let ring = Ring::new(8, NodeId(1)).with_members(&members);
+        assert_eq!(ring.preference_list(PartitionId(0), 3).len(), 3);
+    }
+
+    #[test]
+    fn adjacent_partitions_have_different_claimants() {
+        for (nodes, partitions, at_least) in [(5, 64, 56), (5, 256, 224), (9, 256, 256)] {
+            let mut ring = Ring::new(partitions, NodeId(1));
+            for last in 2..=nodes {
+                ring = ring.with_members(&members(1..=last));
+            }
+            let lists = (0..partitions).map(|partition| {
+                let at = |step| ring.claimant(PartitionId((partition + step) % partitions));
+                at(0) != at(1) && at(1) != at(2) && at(0) != at(2)
+            });
+            let apart = lists.filter(|apart| *apart).count();
+            assert!(apart >= at_least, "{apart} of {partitions} with {nodes} nodes");
+        }
+    }
+
+    #[test]
+    fn a_stable_hash_distributes_keys_over_all_partitions() {
+        let known = ["apple", "pear", "plum"].map(|key| partition_of(key.as_bytes(), 8));
+        assert_eq!(known, [3, 7, 4], "a key never changes its partition");
+        let mut keys = [0; 8];
+        for number in 0..8_000 {
+            let key = format!("user/{number}");
+            keys[usize::from(partition_of(key.as_bytes(), 8))] += 1;
+        }
+        assert!(keys.iter().all(|count| (950..=1_050).contains(count)), "{keys:?}");
+    }
+
+    #[test]
+    fn the_top_bits_of_the_hash_determine_the_partition() {
+        assert_eq!(partition_of(b"foo", 1), 0);
+        let in_8 = partition_of(b"foo", 8);
+        assert_eq!(partition_of(b"foo", 64) >> 3, in_8);
+    }
+}

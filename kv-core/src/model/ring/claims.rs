@@ -1,0 +1,141 @@
+//! Dividing the partitions among the members.
+//!
+//! Each member claims a share that corresponds to its weight. Members that stay keep what they have claimed,
+//! up to their new share. Partitions of the same member should lie apart, so that neighbours on the ring,
+//! which store each other's keys, are different members. The same is true for members of the same zone.
+
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use super::Placement;
+use crate::collections::{self, Map};
+use crate::model::id::NodeId;
+
+/// How many partitions in a row should have different claimants, where that is possible.
+const SPREAD: usize = 3;
+
+/// Divides the partitions among these members. `before` contains the previous claimant of each partition.
+pub(super) fn divide(before: &[NodeId], members: &Map<NodeId, Placement>) -> Vec<NodeId> {
+    let staying = |claimant: &NodeId| members.contains_key(claimant).then_some(*claimant);
+    let mut claims = Claims { members, claimants: before.iter().map(staying).collect() };
+    let shares = claims.shares();
+    for (&member, &share) in &shares {
+        claims.release_excess(member, share);
+    }
+    for (&member, &share) in &shares {
+        claims.claim_free(member, share);
+    }
+    claims.claimants.into_iter().flatten().collect()
+}
+
+/// The state of a division.
+struct Claims<'a> {
+    members: &'a Map<NodeId, Placement>,
+    /// The claimant of each partition, or `None` if it is free.
+    claimants: Vec<Option<NodeId>>,
+}
+
+impl Claims<'_> {
+    /// How many partitions each member should claim: its exact share by weight, rounded down or up. Members
+    /// that would otherwise give up one more partition are rounded up first, then those with the largest
+    /// remainders.
+    fn shares(&self) -> Map<NodeId, usize> {
+        let weight = |placement: &Placement| usize::from(placement.weight.max(1));
+        let weights = self.members.iter().map(|(node, placement)| (weight(placement), *node));
+        let mut members: Vec<(usize, NodeId)> = weights.collect();
+        collections::sort(&mut members);
+        let mut total: usize = members.iter().map(|(weight, _)| *weight).sum();
+        let mut partitions = self.claimants.len();
+        let mut shares = Map::new();
+        if members.len() <= partitions {
+            // Even the smallest member gets a partition: with too few claimants, keys would lack replicas.
+            members.retain(|&(weight, node)| {
+                let is_small = partitions * weight < total;
+                if is_small {
+                    shares.insert(node, 1);
+                    partitions -= 1;
+                    total -= weight;
+                }
+                !is_small
+            });
+        }
+        let mut left = partitions;
+        for &(weight, node) in &members {
+            let share = partitions * weight / total;
+            shares.insert(node, share);
+            left -= share;
+        }
+        members.retain(|&(weight, _)| !(partitions * weight).is_multiple_of(total));
+        collections::sort_by_key(&mut members, |&(weight, node)| {
+            let (claimed, remainder) = (self.count(node), partitions * weight % total);
+            (claimed <= shares[&node], Reverse(remainder), Reverse(claimed), node)
+        });
+        for (_, node) in members.into_iter().take(left) {
+            *shares.entry(node).or_default() += 1;
+        }
+        shares
+    }
+
+    /// Takes partitions from a member above its share. Those close to another partition of the same member or
+    /// zone go first, because they put replicas on fewer nodes. Among these, the ones furthest from any free
+    /// partition go first, so that the partitions of a new member lie apart.
+    fn release_excess(&mut self, member: NodeId, share: usize) {
+        while self.count(member) > share {
+            let own = (0..self.claimants.len()).filter(|&at| self.claimants[at] == Some(member));
+            let closest = own.min_by_key(|&at| {
+                let (to_own, to_zone) = self.distances(at, member);
+                let to_free = self.distance(at, |claimant| claimant.is_none());
+                (to_own.min(SPREAD), to_zone.min(SPREAD), Reverse(to_free), at)
+            });
+            let Some(at) = closest else { break };
+            self.claimants[at] = None;
+        }
+    }
+
+    /// Gives free partitions to a member below its share: those furthest from its other ones. Where these are
+    /// far enough, the distance from other members of its zone decides.
+    fn claim_free(&mut self, member: NodeId, share: usize) {
+        while self.count(member) < share {
+            let free = (0..self.claimants.len()).filter(|&at| self.claimants[at].is_none());
+            let furthest = free.max_by_key(|&at| {
+                let (to_own, to_zone) = self.distances(at, member);
+                (to_own.min(SPREAD), to_zone, to_own, Reverse(at))
+            });
+            let Some(at) = furthest else { break };
+            self.claimants[at] = Some(member);
+        }
+    }
+
+    fn count(&self, member: NodeId) -> usize {
+        self.claimants.iter().filter(|claimant| **claimant == Some(member)).count()
+    }
+
+    /// The distances from a partition to the nearest other one of the member, and of its zone.
+    fn distances(&self, at: usize, member: NodeId) -> (usize, usize) {
+        let to_own = self.distance(at, |claimant| claimant == Some(member));
+        let zone = self.zone(member);
+        if zone.is_none() {
+            return (to_own, to_own);
+        }
+        let is_in_zone =
+            |claimant: Option<NodeId>| claimant.and_then(|node| self.zone(node)) == zone;
+        (to_own, self.distance(at, is_in_zone))
+    }
+
+    /// The number of steps from a partition to the nearest other one with such a claimant, in either
+    /// direction.
+    fn distance(&self, at: usize, is_such: impl Fn(Option<NodeId>) -> bool) -> usize {
+        let partitions = self.claimants.len();
+        (1..=partitions / 2)
+            .find(|step| {
+                is_such(self.claimants[(at + step) % partitions])
+                    || is_such(self.claimants[(at + partitions - step) % partitions])
+            })
+            .unwrap_or(partitions)
+    }
+
+    fn zone(&self, member: NodeId) -> Option<&str> {
+        let zone = self.members.get(&member).map(|placement| placement.zone.as_str());
+        zone.filter(|zone| !zone.is_empty())
+    }
+}

@@ -1,0 +1,314 @@
+//! The layout of a cluster: its members, the owners of each partition, and a move in progress.
+//!
+//! A [`Layout`] is plain data with an epoch. Only the [`crate::cluster`] machine creates new ones; all
+//! others read them. A change of owners is a [`Move`] in two stages. A stage ends when every member has
+//! reported that it knows the epoch and has done its part:
+//!
+//! | stage | writes need a quorum of | reads count | a member reports when |
+//! | --- | --- | --- | --- |
+//! | [`Stage::Copy`] | old and new owners | old owners | it has handed over its objects |
+//! | [`Stage::Switch`] | old and new owners | new owners | it knows the epoch |
+//!
+//! Writes always reach the owners that reads count one epoch earlier or later, so nodes that are one epoch
+//! apart never miss each other's quorums. A replica refuses messages from an epoch before its own.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::{PARTITIONS, Placement, Ring};
+use crate::collections::{Map, Set};
+use crate::hash;
+use crate::model::auth::Auth;
+use crate::model::id::{
+    ClusterId, Epoch, GroupId, Incarnation, Index, NodeId, PartitionId, Replica, ShardId,
+};
+use crate::model::settings::Setting;
+
+/// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
+const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);
+
+/// A member of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its name, chosen by whoever started it and unique in the cluster.
+    pub name: String,
+    /// The data folder with which it was admitted. The same name with another folder is another member.
+    pub incarnation: Incarnation,
+    /// The address at which other nodes reach it, as `HOST:PORT`.
+    pub address: String,
+    /// The epoch in which it was admitted.
+    pub since: Epoch,
+    /// Whether it is being removed. It stays a member until everything it holds has arrived elsewhere.
+    pub leaving: bool,
+    /// Its weight and its zone.
+    pub placement: Placement,
+}
+
+/// The stages of a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stage {
+    /// Members hand their objects over to the new owners.
+    Copy,
+    /// The new owners have every object, and reads switch over to them.
+    Switch,
+}
+
+/// A move of partitions to new owners.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Move {
+    /// The ring before the move.
+    pub ring: Ring,
+    /// The number of replicas before the move.
+    pub replicas: u64,
+    /// The [`Layout::ring_epoch`] of the ring before the move.
+    pub ring_epoch: Epoch,
+    /// The current stage.
+    pub stage: Stage,
+    /// The epoch in which this stage began. Members name it in their reports.
+    pub since: Epoch,
+    /// The members that have done their part of this stage.
+    pub done: Set<NodeId>,
+}
+
+/// The members of a cluster and what each of them owns, as of one epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    /// The cluster that the layout describes.
+    pub cluster: ClusterId,
+    /// The version of the layout. A greater epoch replaces a smaller one.
+    pub epoch: Epoch,
+    /// The entry in the log of the metadata group that produced this layout. Entries that only note a
+    /// report of a member leave the epoch as it is.
+    pub at: Index,
+    /// The node that founded the cluster. It has no special rights.
+    pub founder: NodeId,
+    /// All members, including those that are being removed.
+    pub members: Map<NodeId, Member>,
+    /// N: how many nodes store each key.
+    pub replicas: u64,
+    /// The member that claims each partition.
+    pub ring: Ring,
+    /// The epoch in which members began to fill this ring. A member admitted later does not hold its
+    /// part yet.
+    pub ring_epoch: Epoch,
+    /// The move in progress, if there is one.
+    pub moving: Option<Move>,
+    /// The shards of the strong keyspace, in the order of their ids. Their number never changes.
+    pub shards: Vec<Shard>,
+    /// The users and roles of the cluster.
+    pub auth: Arc<Auth>,
+}
+
+/// A shard of the strong keyspace: an equal part of the hash space, replicated by its own Raft group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// The members that are assigned the shard, and should vote in its group. The leader changes the group
+    /// accordingly.
+    pub replicas: Set<NodeId>,
+    /// The epoch in which this placement was decided.
+    pub since: Epoch,
+    /// Whether the leader has reported that exactly these members vote. Until then, the shard may still
+    /// need its previous replicas.
+    pub settled: bool,
+}
+
+/// The index that stands for the founding of a cluster and of its shards. No log contains this entry, so a
+/// node that joins cannot apply a log from its beginning, and installs a snapshot instead.
+pub const FOUNDED_AT: Index = Index(1);
+
+/// The range for the number of shards of a cluster.
+pub const SHARDS: core::ops::RangeInclusive<u32> = 1..=1_024;
+
+impl ShardId {
+    /// The Raft group of the shard. Group 0 is the metadata group.
+    #[must_use]
+    pub const fn group(self) -> GroupId {
+        GroupId(self.0 as u64 + 1)
+    }
+
+    /// The shard that a Raft group replicates, or `None` for the metadata group.
+    #[must_use]
+    pub fn of_group(group: GroupId) -> Option<Self> {
+        u32::try_from(group.0.checked_sub(1)?).ok().map(Self)
+    }
+}
+
+impl Layout {
+    /// The owners of a partition. The first is the preferred coordinator of its writes.
+    #[must_use]
+    pub fn owners(&self, partition: PartitionId) -> Vec<NodeId> {
+        let mut owners = self.ring.preference_list(partition, self.replicas);
+        owners.retain(|node| self.members.contains_key(node));
+        owners
+    }
+
+    /// The owners that a partition is moving away from, or `None` if they are the same as [`Self::owners`].
+    /// Nodes that have left the cluster or lost their data folder since then are not among them.
+    #[must_use]
+    pub fn old_owners(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
+        let moving = self.moving.as_ref()?;
+        let mut old = moving.ring.preference_list(partition, moving.replicas);
+        old.retain(|node| self.holds_since(*node, moving.ring_epoch));
+        let new = self.owners(partition);
+        let same = old.len() == new.len() && old.iter().all(|node| new.contains(node));
+        (!same && !old.is_empty()).then_some(old)
+    }
+
+    /// The nodes whose answers count for a read of a partition.
+    #[must_use]
+    pub fn readers(&self, partition: PartitionId) -> Vec<NodeId> {
+        let copying = self.moving.as_ref().is_some_and(|moving| moving.stage == Stage::Copy);
+        if copying && let Some(old) = self.old_owners(partition) {
+            return old;
+        }
+        self.filled_owners(partition)
+    }
+
+    /// While a partition moves, the owners that writes need but reads do not count in this stage. Nodes
+    /// may be one stage apart, and another one may count these. So what a read returns must be on a
+    /// quorum of them, too.
+    #[must_use]
+    pub fn other_readers(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
+        let old = self.old_owners(partition)?;
+        match self.moving.as_ref()?.stage {
+            Stage::Copy => Some(self.filled_owners(partition)),
+            Stage::Switch => Some(old),
+        }
+    }
+
+    /// The owners that hold their part of the ring, or are just receiving it. An owner whose data folder
+    /// was replaced later is written to, but its answers do not count.
+    #[must_use]
+    pub fn filled_owners(&self, partition: PartitionId) -> Vec<NodeId> {
+        let mut owners = self.ring.preference_list(partition, self.replicas);
+        owners.retain(|node| self.holds_since(*node, self.ring_epoch));
+        owners
+    }
+
+    /// All nodes that a write in a partition is sent to.
+    #[must_use]
+    pub fn writers(&self, partition: PartitionId) -> Vec<NodeId> {
+        let mut all = self.owners(partition);
+        for node in self.old_owners(partition).unwrap_or_default() {
+            if !all.contains(&node) {
+                all.push(node);
+            }
+        }
+        all
+    }
+
+    /// How many of [`Self::readers`] must answer a read with these quorums. While a move reduces the
+    /// number of replicas, reads count the larger set of old owners, and more of them must answer to
+    /// overlap with every write.
+    #[must_use]
+    pub fn read_need(&self, read_quorum: u64, write_quorum: u64) -> u64 {
+        let copying = self.moving.as_ref().filter(|moving| moving.stage == Stage::Copy);
+        let before = copying.map_or(0, |moving| moving.replicas);
+        let overlap = read_quorum + write_quorum > self.replicas;
+        if overlap && before > self.replicas {
+            read_quorum.max((before + 1).saturating_sub(write_quorum))
+        } else {
+            read_quorum
+        }
+    }
+
+    /// Whether a member was admitted by this epoch, so that it holds its part of the ring of that time.
+    fn holds_since(&self, node: NodeId, epoch: Epoch) -> bool {
+        self.members.get(&node).is_some_and(|member| member.since <= epoch)
+    }
+
+    /// Whether this node, with this data folder, is a member.
+    #[must_use]
+    pub fn is_member(&self, node: NodeId, incarnation: Incarnation) -> bool {
+        self.members.get(&node).is_some_and(|member| member.incarnation == incarnation)
+    }
+
+    /// The members that are not being removed.
+    pub fn staying(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.members.iter().filter(|(_, member)| !member.leaving).map(|(node, _)| *node)
+    }
+
+    /// The members that are being removed.
+    pub fn leaving(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.members.iter().filter(|(_, member)| member.leaving).map(|(node, _)| *node)
+    }
+
+    /// What would be lost if a member vanished now and only these nodes could be reached: the number of
+    /// partitions that nobody could read, and the number of shards without a majority of their replicas.
+    #[must_use]
+    pub fn lost_without(&self, node: NodeId, reachable: &Set<NodeId>) -> (u64, u64) {
+        let is_available = |other: &NodeId| *other != node && reachable.contains(other);
+        let partitions = (0..self.ring.partitions()).map(PartitionId).filter(|partition| {
+            let readers = self.readers(*partition);
+            readers.contains(&node) && !readers.iter().any(is_available)
+        });
+        let shards = self.shards.iter().filter(|shard| {
+            let up = shard.replicas.iter().filter(|other| is_available(other)).count();
+            shard.replicas.contains(&node) && up <= shard.replicas.len() / 2
+        });
+        (partitions.count() as u64, shards.count() as u64)
+    }
+
+    /// Whether all partitions and shards have reached their place, so that every key has its full number
+    /// of copies on members that stay.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.moving.is_none() && self.unsettled().is_none()
+    }
+
+    /// The shard of a key in the strong keyspace, or `None` if there are no shards.
+    #[must_use]
+    pub fn shard_of(&self, key: &[u8]) -> Option<ShardId> {
+        let shards = u128::try_from(self.shards.len()).ok().filter(|shards| *shards > 0)?;
+        Some(ShardId(((u128::from(hash::of(key)) * shards) >> 64) as u32))
+    }
+
+    /// The members that are assigned a shard. There are none if the shard does not exist.
+    pub fn holders(&self, shard: ShardId) -> impl Iterator<Item = NodeId> + '_ {
+        let shard = self.shards.get(shard.0 as usize);
+        shard.into_iter().flat_map(|shard| &shard.replicas).copied()
+    }
+
+    /// Like [`Self::holders`], with the data folder of each member.
+    #[must_use]
+    pub fn replicas_of(&self, shard: ShardId) -> Set<Replica> {
+        let replica = |node: NodeId| {
+            let member = self.members.get(&node)?;
+            Some(Replica { node, incarnation: member.incarnation })
+        };
+        self.holders(shard).filter_map(replica).collect()
+    }
+
+    /// The first shard that has not reached its placement, if there is one.
+    #[must_use]
+    pub fn unsettled(&self) -> Option<ShardId> {
+        let number = self.shards.iter().position(|shard| !shard.settled)?;
+        u32::try_from(number).ok().map(ShardId)
+    }
+
+    /// The name of a member, or the id of a node that is not a member.
+    #[must_use]
+    pub fn name_of(&self, node: NodeId) -> String {
+        use alloc::string::ToString;
+        self.members.get(&node).map_or_else(|| node.to_string(), |member| member.name.clone())
+    }
+
+    /// Whether the layout is consistent. A layout from another node is checked before it is used.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        let rings = [Some(&self.ring), self.moving.as_ref().map(|moving| &moving.ring)];
+        let is_valid = |ring: &Ring| {
+            ring.partitions().is_power_of_two()
+                && PARTITIONS.contains(&ring.partitions())
+                && ring.partitions() == self.ring.partitions()
+        };
+        rings.into_iter().flatten().all(is_valid)
+            && self.epoch <= EPOCH_MAX
+            && Setting::Replicas.check(self.replicas).is_ok()
+            && !self.members.is_empty()
+            && SHARDS.contains(&(self.shards.len() as u32))
+    }
+}

@@ -1,0 +1,544 @@
+//! The table of live settings, and the document through which nodes agree on their values.
+//!
+//! [`TABLE`] defines the name, range, default, unit, meaning and trade-off of each setting. Validation,
+//! the sliders of the page, the CLI, `/config` and its documentation are all derived from it.
+//! [`Settings`] is one consistent set of values, which a request pins when it starts.
+//! [`SettingsDocument`] is what nodes exchange: the value, stamp and author of each changed setting.
+//! Documents merge by the greater (stamp, author), so every order of delivery ends in the same values.
+//!
+//! `replicas` is in the table but not in the document. It decides ownership, so only a command of the
+//! cluster changes it. Left out: settings of a single keyspace or node.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec;
+use crate::collections::Map;
+use crate::hash;
+use crate::model::id::NodeId;
+use crate::model::time::{Micros, Stamp};
+
+/// A live setting. Its discriminant is its index in [`TABLE`] and its encoding on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Setting {
+    /// N: how many nodes store each key.
+    Replicas,
+    /// R: how many replicas must answer a read.
+    ReadQuorum,
+    /// W: how many replicas must confirm a write.
+    WriteQuorum,
+    /// Whether a read waits until a read quorum holds what it returns.
+    BlockingReadRepair,
+    /// How long a request may take, in milliseconds.
+    RequestTimeoutMs,
+    /// How often a node gossips, in milliseconds.
+    GossipIntervalMs,
+    /// The non-renewal allowed time: after this many milliseconds of silence, a node is suspected.
+    GossipAllowedMs,
+    /// How many \[server:version\] pairs a version vector keeps.
+    ClockThreshold,
+    /// The maximum size of a value, in bytes.
+    ValueBytesMax,
+    /// How long a replica of a Raft group waits for its leader before it stands for election, in
+    /// milliseconds.
+    ElectionTimeoutMs,
+    /// How often the leader of a Raft group sends heartbeats, in milliseconds.
+    RaftHeartbeatMs,
+    /// Whether a node keeps the writes that another owner misses, and delivers them when it returns.
+    HintedHandoff,
+    /// Whether other nodes stand in for owners that are down.
+    SloppyQuorum,
+    /// How often a node compares its copies with those of another owner, in milliseconds.
+    AntiEntropyIntervalMs,
+    /// The number of buckets in the Merkle tree of a partition.
+    MerkleBuckets,
+    /// Whether reads repair the stale replicas that they find.
+    ReadRepair,
+}
+
+/// The values that a setting accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A whole number in a range, both ends included.
+    Number {
+        /// The smallest value.
+        min: u64,
+        /// The greatest value.
+        max: u64,
+    },
+    /// A power of two in a range, both ends included.
+    PowerOfTwo {
+        /// The smallest value.
+        min: u64,
+        /// The greatest value.
+        max: u64,
+    },
+    /// Off (0) or on (1).
+    Switch,
+}
+
+/// The definition of a setting: one row of [`TABLE`].
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// The setting that the row defines.
+    pub setting: Setting,
+    /// Its name in the CLI, the API and messages.
+    pub name: &'static str,
+    /// The values that it accepts.
+    pub kind: Kind,
+    /// Its value until somebody changes it.
+    pub default: u64,
+    /// Its unit; empty if it has none.
+    pub unit: &'static str,
+    /// What it does, for people.
+    pub meaning: &'static str,
+    /// What a greater value gains and costs.
+    pub trade_off: &'static str,
+}
+
+/// All settings, each at the index of its discriminant.
+pub const TABLE: [Spec; 16] = [
+    Spec {
+        setting: Setting::Replicas,
+        name: "replicas",
+        kind: Kind::Number { min: 1, max: 9 },
+        default: 3,
+        unit: "nodes",
+        meaning: "N: how many nodes store each key.",
+        trade_off: "More copies survive more failures, but need more disk space and more messages \
+             per write.",
+    },
+    Spec {
+        setting: Setting::ReadQuorum,
+        name: "read_quorum",
+        kind: Kind::Number { min: 1, max: 9 },
+        default: 2,
+        unit: "nodes",
+        meaning: "R: how many replicas must answer a read.",
+        trade_off: "If R + W > N, a read sees the latest acknowledged write. With a smaller R, \
+             reads are faster and work with more nodes down.",
+    },
+    Spec {
+        setting: Setting::WriteQuorum,
+        name: "write_quorum",
+        kind: Kind::Number { min: 1, max: 9 },
+        default: 2,
+        unit: "nodes",
+        meaning: "W: how many nodes must have a write on disk before it is acknowledged.",
+        trade_off: "With a larger W, fewer writes are lost when disks fail. With a smaller W, \
+             writes are faster and work with more nodes down.",
+    },
+    Spec {
+        setting: Setting::BlockingReadRepair,
+        name: "blocking_read_repair",
+        kind: Kind::Switch,
+        default: 1,
+        unit: "",
+        meaning: "Whether read repair comes before the answer: a read that finds stale replicas \
+             first repairs enough of them for a quorum.",
+        trade_off: "If it is on, a read never returns less than an earlier one, as long as R is a \
+             majority of N and at least W. If it is off, the first read after a failure is faster.",
+    },
+    Spec {
+        setting: Setting::RequestTimeoutMs,
+        name: "request_timeout_ms",
+        kind: Kind::Number { min: 10, max: 60_000 },
+        default: 2_000,
+        unit: "ms",
+        meaning: "How long a request waits for its quorum.",
+        trade_off: "A longer timeout tolerates slower nodes. With a shorter one, clients learn of \
+             a failure sooner.",
+    },
+    Spec {
+        setting: Setting::GossipIntervalMs,
+        name: "gossip_interval_ms",
+        kind: Kind::Number { min: 20, max: 60_000 },
+        default: 500,
+        unit: "ms",
+        meaning: "How often each node sends the latest heartbeats to a few others.",
+        trade_off: "With a shorter interval, failures are detected and settings spread sooner, but \
+             more messages are sent.",
+    },
+    Spec {
+        setting: Setting::GossipAllowedMs,
+        name: "gossip_allowed_ms",
+        kind: Kind::Number { min: 100, max: 600_000 },
+        default: 2_500,
+        unit: "ms",
+        meaning: "The non-renewal allowed time: a node whose heartbeat has not increased for this \
+             long is suspected.",
+        trade_off: "With a longer time, fewer healthy nodes are suspected. With a shorter one, \
+             dead nodes are detected sooner.",
+    },
+    Spec {
+        setting: Setting::ClockThreshold,
+        name: "clock_threshold",
+        kind: Kind::Number { min: 3, max: 256 },
+        default: 16,
+        unit: "pairs",
+        meaning: "How many [server:version] pairs a version vector keeps when a client writes. The \
+             oldest are dropped first.",
+        trade_off: "More pairs distinguish concurrent writes for longer. Fewer pairs take less \
+             space, but a replaced value may reappear as a sibling.",
+    },
+    Spec {
+        setting: Setting::ValueBytesMax,
+        name: "value_bytes_max",
+        kind: Kind::Number { min: 1, max: 64 << 20 },
+        default: 8 << 20,
+        unit: "bytes",
+        meaning: "The maximum size of a value.",
+        trade_off: "A higher limit accepts larger values, but each of them delays other messages \
+             and writes for longer.",
+    },
+    Spec {
+        setting: Setting::ElectionTimeoutMs,
+        name: "election_timeout_ms",
+        kind: Kind::Number { min: 100, max: 60_000 },
+        default: 1_000,
+        unit: "ms",
+        meaning: "How long a replica waits for its leader before it starts an election. Each \
+             replica waits for a random time between one and two times this long.",
+        trade_off: "A longer timeout tolerates slow links and busy nodes. With a shorter one, a \
+             dead leader is replaced sooner.",
+    },
+    Spec {
+        setting: Setting::RaftHeartbeatMs,
+        name: "raft_heartbeat_ms",
+        kind: Kind::Number { min: 10, max: 10_000 },
+        default: 100,
+        unit: "ms",
+        meaning: "How often a leader sends heartbeats to its followers.",
+        trade_off: "With a shorter interval, lost messages are noticed sooner, but more messages \
+             are sent. It must be well below the election timeout.",
+    },
+    Spec {
+        setting: Setting::HintedHandoff,
+        name: "hinted_handoff",
+        kind: Kind::Switch,
+        default: 1,
+        unit: "",
+        meaning: "Whether nodes remember the writes that an unreachable owner misses, and send them \
+             as soon as it returns.",
+        trade_off: "If it is off, a node that was down gets these writes only through read repair \
+             or anti-entropy, which takes longer.",
+    },
+    Spec {
+        setting: Setting::SloppyQuorum,
+        name: "sloppy_quorum",
+        kind: Kind::Switch,
+        default: 0,
+        unit: "",
+        meaning: "Whether other nodes stand in for owners that are down, and count for R and W. \
+             They hand the writes over when the owners return.",
+        trade_off: "If it is on, a key stays writable with most of its owners down, but a read may \
+             miss the latest write even if R + W > N.",
+    },
+    Spec {
+        setting: Setting::AntiEntropyIntervalMs,
+        name: "anti_entropy_interval_ms",
+        kind: Kind::Number { min: 100, max: 3_600_000 },
+        default: 10_000,
+        unit: "ms",
+        meaning: "How often each node compares its copies with those of another owner, and repairs \
+             what differs.",
+        trade_off: "With a shorter interval, missed writes are repaired and deleted keys removed \
+             sooner, but more messages are sent.",
+    },
+    Spec {
+        setting: Setting::MerkleBuckets,
+        name: "merkle_buckets",
+        kind: Kind::PowerOfTwo { min: 1, max: 1_024 },
+        default: 256,
+        unit: "buckets",
+        meaning: "Into how many buckets the keys of a partition are divided for comparison.",
+        trade_off: "With more buckets, fewer keys have to be compared when a difference is found, \
+             but the message with the hashes of the buckets is larger.",
+    },
+    Spec {
+        setting: Setting::ReadRepair,
+        name: "read_repair",
+        kind: Kind::Switch,
+        default: 1,
+        unit: "",
+        meaning: "Whether reads repair the stale replicas that they find.",
+        trade_off: "If it is off, reads send fewer messages, but stale replicas wait for \
+             anti-entropy, and a read may return less than an earlier one.",
+    },
+];
+
+impl Setting {
+    /// The definition of this setting.
+    #[must_use]
+    pub fn spec(self) -> &'static Spec {
+        &TABLE[self as usize]
+    }
+
+    /// The setting with this name.
+    #[must_use]
+    pub fn of_name(name: &str) -> Option<Self> {
+        TABLE.iter().find(|spec| spec.name == name).map(|spec| spec.setting)
+    }
+
+    /// Checks that the setting accepts a value. The error says which values it accepts.
+    pub fn check(self, value: u64) -> Result<(), String> {
+        let spec = self.spec();
+        match spec.kind {
+            Kind::Number { min, max } if (min..=max).contains(&value) => Ok(()),
+            Kind::Number { min, max } => Err(format!(
+                "{} must be a whole number from {min} to {max}, not {value}; nothing was changed",
+                spec.name
+            )),
+            Kind::PowerOfTwo { min, max }
+                if value.is_power_of_two() && (min..=max).contains(&value) =>
+            {
+                Ok(())
+            }
+            Kind::PowerOfTwo { min, max } => Err(format!(
+                "{} must be a power of two from {min} to {max}, not {value}; nothing was changed",
+                spec.name
+            )),
+            Kind::Switch if value <= 1 => Ok(()),
+            Kind::Switch => {
+                Err(format!("{} must be true or false; nothing was changed", spec.name))
+            }
+        }
+    }
+}
+
+/// One consistent set of values for all settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings([u64; TABLE.len()]);
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self(TABLE.map(|spec| spec.default))
+    }
+}
+
+impl Settings {
+    /// The value of a setting.
+    #[must_use]
+    pub fn get(&self, setting: Setting) -> u64 {
+        self.0[setting as usize]
+    }
+
+    /// The value of a setting in milliseconds, as a duration.
+    #[must_use]
+    pub fn span(&self, setting: Setting) -> Micros {
+        Micros::from_millis(self.get(setting))
+    }
+
+    /// Whether a switch is on.
+    #[must_use]
+    pub fn is_on(&self, setting: Setting) -> bool {
+        self.get(setting) != 0
+    }
+
+    /// Returns these values with some of them changed, if the whole set is then valid. The error says
+    /// what is wrong; there is no partial change.
+    pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Self, String> {
+        let mut changed = self.clone();
+        for &(setting, value) in changes {
+            setting.check(value)?;
+            changed.0[setting as usize] = value;
+        }
+        changed.check_combination()?;
+        Ok(changed)
+    }
+
+    /// Checks the rules that involve more than one setting.
+    fn check_combination(&self) -> Result<(), String> {
+        let replicas = self.get(Setting::Replicas);
+        for quorum in [Setting::ReadQuorum, Setting::WriteQuorum] {
+            if self.get(quorum) > replicas {
+                return Err(format!(
+                    "{} ({}) cannot exceed replicas ({replicas}); nothing was changed. Lower it or \
+                     raise replicas in the same change",
+                    quorum.spec().name,
+                    self.get(quorum)
+                ));
+            }
+        }
+        if self.get(Setting::ClockThreshold) < replicas + 2 {
+            return Err(format!(
+                "clock_threshold must be at least replicas + 2 = {}; nothing was changed",
+                replicas + 2
+            ));
+        }
+        if self.get(Setting::ElectionTimeoutMs) < 5 * self.get(Setting::RaftHeartbeatMs) {
+            return Err(String::from(
+                "election_timeout_ms must be at least five times raft_heartbeat_ms, or one lost \
+                 message could depose a leader; nothing was changed",
+            ));
+        }
+        if self.get(Setting::GossipAllowedMs) < 2 * self.get(Setting::GossipIntervalMs) {
+            return Err(String::from(
+                "gossip_allowed_ms must be at least twice gossip_interval_ms, or healthy nodes \
+                 would be suspected; nothing was changed",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A value that somebody chose for a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Choice {
+    /// When it was chosen.
+    pub stamp: Stamp,
+    /// The node on which it was chosen.
+    pub author: NodeId,
+    /// The chosen value.
+    pub value: u64,
+}
+
+/// The choices made in the whole cluster, as far as one node knows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsDocument(Map<Setting, Choice>);
+
+impl SettingsDocument {
+    /// Records choices made on this node. Each gets a later stamp than the choice that it replaces, even
+    /// if that one came from a node whose clock was ahead. [`Setting::Replicas`] is ignored.
+    pub fn choose(&mut self, changes: &[(Setting, u64)], stamp: Stamp, author: NodeId) {
+        for &(setting, value) in changes {
+            if setting != Setting::Replicas {
+                let before = self.0.get(&setting).map(|choice| choice.stamp.next());
+                let stamp = before.map_or(stamp, |before| stamp.max(before));
+                self.0.insert(setting, Choice { stamp, author, value });
+            }
+        }
+    }
+
+    /// Merges the choices of another node: for each setting, the later one stays. Ignores values outside
+    /// the setting's range and stamps after [`Stamp::LATEST`]. Returns the settings that changed.
+    pub fn merge(&mut self, other: &Self) -> Vec<Setting> {
+        let mut changed = Vec::new();
+        for (&setting, choice) in &other.0 {
+            let later = self.0.get(&setting).is_none_or(|own| choice > own);
+            let valid = choice.stamp <= Stamp::LATEST && setting.check(choice.value).is_ok();
+            if later && valid && setting != Setting::Replicas {
+                self.0.insert(setting, *choice);
+                changed.push(setting);
+            }
+        }
+        changed
+    }
+
+    /// The latest choice for a setting, or `None` if it was never changed.
+    #[must_use]
+    pub fn choice(&self, setting: Setting) -> Option<&Choice> {
+        self.0.get(&setting)
+    }
+
+    /// The latest stamp among all choices.
+    #[must_use]
+    pub fn latest(&self) -> Stamp {
+        self.0.values().map(|choice| choice.stamp).max().unwrap_or_default()
+    }
+
+    /// A hash that tells whether two nodes know the same choices.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        hash::of(&codec::encode(self))
+    }
+
+    /// The values that follow from the choices, in a cluster with this many replicas.
+    ///
+    /// Choices made independently may not fit together, such as R on one node and N on another. Every
+    /// node then replaces the offending value by the nearest one that fits, by the same rule.
+    #[must_use]
+    pub fn values(&self, replicas: u64) -> Settings {
+        let mut values = Settings::default();
+        for (&setting, choice) in &self.0 {
+            values.0[setting as usize] = choice.value;
+        }
+        values.0[Setting::Replicas as usize] = replicas;
+        let mut clamp = |setting: Setting, min: u64, max: u64| {
+            let value = &mut values.0[setting as usize];
+            *value = (*value).max(min).min(max);
+        };
+        clamp(Setting::ReadQuorum, 1, replicas);
+        clamp(Setting::WriteQuorum, 1, replicas);
+        clamp(Setting::ClockThreshold, replicas + 2, u64::MAX);
+        let interval = values.get(Setting::GossipIntervalMs);
+        let heartbeat = values.get(Setting::RaftHeartbeatMs);
+        let mut at_least = |setting: Setting, min: u64| {
+            let value = &mut values.0[setting as usize];
+            *value = (*value).max(min);
+        };
+        at_least(Setting::GossipAllowedMs, 2 * interval);
+        at_least(Setting::ElectionTimeoutMs, 5 * heartbeat);
+        values
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_setting_has_its_row_and_a_valid_default() {
+        for (index, spec) in TABLE.iter().enumerate() {
+            assert_eq!(spec.setting as usize, index, "{}", spec.name);
+            assert_eq!(spec.setting.check(spec.default), Ok(()));
+            assert_eq!(Setting::of_name(spec.name), Some(spec.setting));
+        }
+        assert_eq!(Settings::default().check_combination(), Ok(()));
+    }
+
+    #[test]
+    fn invalid_values_are_rejected_with_a_reason() {
+        let settings = Settings::default();
+        let error = settings.with(&[(Setting::ReadQuorum, 4)]).unwrap_err();
+        assert!(error.contains("read_quorum (4) cannot exceed replicas (3)"), "{error}");
+        let error = settings.with(&[(Setting::GossipIntervalMs, 5)]).unwrap_err();
+        assert!(error.contains("from 20 to 60000"), "{error}");
+        let both = [(Setting::ReadQuorum, 4), (Setting::Replicas, 5)];
+        assert!(settings.with(&both).is_ok());
+    }
+
+    #[test]
+    fn documents_merge_to_the_same_values_in_any_order() {
+        let mut left = SettingsDocument::default();
+        left.choose(&[(Setting::ReadQuorum, 1)], Stamp(5), NodeId(1));
+        let mut right = SettingsDocument::default();
+        right.choose(&[(Setting::ReadQuorum, 3)], Stamp(5), NodeId(2));
+        right.choose(&[(Setting::WriteQuorum, 1)], Stamp(4), NodeId(2));
+        let (mut a, mut b) = (left.clone(), right.clone());
+        assert_eq!(a.merge(&right).len(), 2);
+        assert_eq!(b.merge(&left).len(), 0);
+        assert_eq!(a, b);
+        assert_eq!(a.digest(), b.digest());
+        assert_eq!(a.values(3).get(Setting::ReadQuorum), 3);
+    }
+
+    #[test]
+    fn conflicting_choices_are_adjusted_to_valid_values() {
+        let mut document = SettingsDocument::default();
+        document.choose(&[(Setting::ReadQuorum, 3)], Stamp(1), NodeId(1));
+        assert_eq!(document.values(2).get(Setting::ReadQuorum), 2);
+        assert_eq!(document.values(3).get(Setting::ReadQuorum), 3);
+        let mut other = SettingsDocument::default();
+        other.choose(&[(Setting::RaftHeartbeatMs, 200)], Stamp(1), NodeId(2));
+        document.choose(&[(Setting::ElectionTimeoutMs, 500)], Stamp(1), NodeId(1));
+        document.merge(&other);
+        assert_eq!(document.values(3).check_combination(), Ok(()));
+    }
+
+    #[test]
+    fn a_new_choice_replaces_one_made_by_a_clock_that_was_ahead() {
+        let mut ahead = SettingsDocument::default();
+        ahead.choose(&[(Setting::ReadQuorum, 1)], Stamp(9_000), NodeId(9));
+        let mut here = ahead.clone();
+        here.choose(&[(Setting::ReadQuorum, 2)], Stamp(5), NodeId(1));
+        ahead.merge(&here);
+        assert_eq!(ahead.values(3).get(Setting::ReadQuorum), 2);
+        let mut forged = SettingsDocument::default();
+        forged.choose(&[(Setting::ReadQuorum, 3)], Stamp(u64::MAX), NodeId(9));
+        assert_eq!(here.merge(&forged), []);
+    }
+}

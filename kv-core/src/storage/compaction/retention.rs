@@ -1,0 +1,93 @@
+//! Decides which versions a flush or compaction must keep.
+
+use alloc::vec::Vec;
+
+use super::super::memtable::Version;
+use super::super::range_tombstones::Ranges;
+
+/// Examines versions in order, and keeps those that the latest state or a snapshot shows.
+pub(super) struct Retain {
+    snapshots: Vec<u64>,
+    ranges: Ranges,
+    /// Whether no older versions of these keys exist outside the inputs.
+    last: bool,
+    key: Vec<u8>,
+    /// The stripe of the previous version, if it had the same key.
+    stripe: Option<usize>,
+}
+
+impl Retain {
+    /// `snapshots` must be ascending. `ranges` are the removed ranges of all inputs.
+    pub(super) fn new(snapshots: Vec<u64>, ranges: Ranges, last: bool) -> Self {
+        Self { snapshots, ranges, last, key: Vec::new(), stripe: None }
+    }
+
+    /// Returns the version in the form in which it must be kept, or `None` if it can be dropped.
+    pub(super) fn keep<'a>(&mut self, version: Version<'a>) -> Option<Version<'a>> {
+        // Snapshots divide the revisions into stripes. A reader that can see any version of a stripe reads
+        // at the snapshot that ends the stripe, or later. It therefore sees the newest version of the
+        // stripe or a newer one.
+        let stripe = self.snapshots.partition_point(|snapshot| *snapshot < version.revision);
+        if self.key == version.key {
+            if self.stripe == Some(stripe) {
+                return None;
+            }
+        } else {
+            self.key.clear();
+            self.key.extend_from_slice(version.key);
+        }
+        self.stripe = Some(stripe);
+        let read_at = self.snapshots.get(stripe).copied().unwrap_or(u64::MAX);
+        if !self.ranges.is_empty() && version.revision < self.ranges.covering(version.key, read_at)
+        {
+            // A removed range hides the version from all readers. The range itself is kept as long as it is
+            // needed.
+            return None;
+        }
+        if self.last && stripe == 0 {
+            // All readers see this version or a newer one, and no older one exists. A removal is therefore
+            // no longer needed, and the revision of a value no longer matters.
+            return version.value.is_some().then_some(Version { revision: 0, ..version });
+        }
+        Some(version)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kept(
+        snapshots: &[u64],
+        last: bool,
+        versions: &[(&str, u64, Option<&str>)],
+    ) -> Vec<(u64, bool)> {
+        let mut retain = Retain::new(snapshots.to_vec(), Ranges::default(), last);
+        versions
+            .iter()
+            .filter_map(|(key, revision, value)| {
+                let value = value.map(str::as_bytes);
+                retain.keep(Version { key: key.as_bytes(), revision: *revision, value })
+            })
+            .map(|version| (version.revision, version.value.is_some()))
+            .collect()
+    }
+
+    #[test]
+    fn the_newest_version_and_those_of_snapshots_are_kept() {
+        let versions =
+            [("a", 9, Some("4")), ("a", 7, Some("3")), ("a", 4, None), ("a", 2, Some("1"))];
+        assert_eq!(kept(&[], false, &versions), [(9, true)]);
+        assert_eq!(kept(&[8], false, &versions), [(9, true), (7, true)]);
+        assert_eq!(kept(&[3, 4, 5], false, &versions), [(9, true), (4, false), (2, true)]);
+        assert_eq!(kept(&[20], false, &versions), [(9, true)]);
+    }
+
+    #[test]
+    fn removals_are_dropped_where_no_older_versions_exist() {
+        let versions = [("a", 9, None), ("a", 2, Some("1")), ("b", 5, Some("2"))];
+        assert_eq!(kept(&[], false, &versions), [(9, false), (5, true)]);
+        assert_eq!(kept(&[], true, &versions), [(0, true)]);
+        assert_eq!(kept(&[3], true, &versions), [(9, false), (0, true), (5, true)]);
+    }
+}

@@ -1,0 +1,97 @@
+//! The disk of a node: a synchronous trait that has no sync.
+//!
+//! Files have ids, not names. Writes may be buffered, and reads see them at once. Waiting for the device
+//! would hold up the node, so it asks the shell for a sync ([`Output::Sync`](crate::io::Output::Sync))
+//! and hears of the result later ([`Input::Synced`](crate::io::Input::Synced)). Such a sync covers log
+//! files only: their bytes up to a position, and that they exist.
+//!
+//! All other files are written by jobs. Jobs may wait, so their disk has a sync ([`JobDisk`]).
+//!
+//! Left out: renaming, which nothing needs.
+
+pub mod memory;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::id::FileId;
+
+/// The files of one node.
+pub trait Disk {
+    /// Creates a file of `bytes` zeros and reserves the space for them on the device, so that
+    /// writing within them never fails for lack of it.
+    ///
+    /// Fails with [`DiskError::Exists`] if the file exists, with [`DiskError::Full`] if there is no space,
+    /// and with [`DiskError::Exhausted`] if no file can be opened now. The last two leave no file behind.
+    fn create(&mut self, file: FileId, bytes: u64) -> Result<(), DiskError>;
+
+    /// Appends bytes to a file. If this fails, some of them may have been appended.
+    fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<(), DiskError>;
+
+    /// Replaces bytes at an offset, and extends the file if needed. If this fails, some of them may have
+    /// been replaced.
+    fn write_at(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
+
+    /// Reads exactly `length` bytes at an offset. If there are fewer, fails with
+    /// [`DiskError::OutOfBounds`].
+    fn read_at(&self, file: FileId, offset: u64, length: u64) -> Result<Vec<u8>, DiskError>;
+
+    /// The length of a file in bytes.
+    fn len(&self, file: FileId) -> Result<u64, DiskError>;
+
+    /// Truncates a file to `length` bytes.
+    fn truncate(&mut self, file: FileId, length: u64) -> Result<(), DiskError>;
+
+    /// Removes a file. A crash may bring it back.
+    fn remove(&mut self, file: FileId) -> Result<(), DiskError>;
+
+    /// Lists all files in ascending order.
+    fn list(&self) -> Result<Vec<FileId>, DiskError>;
+}
+
+/// The disk of a job: the same files, with a sync that waits for the device.
+pub trait JobDisk: Disk {
+    /// Makes a file durable: that it exists, and all that was written to it. After an error, the content
+    /// of the file is unknown, and a second attempt would prove nothing even if it succeeded.
+    fn sync(&mut self, file: FileId) -> Result<(), DiskError>;
+}
+
+/// Why an operation of the disk failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DiskError {
+    /// There is no space left. Reads still work, and writes may succeed later.
+    Full,
+    /// The file does not exist.
+    NotFound,
+    /// The file exists already.
+    Exists,
+    /// The file is too short for the read.
+    OutOfBounds,
+    /// The device or the operating system failed, with its message.
+    Io(String),
+    /// The process or the machine has run out of file descriptors or memory, with the message of the
+    /// operating system. Nothing was done, and it may succeed later.
+    Exhausted(String),
+}
+
+impl fmt::Display for DiskError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Full => f.write_str("the disk is full"),
+            Self::NotFound => f.write_str("the file does not exist"),
+            Self::Exists => f.write_str("the file already exists"),
+            Self::OutOfBounds => f.write_str("the file is shorter than expected"),
+            Self::Io(message) => write!(f, "the disk failed: {message}"),
+            Self::Exhausted(message) => write!(
+                f,
+                "no more files can be opened: {message}; raise the limit of open files (ulimit -n) \
+                 or stop other programs, then try again"
+            ),
+        }
+    }
+}
+
+impl core::error::Error for DiskError {}

@@ -1,0 +1,694 @@
+//! An in-memory disk that loses unsynced writes in a crash, and fails on demand.
+//!
+//! After a crash, any set of the unsynced sectors may survive ([`mod@file`]), a new file may be missing,
+//! and a removed one may be back. The disk can also run out of space or power, flip bits, fail to sync or
+//! read, and read from the wrong place. Clones share the contents of files in chunks, so copying a disk
+//! copies no data. The browser uses this disk, without faults, for real nodes.
+//!
+//! Left out: time. The world decides how long syncs and jobs take.
+
+mod content;
+mod file;
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use content::Content;
+use file::{File, SECTOR};
+
+use crate::collections::{Map, Set};
+use crate::hash::Rolling;
+use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::rng::Rng;
+use crate::storage::disk::{Disk, DiskError, JobDisk};
+
+/// The files of one simulated node, and the faults of its disk.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryDisk {
+    files: Map<FileId, File>,
+    /// Files that were removed, but may come back after a crash because the removal is not durable.
+    removed: Map<FileId, Content>,
+    /// The total size of all files, in bytes.
+    used: u64,
+    faults: Faults,
+    operations: u64,
+    /// Increases whenever the durable contents may have changed.
+    durable_version: u64,
+    written: Rolling,
+    crash_damage: CrashDamage,
+}
+
+/// What crashes have done so far to writes that were not synced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CrashDamage {
+    /// The number of writes of which only a part survived.
+    pub torn: u64,
+    /// The number of writes of which nothing survived.
+    pub lost: u64,
+}
+
+/// The faults of a disk.
+#[derive(Clone, Debug, Default)]
+struct Faults {
+    /// The most bytes that all files together may have; `None` for no limit.
+    capacity: Option<u64>,
+    /// The number of operations until the power fails; `None` for never.
+    power: Option<u64>,
+    /// Whether creating a file fails.
+    exhausted: bool,
+    /// Whether the next sync fails.
+    sync: bool,
+    /// Whether the next read of a table returns bytes from the wrong place.
+    misread: Cell<bool>,
+    /// Whether any bit was ever flipped.
+    flipped: bool,
+    /// Sectors that cannot be read, by file and sector number.
+    unreadable: Set<(FileId, u64)>,
+}
+
+impl MemoryDisk {
+    /// Makes the log durable up to a position: all earlier segments, and the bytes before the position in
+    /// its own segment. Newly created segments become durable too.
+    pub fn sync_log(&mut self, upto: LogPosition) -> Result<(), DiskError> {
+        self.operate()?;
+        let covered = self
+            .files
+            .range(..=upto.segment)
+            .filter(|(id, file)| id.kind() == Some(FileKind::Log) && !file.is_durable());
+        for id in covered.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.sync_file(id, if id < upto.segment { u64::MAX } else { upto.offset })?;
+        }
+        Ok(())
+    }
+
+    /// Loses power and restarts. What survives depends only on `rng` and the files.
+    pub fn crash(&mut self, rng: &mut Rng) {
+        self.durable_version += 1;
+        let seed = rng.any();
+        let before = core::mem::take(&mut self.files);
+        let mut removed = core::mem::take(&mut self.removed);
+        for (id, file) in before {
+            // Each file has its own generator, so what happens to one file does not affect another.
+            let mut rng = Rng::stream(seed, id.0);
+            let earlier = removed.remove(&id);
+            let is_kept = file.durable().is_some() || rng.below(2) == 0;
+            let left = is_kept.then(|| file.crash(&mut rng));
+            file.add_damage(left.as_ref(), &mut self.crash_damage);
+            if let Some(left) = left {
+                self.files.insert(id, File::after_crash(left));
+            } else if let Some(earlier) = earlier.filter(|_| rng.below(2) == 0) {
+                self.files.insert(id, File::after_crash(earlier));
+            }
+        }
+        for (id, content) in removed {
+            if Rng::stream(seed, id.0).below(2) == 0 {
+                self.files.insert(id, File::after_crash(content));
+            }
+        }
+        self.used = self.files.values().map(|file| file.now().len()).sum();
+        self.faults.power = None;
+        self.faults.sync = false;
+        self.faults.misread.set(false);
+    }
+
+    /// Replaces the disk with an empty one, but keeps the record of what crashes did.
+    pub fn wipe(&mut self) {
+        *self = Self { crash_damage: self.crash_damage, ..Self::default() };
+    }
+
+    /// What crashes have done to this disk and to those it replaced.
+    #[must_use]
+    pub fn crash_damage(&self) -> CrashDamage {
+        self.crash_damage
+    }
+
+    /// The number of operations so far that changed or synced a file.
+    #[must_use]
+    pub fn operations(&self) -> u64 {
+        self.operations
+    }
+
+    /// A number that changes whenever [`Self::durable`] may return something else. Only valid between
+    /// wipes.
+    #[must_use]
+    pub fn durable_version(&self) -> u64 {
+        self.durable_version
+    }
+
+    /// A fault-free disk with exactly what a crash at this moment could not destroy.
+    #[must_use]
+    pub fn durable(&self) -> Self {
+        let kept = self.files.iter().filter_map(|(id, file)| Some((*id, file.durable()?.clone())));
+        let files = self.removed.clone().into_iter().chain(kept);
+        let files = files.map(|(id, content)| (id, File::after_crash(content))).collect();
+        let mut disk = Self { files, ..Self::default() };
+        disk.used = disk.files.values().map(|file| file.now().len()).sum();
+        disk
+    }
+
+    /// Lets the power fail after this many operations. From then on, everything fails until
+    /// [`Self::crash`].
+    pub fn fail_power_after(&mut self, operations: u64) {
+        self.faults.power = Some(operations);
+    }
+
+    /// Limits the total size of all files, or removes the limit. Existing files may already exceed it.
+    pub fn limit(&mut self, capacity: Option<u64>) {
+        self.faults.capacity = capacity;
+    }
+
+    /// The limit on the total size of all files, if there is one.
+    #[must_use]
+    pub fn capacity(&self) -> Option<u64> {
+        self.faults.capacity
+    }
+
+    /// The total size of all files, in bytes.
+    #[must_use]
+    pub fn used(&self) -> u64 {
+        self.used
+    }
+
+    /// Flips a bit of a file, including its durable copy. Fails if the file is too short.
+    pub fn flip(&mut self, file: FileId, offset: u64, bit: u8) -> Result<(), DiskError> {
+        let file = self.files.get_mut(&file).ok_or(DiskError::NotFound)?;
+        if offset >= file.now().len() {
+            return Err(DiskError::OutOfBounds);
+        }
+        file.flip(offset, bit);
+        self.durable_version += 1;
+        self.faults.flipped = true;
+        Ok(())
+    }
+
+    /// Whether any bit of this disk was ever flipped.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.faults.flipped
+    }
+
+    /// From now on, creating a file fails, as if the process had run out of file descriptors.
+    pub fn exhaust(&mut self) {
+        self.faults.exhausted = true;
+    }
+
+    /// Lets the next sync fail. Its writes never become durable, even if later syncs succeed, because
+    /// operating systems mark pages clean that they failed to write.
+    pub fn fail_next_sync(&mut self) {
+        self.faults.sync = true;
+    }
+
+    /// Makes the sector at this offset of a file unreadable until the file is removed.
+    pub fn fail_reads(&mut self, file: FileId, offset: u64) {
+        self.faults.unreadable.insert((file, offset / SECTOR));
+    }
+
+    /// Lets the next read of a table return bytes from the wrong place. If possible, they come from another
+    /// table, where the surrounding bytes look valid too. Later reads are correct again.
+    pub fn misread_next_table(&mut self) {
+        self.faults.misread.set(true);
+    }
+
+    /// Removes all limits on bytes and files, and cancels a pending failure of a sync or a read.
+    pub fn clear_faults(&mut self) {
+        self.faults.capacity = None;
+        self.faults.exhausted = false;
+        self.faults.sync = false;
+        self.faults.misread.set(false);
+    }
+
+    /// Whether the disk has any tables.
+    #[must_use]
+    pub fn has_tables(&self) -> bool {
+        self.files.keys().any(|file| file.kind() == Some(FileKind::Table))
+    }
+
+    /// A hash of all changes ever made to the files, in order.
+    #[must_use]
+    pub fn written(&self) -> u64 {
+        self.written.value()
+    }
+
+    /// Reads the wrong place: the same offset of another table that is long enough, otherwise the beginning
+    /// or the end of the same table.
+    fn misread(&self, file: FileId, offset: u64, length: u64) -> Option<Vec<u8>> {
+        let tables = || self.files.iter().filter(|(id, _)| id.kind() == Some(FileKind::Table));
+        let later = tables().filter(|(id, _)| **id > file);
+        let mut others = later.chain(tables().filter(|(id, _)| **id < file));
+        others.find_map(|(_, other)| other.now().read_at(offset, length)).or_else(|| {
+            let own = self.files.get(&file)?.now();
+            let end = own.len().checked_sub(length)?;
+            let place = if offset == 0 { end } else { 0 };
+            own.read_at(place, length)
+        })
+    }
+
+    fn sync_file(&mut self, id: FileId, upto: u64) -> Result<(), DiskError> {
+        let file = self.files.get_mut(&id).ok_or(DiskError::NotFound)?;
+        self.durable_version += 1;
+        if core::mem::take(&mut self.faults.sync) {
+            file.fail_sync();
+            return Err(DiskError::Io("the device could not write".into()));
+        }
+        if file.durable().is_none() {
+            // Syncing a new file includes its directory, so earlier removals become durable as well.
+            self.removed.clear();
+        }
+        file.sync(upto);
+        Ok(())
+    }
+
+    /// Counts an operation that is about to start. Fails if the power is gone.
+    fn operate(&mut self) -> Result<(), DiskError> {
+        self.check_power()?;
+        self.operations += 1;
+        if let Some(left) = &mut self.faults.power {
+            *left -= 1;
+        }
+        Ok(())
+    }
+
+    fn check_power(&self) -> Result<(), DiskError> {
+        match self.faults.power {
+            Some(0) => Err(DiskError::Io("the power has failed".into())),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn file(&self, file: FileId) -> Result<&File, DiskError> {
+        self.check_power()?;
+        self.files.get(&file).ok_or(DiskError::NotFound)
+    }
+
+    /// How many of `bytes` more bytes fit on the disk.
+    fn free_bytes(&self, bytes: u64) -> u64 {
+        let free = self.faults.capacity.map(|capacity| capacity.saturating_sub(self.used));
+        free.map_or(bytes, |free| free.min(bytes))
+    }
+
+    fn write(&mut self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let length = self.file(id)?.now().len();
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let end = offset.checked_add(bytes.len() as u64).ok_or(DiskError::OutOfBounds)?;
+        let growth = end.saturating_sub(length);
+        let free = self.free_bytes(growth);
+        self.operate()?;
+        // If there is not enough space, only the first bytes are written.
+        let fitting = (bytes.len() as u64).saturating_sub(growth - free) as usize;
+        if fitting > 0 || free == growth {
+            self.used += free;
+            if let Some(file) = self.files.get_mut(&id) {
+                file.write_at(offset, &bytes[..fitting]);
+            }
+        }
+        self.record_change(3, id, offset, &bytes[..fitting]);
+        if free == growth { Ok(()) } else { Err(DiskError::Full) }
+    }
+
+    fn record_change(&mut self, kind: u8, file: FileId, offset: u64, bytes: &[u8]) {
+        self.written.take(&(kind, file, offset));
+        self.written.update(bytes);
+    }
+}
+
+impl Disk for MemoryDisk {
+    fn create(&mut self, file: FileId, bytes: u64) -> Result<(), DiskError> {
+        self.operate()?;
+        if self.files.contains_key(&file) {
+            return Err(DiskError::Exists);
+        }
+        if self.faults.exhausted {
+            return Err(DiskError::Exhausted("too many open files".into()));
+        }
+        if self.free_bytes(bytes) < bytes {
+            return Err(DiskError::Full);
+        }
+        self.used += bytes;
+        self.files.insert(file, File::new(bytes));
+        self.record_change(1, file, bytes, &[]);
+        Ok(())
+    }
+
+    fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<(), DiskError> {
+        let end = self.len(file)?;
+        self.write(file, end, bytes)
+    }
+
+    fn write_at(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.write(file, offset, bytes)
+    }
+
+    fn read_at(&self, file: FileId, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+        let bytes = self.file(file)?.now().read_at(offset, length).ok_or(DiskError::OutOfBounds)?;
+        let sectors = (file, offset / SECTOR)..(file, (offset + length).div_ceil(SECTOR));
+        if !bytes.is_empty() && self.faults.unreadable.range(sectors).next().is_some() {
+            return Err(DiskError::Io("the device could not read".into()));
+        }
+        if file.kind() == Some(FileKind::Table) && self.faults.misread.take() {
+            return Ok(self.misread(file, offset, length).unwrap_or(bytes));
+        }
+        Ok(bytes)
+    }
+
+    fn len(&self, file: FileId) -> Result<u64, DiskError> {
+        Ok(self.file(file)?.now().len())
+    }
+
+    fn truncate(&mut self, file: FileId, length: u64) -> Result<(), DiskError> {
+        self.operate()?;
+        let entry = self.files.get_mut(&file).ok_or(DiskError::NotFound)?;
+        let before = entry.now().len();
+        if length > before {
+            return Err(DiskError::OutOfBounds);
+        }
+        entry.truncate(length);
+        self.used -= before - length;
+        self.record_change(4, file, length, &[]);
+        Ok(())
+    }
+
+    fn remove(&mut self, file: FileId) -> Result<(), DiskError> {
+        self.operate()?;
+        let removed = self.files.remove(&file).ok_or(DiskError::NotFound)?;
+        self.used -= removed.now().len();
+        if let Some(durable) = removed.durable() {
+            self.removed.insert(file, durable.clone());
+            self.durable_version += 1;
+        }
+        self.faults.unreadable.retain(|(other, _)| *other != file);
+        self.record_change(5, file, 0, &[]);
+        Ok(())
+    }
+
+    fn list(&self) -> Result<Vec<FileId>, DiskError> {
+        self.check_power()?;
+        Ok(self.files.keys().copied().collect())
+    }
+}
+
+impl JobDisk for MemoryDisk {
+    fn sync(&mut self, file: FileId) -> Result<(), DiskError> {
+        self.operate()?;
+        self.sync_file(file, u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOG: FileId = FileId::log(1);
+    const TABLE: FileId = FileId::table(1);
+
+    fn upto(offset: u64) -> LogPosition {
+        LogPosition { segment: LOG, offset }
+    }
+
+    fn read_all(disk: &MemoryDisk, file: FileId) -> Option<Vec<u8>> {
+        disk.len(file).ok().map(|length| disk.read_at(file, 0, length).unwrap())
+    }
+
+    /// What crashes leave of a file, and how often. What survives one crash also survives the next.
+    fn left_of(disk: &MemoryDisk, file: FileId) -> Map<Option<Vec<u8>>, u32> {
+        let mut left = Map::new();
+        for seed in 0..600 {
+            let mut disk = disk.clone();
+            disk.crash(&mut Rng::new(seed));
+            let now = read_all(&disk, file);
+            assert_eq!(disk.used(), disk.files.values().map(|file| file.now().len()).sum());
+            disk.crash(&mut Rng::new(seed + 1));
+            assert_eq!(read_all(&disk, file), now);
+            *left.entry(now).or_insert(0) += 1;
+        }
+        left
+    }
+
+    /// Builds a run of sectors, each filled with one of the given bytes.
+    fn sectors(bytes: &[u8]) -> Vec<u8> {
+        bytes.iter().flat_map(|byte| [*byte; SECTOR as usize]).collect()
+    }
+
+    #[test]
+    fn writes_lost_in_a_crash_are_counted() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 3 * SECTOR).unwrap();
+        disk.sync(LOG).unwrap();
+        disk.crash(&mut Rng::new(0));
+        assert_eq!(disk.crash_damage(), CrashDamage::default(), "everything was synced");
+        // The first write does not count as lost, because the second one replaced it.
+        disk.write_at(LOG, 0, &sectors(b"xyz")).unwrap();
+        disk.write_at(LOG, 0, &sectors(b"abc")).unwrap();
+        let (written, mut kinds) = (sectors(b"abc"), Set::new());
+        for seed in 0..200 {
+            let mut disk = disk.clone();
+            disk.crash(&mut Rng::new(seed));
+            let left = read_all(&disk, LOG).unwrap();
+            let pairs = written.chunks(SECTOR as usize).zip(left.chunks(SECTOR as usize));
+            let kept = pairs.filter(|(written, found)| written == found).count();
+            let damage = match kept {
+                3 => CrashDamage::default(),
+                0 => CrashDamage { torn: 0, lost: 2 },
+                _ => CrashDamage { torn: 2, lost: 0 },
+            };
+            assert_eq!(disk.crash_damage(), damage, "seed {seed}");
+            disk.wipe();
+            assert_eq!((disk.crash_damage(), disk.used()), (damage, 0));
+            kinds.insert(kept);
+        }
+        assert_eq!(kinds.into_iter().collect::<Vec<_>>(), [0, 1, 2, 3]);
+        let mut new = MemoryDisk::default();
+        new.create(LOG, 0).unwrap();
+        new.append(LOG, b"never there").unwrap();
+        let damage = (0..50).find_map(|seed| {
+            let mut disk = new.clone();
+            disk.crash(&mut Rng::new(seed));
+            read_all(&disk, LOG).is_none().then_some(disk.crash_damage())
+        });
+        assert_eq!(damage, Some(CrashDamage { torn: 0, lost: 1 }));
+    }
+
+    #[test]
+    fn impossible_operations_fail() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 3).unwrap();
+        assert_eq!(disk.create(LOG, 0), Err(DiskError::Exists));
+        assert_eq!(disk.append(TABLE, b"x"), Err(DiskError::NotFound));
+        assert_eq!(disk.sync(TABLE), Err(DiskError::NotFound));
+        assert_eq!(disk.read_at(LOG, 1, 3), Err(DiskError::OutOfBounds));
+        assert_eq!(disk.read_at(LOG, u64::MAX, 2), Err(DiskError::OutOfBounds));
+        assert_eq!(disk.truncate(LOG, 4), Err(DiskError::OutOfBounds));
+        disk.remove(LOG).unwrap();
+        assert_eq!(disk.remove(LOG), Err(DiskError::NotFound));
+        assert_eq!(disk.list(), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn any_subset_of_the_unsynced_sectors_may_survive_a_crash() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 4 * SECTOR).unwrap();
+        disk.write_at(LOG, 0, &sectors(b"abcd")).unwrap();
+        disk.sync_log(upto(4 * SECTOR)).unwrap();
+        disk.write_at(LOG, SECTOR, &sectors(b"BCD")).unwrap();
+        let left = left_of(&disk, LOG);
+        let possible = ["abcd", "abcD", "abCd", "abCD", "aBcd", "aBcD", "aBCd", "aBCD"];
+        for possible in possible {
+            assert!(left.contains_key(&Some(sectors(possible.as_bytes()))), "{possible}");
+        }
+        assert_eq!(left.len(), possible.len());
+    }
+
+    #[test]
+    fn a_sector_may_survive_with_only_its_earlier_writes() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 8).unwrap();
+        disk.sync_log(upto(0)).unwrap();
+        disk.write_at(LOG, 0, b"one").unwrap();
+        disk.write_at(LOG, 3, b"two").unwrap();
+        let left = left_of(&disk, LOG);
+        let possible = [&b"\0\0\0\0\0\0\0\0"[..], b"one\0\0\0\0\0", b"onetwo\0\0"];
+        assert!(left.keys().flatten().eq(possible), "{left:?}");
+    }
+
+    #[test]
+    fn unsynced_growth_may_be_zeros_or_missing() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 0).unwrap();
+        disk.append(LOG, b"durable").unwrap();
+        disk.sync_log(upto(7)).unwrap();
+        disk.append(LOG, b"lost").unwrap();
+        let left = left_of(&disk, LOG);
+        for left in left.keys().flatten() {
+            let (durable, later) = left.split_at(7);
+            assert_eq!(durable, b"durable");
+            let lost = later.iter().all(|byte| *byte == 0);
+            assert!(lost || b"lost".starts_with(later), "{later:?}");
+        }
+        assert_eq!(left.len(), 9, "every length, with zeros and without");
+    }
+
+    #[test]
+    fn a_log_sync_covers_all_earlier_bytes_but_no_tables() {
+        let later = FileId::log(2);
+        let mut disk = MemoryDisk::default();
+        for file in [LOG, later, FileId::log(3), TABLE] {
+            disk.create(file, 0).unwrap();
+            disk.append(file, b"abcd").unwrap();
+        }
+        disk.sync_log(LogPosition { segment: later, offset: 2 }).unwrap();
+        assert_eq!(left_of(&disk, LOG).len(), 1);
+        let left = left_of(&disk, later);
+        assert!(left.keys().all(|left| left.as_ref().unwrap().starts_with(b"ab")));
+        assert_eq!(left.len(), 5, "abcd, and two lengths with zeros or without: {left:?}");
+        assert!(left_of(&disk, FileId::log(3)).len() > 1);
+        assert!(left_of(&disk, TABLE).contains_key(&None));
+        disk.sync(TABLE).unwrap();
+        assert_eq!(left_of(&disk, TABLE).len(), 1);
+    }
+
+    #[test]
+    fn a_crash_may_undo_the_creation_or_removal_of_a_file() {
+        let mut disk = MemoryDisk::default();
+        disk.create(TABLE, 0).unwrap();
+        disk.append(TABLE, b"old").unwrap();
+        assert!(left_of(&disk, TABLE).contains_key(&None));
+        disk.sync(TABLE).unwrap();
+        disk.remove(TABLE).unwrap();
+        assert!(left_of(&disk, TABLE).into_keys().eq([None, Some(b"old".to_vec())]));
+        disk.create(TABLE, 0).unwrap();
+        disk.append(TABLE, b"new").unwrap();
+        let left = left_of(&disk, TABLE);
+        for possible in [None, Some(b"old".to_vec()), Some(b"new".to_vec())] {
+            assert!(left.contains_key(&possible), "{possible:?}");
+        }
+        let other = FileId::table(2);
+        disk.remove(TABLE).unwrap();
+        disk.create(other, 0).unwrap();
+        disk.sync(other).unwrap();
+        assert!(left_of(&disk, TABLE).into_keys().eq([None]), "the folder was synced");
+    }
+
+    #[test]
+    fn truncated_bytes_can_reappear_until_the_next_sync() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 0).unwrap();
+        disk.append(LOG, b"old tail").unwrap();
+        disk.sync_log(upto(8)).unwrap();
+        disk.truncate(LOG, 3).unwrap();
+        disk.append(LOG, b" new").unwrap();
+        let left = left_of(&disk, LOG);
+        for possible in [&b"old tail"[..], b"old", b"old new"] {
+            assert!(left.contains_key(&Some(possible.to_vec())), "{left:?}");
+        }
+        assert!(!left.contains_key(&Some(b"old tai".to_vec())), "no partial truncation: {left:?}");
+        disk.sync_log(upto(7)).unwrap();
+        assert!(left_of(&disk, LOG).into_keys().eq([Some(b"old new".to_vec())]));
+    }
+
+    #[test]
+    fn a_full_disk_writes_what_fits_and_recovers() {
+        let mut disk = MemoryDisk::default();
+        disk.limit(Some(10));
+        disk.create(LOG, 6).unwrap();
+        assert_eq!(disk.create(TABLE, 5), Err(DiskError::Full));
+        disk.create(TABLE, 0).unwrap();
+        assert_eq!(disk.append(TABLE, b"table"), Err(DiskError::Full));
+        assert_eq!(read_all(&disk, TABLE), Some(b"tabl".to_vec()));
+        disk.write_at(LOG, 2, b"room").unwrap();
+        assert_eq!(disk.write_at(LOG, 3, b"more"), Err(DiskError::Full));
+        assert_eq!(read_all(&disk, LOG), Some(b"\0\0rmor".to_vec()));
+        assert_eq!(disk.used(), 10);
+        disk.truncate(TABLE, 1).unwrap();
+        disk.append(TABLE, b"hat").unwrap();
+        disk.remove(TABLE).unwrap();
+        disk.append(LOG, b"room").unwrap();
+        disk.limit(None);
+        disk.append(LOG, b"more").unwrap();
+        assert_eq!((disk.used(), disk.len(LOG)), (14, Ok(14)));
+    }
+
+    #[test]
+    fn without_power_everything_fails_until_the_restart() {
+        let no_power = || DiskError::Io("the power has failed".into());
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 8).unwrap();
+        disk.fail_power_after(2);
+        disk.write_at(LOG, 0, b"one").unwrap();
+        disk.sync_log(upto(3)).unwrap();
+        assert_eq!(disk.operations(), 3);
+        assert_eq!(disk.write_at(LOG, 3, b"two"), Err(no_power()));
+        assert_eq!(disk.sync_log(upto(6)), Err(no_power()));
+        assert_eq!(disk.read_at(LOG, 0, 1), Err(no_power()));
+        assert_eq!((disk.list(), disk.len(LOG)), (Err(no_power()), Err(no_power())));
+        assert_eq!(disk.operations(), 3, "none of these was carried out");
+        disk.crash(&mut Rng::new(1));
+        assert_eq!(read_all(&disk, LOG), Some(b"one\0\0\0\0\0".to_vec()));
+    }
+
+    #[test]
+    fn writes_of_a_failed_sync_never_become_durable() {
+        let mut disk = MemoryDisk::default();
+        disk.create(LOG, 6).unwrap();
+        disk.sync_log(upto(0)).unwrap();
+        disk.write_at(LOG, 0, b"one").unwrap();
+        disk.fail_next_sync();
+        assert!(disk.sync_log(upto(3)).is_err());
+        disk.write_at(LOG, 3, b"two").unwrap();
+        disk.sync_log(upto(6)).unwrap();
+        assert_eq!(read_all(&disk, LOG), Some(b"onetwo".to_vec()));
+        assert!(left_of(&disk, LOG).into_keys().eq([Some(b"\0\0\0two".to_vec())]));
+    }
+
+    #[test]
+    fn bits_can_be_flipped_and_sectors_made_unreadable() {
+        let mut disk = MemoryDisk::default();
+        disk.create(TABLE, 0).unwrap();
+        disk.append(TABLE, &sectors(b"abc")).unwrap();
+        disk.sync(TABLE).unwrap();
+        disk.flip(TABLE, SECTOR, 0).unwrap();
+        assert_eq!(disk.flip(TABLE, 3 * SECTOR, 0), Err(DiskError::OutOfBounds));
+        assert_eq!(disk.flip(LOG, 0, 0), Err(DiskError::NotFound));
+        disk.crash(&mut Rng::new(1));
+        assert_eq!(disk.read_at(TABLE, SECTOR, 2), Ok(b"cb".to_vec()));
+
+        disk.fail_reads(TABLE, SECTOR + 100);
+        assert!(matches!(disk.read_at(TABLE, SECTOR - 1, 2), Err(DiskError::Io(_))));
+        assert!(matches!(disk.read_at(TABLE, 2 * SECTOR - 1, 1), Err(DiskError::Io(_))));
+        assert_eq!(disk.read_at(TABLE, 0, SECTOR), Ok(sectors(b"a")));
+        assert_eq!(disk.read_at(TABLE, 2 * SECTOR, SECTOR), Ok(sectors(b"c")));
+    }
+
+    #[test]
+    fn the_durable_contents_change_only_with_their_version() {
+        for seed in 0..200 {
+            let (mut rng, mut disk) = (Rng::new(seed), MemoryDisk::default());
+            let contents = |disk: &MemoryDisk| {
+                let files = disk.durable().files;
+                let content = |file: &File| file.now().read_at(0, file.now().len());
+                files.iter().map(|(id, file)| (*id, content(file))).collect::<Vec<_>>()
+            };
+            let (mut version, mut before) = (disk.durable_version(), contents(&disk));
+            for _ in 0..100 {
+                let file = if rng.below(2) == 0 { LOG } else { FileId::table(rng.below(3)) };
+                // The disk refuses operations that are not possible.
+                drop(match rng.below(9) {
+                    0 => disk.create(file, rng.below(3) * SECTOR),
+                    1 | 2 => disk.append(file, &sectors(b"ab")),
+                    3 => disk.write_at(file, 0, b"begin"),
+                    4 => disk.truncate(file, SECTOR),
+                    5 => disk.sync(file),
+                    6 => disk.sync_log(upto(rng.below(4) * SECTOR)),
+                    7 => disk.remove(file),
+                    _ => disk.flip(file, 3, 1),
+                });
+                if rng.below(20) == 0 {
+                    disk.crash(&mut rng);
+                }
+                let now = contents(&disk);
+                assert!(now == before || disk.durable_version() > version, "seed {seed}");
+                (version, before) = (disk.durable_version(), now);
+            }
+        }
+    }
+}

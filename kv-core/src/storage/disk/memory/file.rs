@@ -1,0 +1,267 @@
+//! One file: its current contents, its durable contents, and the changes in between.
+//!
+//! A device writes whole sectors, in any order. After a crash, each sector therefore contains the first few
+//! of the unsynced writes that touch it, from none to all. A file that was growing may end anywhere between
+//! its old length and its new one, and bytes that were lost within it are zeros. Truncations survive in the
+//! order in which they happened. If one is lost, so is every change after it.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::CrashDamage;
+use super::content::Content;
+use crate::collections::Map;
+use crate::rng::Rng;
+
+/// The unit that a device writes completely or not at all, in bytes.
+pub(super) const SECTOR: u64 = 512;
+
+/// A file with its unsynced changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct File {
+    /// The contents that reads return.
+    now: Content,
+    /// The contents that survive every crash; `None` if the file itself may be missing afterwards.
+    durable: Option<Content>,
+    /// The changes since the last sync, oldest first.
+    pending: Vec<Change>,
+    /// Whether a sync has failed, so that some changes are neither pending nor durable.
+    sync_failed: bool,
+}
+
+#[derive(Clone, Debug)]
+enum Change {
+    Write { offset: u64, bytes: Bytes },
+    Grow { length: u64 },
+    Cut { length: u64 },
+}
+
+impl File {
+    /// A new file of `bytes` zeros.
+    pub(super) fn new(bytes: u64) -> Self {
+        let mut file = Self::default();
+        file.now.grow(bytes);
+        file.pending.push(Change::Grow { length: bytes });
+        file
+    }
+
+    /// A file as a crash has left it.
+    pub(super) fn after_crash(content: Content) -> Self {
+        Self { now: content.clone(), durable: Some(content), ..Self::default() }
+    }
+
+    pub(super) fn now(&self) -> &Content {
+        &self.now
+    }
+
+    /// The contents that survive every crash; `None` if the file itself may be missing afterwards.
+    pub(super) fn durable(&self) -> Option<&Content> {
+        self.durable.as_ref()
+    }
+
+    /// Whether a sync would have nothing to do.
+    pub(super) fn is_durable(&self) -> bool {
+        self.durable.is_some() && self.pending.is_empty()
+    }
+
+    pub(super) fn write_at(&mut self, offset: u64, bytes: &[u8]) {
+        self.now.write_at(offset, bytes);
+        self.pending.push(Change::Write { offset, bytes: Bytes::copy_from_slice(bytes) });
+    }
+
+    pub(super) fn truncate(&mut self, length: u64) {
+        self.now.truncate(length);
+        self.pending.push(Change::Cut { length });
+    }
+
+    /// Flips a bit, in the durable contents too if they reach that far.
+    pub(super) fn flip(&mut self, offset: u64, bit: u8) {
+        self.now.flip(offset, bit);
+        if let Some(durable) = &mut self.durable {
+            durable.flip(offset, bit);
+        }
+    }
+
+    /// Makes the file's existence and its bytes before `upto` durable. Later bytes stay pending.
+    pub(super) fn sync(&mut self, upto: u64) {
+        let is_later = |change: &Change| match change {
+            Change::Write { offset, bytes } => offset + bytes.len() as u64 > upto,
+            Change::Grow { .. } | Change::Cut { .. } => false,
+        };
+        if !self.sync_failed && !self.pending.iter().any(is_later) {
+            self.sync_all();
+            return;
+        }
+        let durable = self.durable.get_or_insert_default();
+        // Writes before the last truncation are synced completely. That is more than necessary, but keeps
+        // the changes in order.
+        let cut = self.pending.iter().rposition(|change| matches!(change, Change::Cut { .. }));
+        for (index, change) in core::mem::take(&mut self.pending).into_iter().enumerate() {
+            match change {
+                Change::Write { offset, mut bytes } => {
+                    let covered = match cut {
+                        Some(cut) if index < cut => bytes.len() as u64,
+                        _ => upto.saturating_sub(offset).min(bytes.len() as u64),
+                    };
+                    durable.write_at(offset, &bytes.split_to(covered as usize));
+                    if !bytes.is_empty() {
+                        self.pending.push(Change::Write { offset: offset + covered, bytes });
+                    }
+                }
+                Change::Grow { length } => durable.grow(length),
+                Change::Cut { length } => durable.truncate(length),
+            }
+        }
+    }
+
+    /// Makes the current contents durable.
+    fn sync_all(&mut self) {
+        let is_resize = |change: &Change| !matches!(change, Change::Write { .. });
+        match &mut self.durable {
+            // The log is written all the time. If it shared its chunks with `now`, each write would have to
+            // copy one.
+            Some(durable) if !self.pending.iter().any(is_resize) => {
+                for change in &self.pending {
+                    if let Change::Write { offset, bytes } = change {
+                        durable.write_at(*offset, bytes);
+                    }
+                }
+            }
+            _ => self.durable = Some(self.now.clone()),
+        }
+        self.pending.clear();
+    }
+
+    /// Drops the pending changes after a failed sync. Reads return them until the next crash, but they
+    /// never become durable.
+    pub(super) fn fail_sync(&mut self) {
+        self.sync_failed = true;
+        self.pending.clear();
+    }
+
+    /// Draws the contents that a crash leaves.
+    pub(super) fn crash(&self, rng: &mut Rng) -> Content {
+        let kept = self.changes_in_order(rng);
+        let sectors = Survivors::draw(kept, rng);
+        let mut left = self.durable.clone().unwrap_or_default();
+        let (low, high) = sectors.replay(kept, &mut left);
+        let length = match rng.below(3) {
+            0 => left.len(),
+            1 => high,
+            _ => rng.between(low, high),
+        };
+        left.truncate(length);
+        left.grow(length);
+        left
+    }
+
+    /// Counts the pending writes that a crash has lost, completely or in part: those whose bytes read
+    /// differently afterwards. `left` is what remains of the file, if anything.
+    pub(super) fn add_damage(&self, left: Option<&Content>, damage: &mut CrashDamage) {
+        let is_lost = |(place, piece): &(u64, &[u8])| {
+            let read = |content: &Content| content.read_at(*place, piece.len() as u64);
+            // Bytes that were truncated since do not count as lost.
+            read(&self.now).is_some_and(|seen| left.and_then(read) != Some(seen))
+        };
+        for change in &self.pending {
+            match (change.pieces().filter(is_lost).count(), change.pieces().count()) {
+                (0, _) => {}
+                (lost, all) if lost == all => damage.lost += 1,
+                _ => damage.torn += 1,
+            }
+        }
+    }
+
+    /// The pending changes before the first truncation that is lost.
+    fn changes_in_order(&self, rng: &mut Rng) -> &[Change] {
+        let is_cut = |change: &&Change| matches!(change, Change::Cut { .. });
+        let cuts = self.pending.iter().filter(is_cut).count() as u64;
+        let mut kept = rng.below(cuts + 1);
+        let end = self.pending.iter().position(|change| {
+            let lost = is_cut(&change) && kept == 0;
+            kept -= u64::from(is_cut(&change) && !lost);
+            lost
+        });
+        &self.pending[..end.unwrap_or(self.pending.len())]
+    }
+}
+
+/// For each sector, how many of the writes that touch it have reached the device.
+struct Survivors(Map<u64, u64>);
+
+impl Survivors {
+    /// Usually draws a number for each sector independently. That almost never keeps everything, nothing,
+    /// or exactly the writes up to some moment, so these cases are also drawn directly. So are files of
+    /// which only a few sectors are missing.
+    fn draw(changes: &[Change], rng: &mut Rng) -> Self {
+        let all = changes.len();
+        let (complete, torn, odds) = match rng.below(8) {
+            0 => (0, 0, 1),
+            1 => (all, all, 1),
+            2 | 3 => {
+                let complete = rng.below(all as u64 + 1) as usize;
+                (complete, all.min(complete + 1), 1)
+            }
+            4 => (0, all, 16),
+            _ => (0, all, 1),
+        };
+        let mut kept = Self::touches(&changes[..complete]);
+        for (sector, count) in Self::touches(&changes[complete..torn]) {
+            let reached = if rng.below(odds) == 0 { rng.below(count + 1) } else { count };
+            *kept.entry(sector).or_insert(0) += reached;
+        }
+        Self(kept)
+    }
+
+    /// How many writes touch each sector.
+    fn touches(changes: &[Change]) -> Map<u64, u64> {
+        let mut touches = Map::new();
+        for change in changes {
+            for (place, _) in change.pieces() {
+                *touches.entry(place / SECTOR).or_insert(0) += 1;
+            }
+        }
+        touches
+    }
+
+    /// Applies the writes that have reached the device to the durable contents. Returns the range of
+    /// lengths that the file may have.
+    fn replay(mut self, changes: &[Change], left: &mut Content) -> (u64, u64) {
+        let (mut low, mut high) = (left.len(), left.len());
+        for change in changes {
+            match change {
+                Change::Write { offset, bytes } => high = high.max(offset + bytes.len() as u64),
+                Change::Grow { length } => high = high.max(*length),
+                Change::Cut { length } => {
+                    left.truncate(*length);
+                    (low, high) = (low.min(*length), *length);
+                }
+            }
+            for (place, piece) in change.pieces() {
+                if let Some(count @ 1..) = self.0.get_mut(&(place / SECTOR)) {
+                    *count -= 1;
+                    left.write_at(place, piece);
+                }
+            }
+        }
+        (low, high)
+    }
+}
+
+impl Change {
+    /// Splits a write at the boundaries of sectors. Returns each piece with its offset.
+    fn pieces(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        let (mut place, mut rest) = match self {
+            Self::Write { offset, bytes } => (*offset, &bytes[..]),
+            Self::Grow { .. } | Self::Cut { .. } => (0, &[][..]),
+        };
+        core::iter::from_fn(move || {
+            let fits = rest.len().min((SECTOR - place % SECTOR) as usize);
+            let (piece, remaining) = rest.split_at(fits);
+            let at = place;
+            (place, rest) = (place + fits as u64, remaining);
+            (!piece.is_empty()).then_some((at, piece))
+        })
+    }
+}

@@ -1,0 +1,498 @@
+//! The background work of the store: which jobs are due, and how their results are applied.
+//!
+//! ```text
+//! frozen memtable ── Flush ──▶ table ──┐
+//!                                      ├─▶ edit ── Install ──▶ root ── Remove ──▶ files are gone
+//! tables ────────── Compact ─▶ tables ─┘
+//! ```
+//!
+//! At most one job of each kind runs at a time. An edit takes effect when both slots of the root are
+//! durable. Until then, all data is read from where it was before.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use super::super::compaction::{self, Compaction, Pick};
+use super::super::job::{Job, JobResult};
+use super::super::root::{Edit, LEVELS, Root, Suspect};
+use super::super::table::TableMeta;
+use super::{FlushState, Store};
+use crate::collections::Map;
+use crate::model::id::{FileId, JobId, LogPosition};
+use crate::storage::disk::{Disk, DiskError};
+
+/// The running jobs, and the edits that wait to be installed.
+#[derive(Clone, Debug)]
+pub(super) struct Work {
+    jobs: u64,
+    running: Map<JobId, Running>,
+    pending: VecDeque<Pending>,
+    /// Whether a compaction is in progress: from the moment it is chosen until the root lists its output.
+    compacting: bool,
+    /// Files that nothing refers to any more.
+    garbage: Vec<FileId>,
+    next_table: u64,
+    generation: u64,
+    /// Whether the slots differ, so that the root must be written even without an edit.
+    repair_slots: bool,
+    /// Whether all data is to be merged into one level.
+    pub(super) everything: bool,
+    /// Whether the last search found nothing to compact, and no table was added since.
+    pub(super) compacted: bool,
+    /// The table that was verified last, and whether the next one is due.
+    scrub: (FileId, bool),
+    /// Whether a job failed because the disk was full. No flush, install or compaction starts until there
+    /// may be space again.
+    pub(super) starved: bool,
+    /// Whether a compaction failed because the disk was full. The next one starts after [`Store::retry`].
+    /// Compactions never get the space of the reserve, because they may need far more.
+    pub(super) compaction_starved: bool,
+    /// Whether file descriptors or memory ran out. No job starts before [`Store::retry`].
+    pub(super) exhausted: bool,
+    /// Orphan files that the older of two differing slots may list. They are removed once both slots are
+    /// equal.
+    orphans: Vec<FileId>,
+}
+
+#[derive(Clone, Debug)]
+enum Running {
+    Flush,
+    Compact(Compaction),
+    Install { root: Root, edits: usize, garbage: Vec<FileId> },
+    Remove,
+    Verify(FileId),
+}
+
+#[derive(Clone, Debug)]
+struct Pending {
+    edit: Edit,
+    /// The log must be durable up to here before the edit is installed.
+    after: LogPosition,
+    compaction: bool,
+}
+
+/// The result of a job, as far as it is of interest outside the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// A memtable was written to a table.
+    Flushed {
+        /// The size of the table; 0 if there was nothing to write.
+        bytes: u64,
+    },
+    /// Tables were merged.
+    Compacted {
+        /// The level that the new tables belong to.
+        level: u64,
+        /// The number of tables that were read, and their bytes.
+        read: (u64, u64),
+        /// The number of tables that were written, and their bytes.
+        written: (u64, u64),
+        /// The key ranges that may have lost changes, because a block could not be read.
+        lost: Vec<Suspect>,
+    },
+    /// A file was read completely, or up to the first damage.
+    Verified {
+        /// The file that was verified.
+        file: FileId,
+        /// The number of valid records or blocks.
+        records: u64,
+        /// The offset of the first damage, if any.
+        damaged_at: Option<u64>,
+    },
+    /// A file could not be verified because of an error.
+    Unverified {
+        /// The file that was to be verified.
+        file: FileId,
+    },
+}
+
+impl Store {
+    /// Returns the next job, if one is due. After every event, call this until it returns `None`. Several
+    /// jobs may run at the same time; report the end of each with [`Self::job_done`].
+    pub fn next_job(&mut self) -> Option<(JobId, Job)> {
+        if self.failure.is_some() || self.work.exhausted || self.has_no_work() {
+            return None;
+        }
+        let (job, running) = self
+            .install()
+            .or_else(|| self.flush_frozen())
+            .or_else(|| self.remove_garbage())
+            .or_else(|| self.compact())
+            .or_else(|| self.verify())?;
+        self.work.jobs += 1;
+        let id = JobId(self.work.jobs);
+        self.work.running.insert(id, running);
+        Some((id, job))
+    }
+
+    /// Reports the result of a job.
+    pub fn job_done(
+        &mut self,
+        id: JobId,
+        result: Result<JobResult, DiskError>,
+        disk: &mut impl Disk,
+    ) -> Option<Outcome> {
+        match (self.work.running.remove(&id)?, result) {
+            (Running::Flush, Ok(JobResult::Flushed(table))) => {
+                Some(self.flushed(table.map(|table| *table)))
+            }
+            (Running::Compact(from), Ok(JobResult::Compacted { tables, lost })) => {
+                Some(self.compacted(&from, tables, lost))
+            }
+            (Running::Install { root, edits, garbage }, Ok(JobResult::Installed)) => {
+                self.publish(root, edits, garbage, &*disk);
+                None
+            }
+            (running, Err(DiskError::Exhausted(_))) => {
+                self.reset_job(&running);
+                self.work.exhausted = true;
+                None
+            }
+            // The file is no longer needed, and may have been removed while it was read.
+            (Running::Verify(file), _) if !self.needs(file) => None,
+            (Running::Verify(file), Ok(JobResult::Verified { records, damaged_at })) => {
+                Some(Outcome::Verified { file, records, damaged_at })
+            }
+            (Running::Verify(file), Err(_)) => Some(Outcome::Unverified { file }),
+            // Files that could not be removed are removed at the next start.
+            (Running::Remove, _) => None,
+            (running @ Running::Compact(_), Err(DiskError::Full)) => {
+                self.reset_job(&running);
+                self.work.compaction_starved = true;
+                None
+            }
+            (running, Err(DiskError::Full)) => {
+                self.reset_job(&running);
+                self.release_reserve(disk);
+                None
+            }
+            (_, Err(error)) => {
+                self.fail(error);
+                None
+            }
+            (_, Ok(_)) => None,
+        }
+    }
+
+    /// Whether writes or jobs wait for space or other resources.
+    #[must_use]
+    pub fn wants_retry(&self) -> bool {
+        let work = &self.work;
+        self.is_full() || work.starved || work.compaction_starved || work.exhausted
+    }
+
+    /// Tries again whatever failed for lack of resources. Call this regularly while [`Self::wants_retry`]
+    /// is true.
+    pub fn retry(&mut self, disk: &mut impl Disk) {
+        self.work.starved = false;
+        self.work.compaction_starved = false;
+        self.work.exhausted = false;
+        self.log.full = false;
+        if !self.reserved {
+            // The store keeps the error if this fails.
+            let _ = self.reserve(disk);
+        }
+    }
+
+    /// Schedules the verification of the next table, in turn. Call this regularly, so that damage is found
+    /// while other nodes still have a copy of the data.
+    pub fn scrub(&mut self) {
+        self.work.scrub.1 = true;
+    }
+
+    /// Whether no job is running or due. This includes edits that wait until the log is durable.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        let work = &self.work;
+        work.running.is_empty() && work.pending.is_empty() && self.frozen.is_empty()
+    }
+
+    /// Reports that the keys from `start` up to but not including `end` were repaired: everything that was
+    /// lost has been written again.
+    pub fn mark_repaired(&mut self, start: &[u8], end: &[u8]) {
+        let is_affected = |it: &Suspect| it.start.as_ref() < end && start < it.end.as_ref();
+        // A repair must not count for damage that was found only after it.
+        let loses = |pending: &Pending| !pending.edit.lost.is_empty();
+        if !self.tables.root.suspects.iter().any(is_affected) || self.work.pending.iter().any(loses)
+        {
+            return;
+        }
+        let repaired = Some((start.to_vec().into(), end.to_vec().into()));
+        self.work.pending.push_back(Pending {
+            edit: Edit { repaired, ..Edit::default() },
+            after: self.log.end,
+            compaction: false,
+        });
+    }
+
+    /// A cheap check that no job can be due, which is the case after almost every input.
+    fn has_no_work(&self) -> bool {
+        let work = &self.work;
+        let installs = !work.pending.is_empty() || work.repair_slots;
+        let verifies = !self.log.unverified.is_empty() || work.scrub.1;
+        let removes = !work.garbage.is_empty();
+        !(installs || verifies || removes || work.may_compact()) && self.frozen.is_empty()
+    }
+
+    fn install(&mut self) -> Option<(Job, Running)> {
+        let work = &mut self.work;
+        let installing = |running: &Running| matches!(running, Running::Install { .. });
+        let durable = self.log.durable;
+        let edits = work.pending.iter().take_while(|pending| pending.after <= durable).count();
+        let has_changes = edits > 0 || work.repair_slots;
+        if !has_changes || work.starved || work.running.values().any(installing) {
+            return None;
+        }
+        let mut root = self.tables.root.clone();
+        let mut garbage = work.orphans.clone();
+        for pending in work.pending.iter().take(edits) {
+            root.apply(pending.edit.clone(), &mut garbage);
+        }
+        work.generation += 1;
+        root.generation = work.generation;
+        root.next_table = work.next_table;
+        let job = Job::Install { root: root.encode() };
+        Some((job, Running::Install { root, edits, garbage }))
+    }
+
+    fn flush_frozen(&mut self) -> Option<(Job, Running)> {
+        if self.work.starved || self.frozen.iter().any(|frozen| frozen.state == FlushState::Running)
+        {
+            return None;
+        }
+        let waiting = |frozen: &&mut super::Frozen| frozen.state == FlushState::Waiting;
+        let frozen = self.frozen.iter_mut().find(waiting)?;
+        frozen.state = FlushState::Running;
+        let job = Job::Flush {
+            memtable: alloc::sync::Arc::clone(&frozen.memtable),
+            table: FileId::table(self.work.next_table),
+            form: self.options.form(0),
+            snapshots: self.snapshots.clone(),
+        };
+        self.work.next_table += 1;
+        Some((job, Running::Flush))
+    }
+
+    fn remove_garbage(&mut self) -> Option<(Job, Running)> {
+        let removing = self.work.running.values().any(|r| matches!(r, Running::Remove));
+        if self.work.garbage.is_empty() || removing {
+            return None;
+        }
+        let files = core::mem::take(&mut self.work.garbage);
+        Some((Job::Remove { files }, Running::Remove))
+    }
+
+    fn compact(&mut self) -> Option<(Job, Running)> {
+        if !self.work.may_compact() {
+            return None;
+        }
+        let covered = self.covered();
+        if !covered.is_empty() {
+            self.edit_tables(Edit { remove: covered, ..Edit::default() });
+            return self.install();
+        }
+        // All memtables must be in tables first, or they would not be merged.
+        let everything = self.work.everything && self.frozen.is_empty();
+        let root = &self.tables.root;
+        match compaction::pick(root, &self.options, everything) {
+            None => {
+                self.work.compacted = everything == self.work.everything;
+                self.work.everything &= !everything;
+                None
+            }
+            Some(Pick::Move { table, level }) => {
+                let (remove, add) = (alloc::vec![table.file], alloc::vec![(level as u64, table)]);
+                self.edit_tables(Edit { remove, add, ..Edit::default() });
+                self.install()
+            }
+            Some(Pick::Merge { runs, level, last }) => {
+                // While keys are suspect, removals and revisions newer than the loss must be kept.
+                let last = last && root.suspects.is_empty();
+                let bytes: u64 = runs.iter().flatten().map(|table| table.bytes).sum();
+                let tables = bytes / self.options.table_bytes.max(1) + 2;
+                let compaction = Compaction {
+                    runs,
+                    level: level as u64,
+                    last,
+                    tables: (self.work.next_table, tables),
+                    table_bytes: self.options.table_bytes,
+                    // If everything is merged, the output is compressed like the last level.
+                    form: self.options.form(if everything {
+                        LEVELS as u64 - 1
+                    } else {
+                        level as u64
+                    }),
+                    snapshots: self.snapshots.clone(),
+                };
+                self.work.next_table += tables;
+                self.work.compacting = true;
+                Some((Job::Compact(compaction.clone()), Running::Compact(compaction)))
+            }
+        }
+    }
+
+    /// Tables whose whole content is hidden by newer removals of ranges.
+    fn covered(&self) -> Vec<FileId> {
+        if !self.snapshots.is_empty() {
+            return Vec::new();
+        }
+        let tables = || self.tables.levels.iter().enumerate();
+        let with_ranges: Vec<_> = tables()
+            .flat_map(|(level, tables)| tables.iter().map(move |table| (level, table)))
+            .filter(|(_, table)| table.meta.properties.ranges > 0)
+            .collect();
+        if with_ranges.is_empty() {
+            return Vec::new();
+        }
+        compaction::covered(&self.tables.root, |own, table| {
+            let properties = &table.properties;
+            with_ranges.iter().any(|(level, other)| {
+                *level < own
+                    && other.ranges().is_ok_and(|ranges| {
+                        ranges.cover(&properties.first, &properties.end, properties.newest + 1)
+                    })
+            })
+        })
+    }
+
+    fn verify(&mut self) -> Option<(Job, Running)> {
+        if self.work.running.values().any(|r| matches!(r, Running::Verify(_))) {
+            return None;
+        }
+        let durable = self.log.durable;
+        let segment = self.log.unverified.pop_front_if(|(segment, bytes)| {
+            LogPosition { segment: *segment, offset: *bytes } <= durable
+        });
+        if let Some((segment, length)) = segment {
+            return Some((Job::VerifySegment { segment, length }, Running::Verify(segment)));
+        }
+        let (last, is_due) = &mut self.work.scrub;
+        if !core::mem::take(is_due) {
+            return None;
+        }
+        let tables = || self.tables.root.tables().map(|(_, table)| table);
+        let next = tables().filter(|table| *last < table.file).min_by_key(|table| table.file);
+        let table = next.or_else(|| tables().min_by_key(|table| table.file))?.clone();
+        *last = table.file;
+        let file = table.file;
+        Some((Job::VerifyTable { table }, Running::Verify(file)))
+    }
+
+    fn edit_tables(&mut self, edit: Edit) {
+        self.work.compacting = true;
+        let after = LogPosition::START;
+        self.work.pending.push_back(Pending { edit, after, compaction: true });
+    }
+
+    fn flushed(&mut self, table: Option<TableMeta>) -> Outcome {
+        let bytes = table.as_ref().map_or(0, |table| table.bytes);
+        self.counts.table_bytes += bytes;
+        let running = |frozen: &&mut super::Frozen| frozen.state == FlushState::Running;
+        if let Some(frozen) = self.frozen.iter_mut().find(running) {
+            frozen.state = FlushState::Written;
+            self.work.pending.push_back(Pending {
+                edit: Edit {
+                    add: table.into_iter().map(|table| (0, table)).collect(),
+                    flushed: Some(frozen.flushed.clone()),
+                    ..Edit::default()
+                },
+                after: frozen.end,
+                compaction: false,
+            });
+        }
+        Outcome::Flushed { bytes }
+    }
+
+    fn compacted(
+        &mut self,
+        from: &Compaction,
+        tables: Vec<TableMeta>,
+        lost: Vec<Suspect>,
+    ) -> Outcome {
+        let sum = |tables: &mut dyn Iterator<Item = &TableMeta>| {
+            tables.fold((0, 0), |(count, bytes), table| (count + 1, bytes + table.bytes))
+        };
+        let (read, written) = (sum(&mut from.inputs()), sum(&mut tables.iter()));
+        self.counts.table_bytes += written.1;
+        self.edit_tables(Edit {
+            remove: from.inputs().map(|table| table.file).collect(),
+            add: tables.into_iter().map(|table| (from.level, table)).collect(),
+            lost: lost.clone(),
+            ..Edit::default()
+        });
+        Outcome::Compacted { level: from.level, read, written, lost }
+    }
+
+    /// Whether a log segment or table still belongs to the store.
+    fn needs(&self, file: FileId) -> bool {
+        self.log.segments.contains_key(&file)
+            || self.tables.root.tables().any(|(_, table)| table.file == file)
+    }
+
+    /// Makes a root current after both slots have become durable.
+    fn publish(&mut self, root: Root, edits: usize, garbage: Vec<FileId>, disk: &impl Disk) {
+        for pending in self.work.pending.drain(..edits) {
+            if pending.edit.flushed.is_some() {
+                self.frozen.pop_front();
+            }
+            if pending.compaction {
+                self.work.compacting = false;
+            }
+        }
+        self.work.repair_slots = false;
+        self.work.compacted = false;
+        self.work.orphans.clear();
+        self.work.garbage.extend(garbage);
+        self.work.garbage.extend(self.log.release(root.log_start.0));
+        self.tables = self.tables.replaced(root, disk);
+    }
+
+    /// Resets the state of a job that could not finish for lack of resources, so that it starts again.
+    fn reset_job(&mut self, running: &Running) {
+        let flushed = |frozen: &&mut super::Frozen| {
+            matches!(running, Running::Flush) && frozen.state == FlushState::Running
+        };
+        if let Some(frozen) = self.frozen.iter_mut().find(flushed) {
+            frozen.state = FlushState::Waiting;
+        }
+        self.work.compacting &= !matches!(running, Running::Compact(_));
+    }
+
+    /// Gives the space of the reserve to the jobs. If they already have it, they must wait.
+    fn release_reserve(&mut self, disk: &mut impl Disk) {
+        let released = self.reserved && disk.remove(FileId::RESERVE).is_ok();
+        self.reserved = false;
+        self.work.starved = !released;
+    }
+}
+
+impl Work {
+    /// The state after opening, without running jobs.
+    pub(super) fn new(root: &Root, slots_agree: bool, orphans: Vec<FileId>) -> Self {
+        Self {
+            jobs: 0,
+            running: Map::new(),
+            pending: VecDeque::new(),
+            compacting: false,
+            garbage: Vec::new(),
+            next_table: root.next_table,
+            generation: root.generation,
+            repair_slots: !slots_agree,
+            everything: false,
+            compacted: false,
+            scrub: (FileId::table(0), false),
+            starved: false,
+            compaction_starved: false,
+            exhausted: false,
+            orphans,
+        }
+    }
+
+    fn may_compact(&self) -> bool {
+        !(self.compacted || self.compacting || self.starved || self.compaction_starved)
+    }
+
+    pub(super) fn running(&self) -> u64 {
+        self.running.len() as u64
+    }
+}
