@@ -22,6 +22,8 @@ pub mod shrink;
 pub mod timeline;
 pub mod transcript;
 pub mod trial;
+pub mod twin;
+pub mod why;
 
 mod clients;
 mod durability;

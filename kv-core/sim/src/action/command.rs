@@ -498,7 +498,7 @@ fn unquote(chars: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<(), Act
 }
 
 /// The name of a node in scripts.
-fn name(node: u16) -> String {
+pub(crate) fn name(node: u16) -> String {
     format!("n{}", u32::from(node) + 1)
 }
 

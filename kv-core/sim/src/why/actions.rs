@@ -1,0 +1,174 @@
+//! Explains the marks of a timeline: what followed from an action, and what led to an election.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use kv_core::model::event::EventKind;
+use kv_core::model::event::raft::RaftEvent;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::node::metadata::METADATA;
+
+use super::obstacles::ends;
+use super::{Explanation, Why, listed, moment, names, span};
+use crate::action::command::name;
+use crate::{Action, LinkConfig, TimedAction, TraceEntry};
+
+/// For how long after an action the events of the nodes count as reactions to it.
+const REACTION_TIME: Micros = Micros::from_millis(10_000);
+/// The most reactions of one kind that are listed.
+const REACTIONS_MAX: usize = 5;
+
+impl Why<'_> {
+    pub(super) fn explain_action(&self, timed: &TimedAction) -> Option<Explanation> {
+        let TimedAction { at, action } = timed;
+        if let Action::Client { client, node, operation } = action {
+            let record = self.world.operations().find(|one| {
+                (one.called, one.client, one.node, &one.operation)
+                    == (*at, *client, *node, operation)
+            })?;
+            return Some(self.explain_answer(record));
+        }
+        let mut chain = Explanation::default();
+        chain.add(*at, clause(action));
+        chain.nodes.extend(action.node());
+        if let Action::Cut { from, to }
+        | Action::Reconnect { from, to }
+        | Action::Link { from, to, .. } = action
+        {
+            chain.connect(*from, *to);
+        }
+        let mut later = self.world.actions().iter().filter(|later| later.at > *at);
+        let repair = later.find(|later| ends(&later.action, action));
+        let until = repair.map_or(self.world.now(), |repair| repair.at).min(*at + REACTION_TIME);
+        let (mut kinds, mut reactions, mut last) = (Vec::new(), Vec::new(), *at);
+        for entry in self.events(*at, until).filter(|entry| self.is_reaction(entry, action)) {
+            let kind = entry.event.kind.name();
+            let earlier = kinds.iter().filter(|other| **other == kind).count();
+            if earlier < REACTIONS_MAX {
+                let text = self.add_event(&mut chain, entry);
+                reactions.extend((earlier == 0).then_some(text));
+                kinds.push(kind);
+                last = entry.at;
+            }
+        }
+        let sequel = match reactions.is_empty() {
+            true => format!("no node reported it in the next {}", span(until - *at)),
+            false => format!("then {}", listed(&reactions)),
+        };
+        Some(chain.conclude(last, &format!("{} at {}; {sequel}", clause(action), moment(*at))))
+    }
+
+    pub(super) fn explain_election(&self, previous: Option<u16>) -> Option<Explanation> {
+        let (mut stood, mut latest) = (Vec::new(), None);
+        for entry in self.events(Mono(0), self.world.now()) {
+            match entry.event.kind {
+                EventKind::Raft { group: METADATA, event: RaftEvent::Stood { .. } } => {
+                    stood.push(entry)
+                }
+                EventKind::Raft { group: METADATA, event: RaftEvent::Elected { .. } } => {
+                    latest = Some((entry, core::mem::take(&mut stood)));
+                }
+                _ => {}
+            }
+        }
+        let (won, candidacies) = latest?;
+        let mut chain = Explanation::default();
+        let period = (candidacies.first().unwrap_or(&won).at, won.at);
+        let mut reasons = self.add_obstacles(&mut chain, won.node, previous.as_slice(), period);
+        for entry in candidacies {
+            self.add_event(&mut chain, entry);
+        }
+        reasons.push(format!("a majority of the voters chose {}", name(won.node)));
+        let result = self.add_event(&mut chain, won);
+        Some(chain.conclude(won.at, &format!("{result}: {}", reasons.join(", and "))))
+    }
+
+    /// Whether an event is one with which nodes react to this action.
+    fn is_reaction(&self, entry: &TraceEntry, action: &Action) -> bool {
+        use {Action as A, EventKind as E};
+        let is_about = |peer| {
+            let pair = [Some(entry.node), self.index(peer)];
+            match action {
+                A::Cut { from, to } | A::Reconnect { from, to } => {
+                    pair.contains(&Some(*from)) && pair.contains(&Some(*to))
+                }
+                _ => action.node().is_none() || pair.contains(&action.node()),
+            }
+        };
+        match (action, &entry.event.kind) {
+            (
+                A::Crash { .. }
+                | A::Wipe { .. }
+                | A::Pause { .. }
+                | A::Cut { .. }
+                | A::Partition { .. }
+                | A::Network(_),
+                E::LinkDown(peer) | E::Suspected { node: peer, .. },
+            )
+            | (
+                A::Restart { .. } | A::Resume { .. } | A::Reconnect { .. } | A::Heal,
+                E::LinkUp(peer) | E::Trusted(peer) | E::HintsDelivered { to: peer, .. },
+            ) => is_about(*peer),
+            (
+                A::Crash { .. } | A::Wipe { .. } | A::Pause { .. } | A::Partition { .. },
+                E::Raft { event: RaftEvent::Elected { .. }, .. },
+            )
+            | (A::Remove { .. }, E::LayoutChanged { .. }) => true,
+            (A::Set { changes, .. }, E::SettingChanged { setting, value, .. }) => {
+                changes.contains(&(*setting, *value))
+            }
+            (A::Restart { node }, E::Opened { .. })
+            | (A::Fill { node, .. } | A::Exhaust { node }, E::DiskFull)
+            | (A::Free { node }, E::DiskFreed)
+            | (A::FailSync { node }, E::Halted { .. })
+            | (
+                A::Flip { node, .. } | A::Misread { node },
+                E::Unreadable { .. } | E::FileDamaged { .. },
+            ) => entry.node == *node,
+            _ => false,
+        }
+    }
+}
+
+/// An action as a clause in the past tense.
+pub(super) fn clause(action: &Action) -> String {
+    let node = action.node().map(name).unwrap_or_default();
+    let link = |from: &u16, to: &u16| format!("the link from {} to {}", name(*from), name(*to));
+    match action {
+        Action::Crash { .. } => format!("{node} lost power"),
+        Action::Restart { .. } => format!("{node} started again"),
+        Action::Pause { .. } => format!("{node} was suspended"),
+        Action::Resume { .. } => format!("{node} was resumed"),
+        Action::Wipe { .. } => format!("{node} lost its disk"),
+        Action::Cut { from, to } => format!("{} was cut", link(from, to)),
+        Action::Reconnect { from, to } => format!("{} was reconnected", link(from, to)),
+        Action::Partition { groups } => {
+            let side = (0..).zip(groups).filter(|(_, group)| Some(*group) == groups.first());
+            let side: Vec<u16> = side.map(|(node, _)| node).collect();
+            format!("a partition separated {} from the others", names(&side))
+        }
+        Action::Heal => String::from("the network was healed"),
+        Action::Network(network) => format!("the network {}", quality(network.link())),
+        Action::Link { from, to, own: Some(own) } => {
+            format!("{} {}", link(from, to), quality(*own))
+        }
+        Action::Fill { .. } => format!("the disk of {node} filled up"),
+        Action::Exhaust { .. } => format!("{node} ran out of file descriptors"),
+        Action::Free { .. } => format!("the disk of {node} got room again"),
+        Action::Slow { wait, .. } => format!("each sync of {node} began to take {}", span(*wait)),
+        Action::FailSync { .. } => format!("the disk of {node} began to fail"),
+        Action::Flip { .. } => format!("a bit flipped on the disk of {node}"),
+        Action::Workload(workload) => {
+            format!("generated clients began to send {} requests per second", workload.per_second)
+        }
+        other => format!("the command \"{other}\" was given"),
+    }
+}
+
+fn quality(link: LinkConfig) -> String {
+    match link.loss.numerator {
+        0 => format!("began to take up to {} for a message", span(link.latency_max)),
+        _ => String::from("began to lose messages"),
+    }
+}

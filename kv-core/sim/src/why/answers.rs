@@ -1,0 +1,175 @@
+//! Explains the answer that a client got: an old one, a refusal, a late one, or none.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use kv_core::model::event::EventKind;
+use kv_core::model::event::raft::RaftEvent;
+use kv_core::model::time::Mono;
+use kv_core::node::metadata::METADATA;
+use kv_core::{hash, text};
+
+use super::finding::{MissedWrite, missed_write, receipt};
+use super::{Explanation, Finding, Why, answer, finding, listed, names, span};
+use crate::OperationRecord;
+use crate::action::command::name;
+use crate::checker::{Kind, Operation};
+
+impl Why<'_> {
+    pub(super) fn explain_answer(&self, record: &OperationRecord) -> Explanation {
+        let key = (!record.operation.is_strong()).then(|| text::of_bytes(record.operation.key()));
+        let mut chain = Explanation { key, ..Explanation::default() };
+        let reason = match (missed_write(self.world, record), finding(self.world, record)) {
+            (Some(missed), _) => self.why_old(&mut chain, record, &missed),
+            (None, Finding::Fine) => self.quorum(record),
+            (None, _) => self.why_held_up(&mut chain, record),
+        };
+        self.add_request(&mut chain, record);
+        self.add_answer(&mut chain, record);
+        chain.conclude(self.end(record), &format!("{}: {reason}", self.outcome(record)))
+    }
+
+    fn why_old(
+        &self,
+        chain: &mut Explanation,
+        record: &OperationRecord,
+        missed: &MissedWrite<'_>,
+    ) -> String {
+        let value = missed.value.map_or_else(|| "the delete".into(), |value| text::of_bytes(value));
+        let holders = self.indices(&missed.receipt.acknowledged);
+        let source = self.index(missed.receipt.coordinator).unwrap_or(missed.witness.node);
+        // The receipt of a write does not say which replicas it read first.
+        let readers = receipt(record).map_or_else(Vec::new, |receipt| match is_read(record) {
+            true => self.indices(&receipt.acknowledged),
+            false => self.indices(&[receipt.coordinator]),
+        });
+        let period = (missed.witness.called, self.end(record));
+        let mut faults = Vec::new();
+        for reader in &readers {
+            faults.extend(self.add_obstacles(chain, *reader, &[source], period));
+        }
+        faults.dedup();
+        self.add_request(chain, missed.witness);
+        let key_hash = hash::of(record.operation.key());
+        for entry in self.events(period.0, period.1) {
+            if let EventKind::Stored { key, dot, .. } = entry.event.kind
+                && (key, dot) == (key_hash, missed.dot)
+            {
+                chain.connect(entry.node, self.sender(entry).unwrap_or(entry.node));
+                chain.add(entry.at, format!("{} stored {value}", name(entry.node)));
+            }
+        }
+        self.add_answer(chain, missed.witness);
+        let ignorance = format!("{} answered without knowing of {value}", names(&readers));
+        if faults.is_empty() {
+            let age = span(record.called - missed.known);
+            format!("{ignorance}, which {} had confirmed {age} earlier", names(&holders))
+        } else {
+            format!("{}, and {ignorance}", listed(&faults))
+        }
+    }
+
+    fn why_held_up(&self, chain: &mut Explanation, record: &OperationRecord) -> String {
+        if finding(self.world, record) == Finding::Refused
+            && matches!(record.outcome, Some((_, Ok(_))))
+        {
+            return String::from("the key did not meet the condition of the write");
+        }
+        let period = (record.called, self.end(record));
+        let replicas = self.replicas(record);
+        let own = self.add_obstacles(chain, record.node, &[record.node], period);
+        let faults = self.add_obstacles(chain, record.node, &replicas, period);
+        let mut election = None;
+        for entry in self.events(period.0, period.1).filter(|_| record.operation.is_strong()) {
+            if let EventKind::Raft { group, event: RaftEvent::Elected { .. } } = entry.event.kind
+                && group != METADATA
+            {
+                election = Some(self.add_event(chain, entry));
+            }
+        }
+        chain.nodes.extend(replicas.iter().copied());
+        let key = text::of_bytes(record.operation.key());
+        let need = format!("{key} needs a quorum of {}", names(&replicas));
+        match (&record.outcome, election) {
+            _ if !own.is_empty() && (faults == own || replicas.is_empty()) => {
+                format!("it asked {}, but {}", name(record.node), listed(&own))
+            }
+            _ if !faults.is_empty() => format!("{need}, but {}", listed(&faults)),
+            (Some((_, Err(error))), _) => error.to_string(),
+            (_, Some(election)) => format!("it waited until {election}"),
+            _ => format!("{need}, and their messages take time"),
+        }
+    }
+
+    /// The nodes that store the key of an operation, in the latest layout that a running node knows.
+    fn replicas(&self, record: &OperationRecord) -> Vec<u16> {
+        let layouts = (0..self.world.nodes()).filter_map(|node| self.world.view(node)?.layout);
+        let Some(layout) = layouts.max_by_key(|layout| layout.epoch) else { return Vec::new() };
+        let key = record.operation.key();
+        self.indices(&match layout.shard_of(key).filter(|_| record.operation.is_strong()) {
+            Some(shard) => layout.holders(shard).collect(),
+            None => layout.owners(layout.ring.partition_of(key)),
+        })
+    }
+
+    /// On whose word a successful operation was answered.
+    fn quorum(&self, record: &OperationRecord) -> String {
+        let Some(receipt) = receipt(record) else {
+            return format!("a majority of {} agreed", names(&self.replicas(record)));
+        };
+        let nodes = names(&self.indices(&receipt.acknowledged));
+        match is_read(record) {
+            true => format!("the word of {nodes} was enough"),
+            false => format!("it was enough that {nodes} had it on disk"),
+        }
+    }
+
+    fn add_request(&self, chain: &mut Explanation, record: &OperationRecord) {
+        let key = text::of_bytes(record.operation.key());
+        let request = match record.operation.value() {
+            Some(value) => format!("to set {key} to {}", text::of_bytes(value)),
+            None if is_read(record) => format!("for {key}"),
+            None => format!("to delete {key}"),
+        };
+        let client = (self.client_name)(record.client);
+        chain.nodes.insert(record.node);
+        chain.add(record.called, format!("{client} asked {} {request}", name(record.node)));
+    }
+
+    fn add_answer(&self, chain: &mut Explanation, record: &OperationRecord) {
+        let mut text = self.outcome(record);
+        if let Some(receipt) = receipt(record) {
+            let coordinator = self.index(receipt.coordinator).unwrap_or(record.node);
+            for node in self.indices(&receipt.acknowledged).into_iter().chain([record.node]) {
+                chain.connect(coordinator, node);
+            }
+            text = format!("{text}: {}", self.quorum(record));
+        }
+        chain.add(self.end(record), text);
+    }
+
+    /// What became of a request, as a clause about its client.
+    fn outcome(&self, record: &OperationRecord) -> String {
+        let client = (self.client_name)(record.client);
+        let waited = span(self.end(record) - record.called);
+        let answer = answer(record).unwrap_or_default();
+        match finding(self.world, record) {
+            Finding::Waiting => format!("{client} has been waiting for {waited}"),
+            Finding::Refused => format!("{client} was refused"),
+            Finding::Unknown => format!("{client} got no answer"),
+            Finding::Late => format!("{client} waited {waited} for its answer"),
+            Finding::Fine | Finding::Old if is_read(record) => format!("{client} got {answer}"),
+            Finding::Fine => format!("{client} was told \"{answer}\""),
+            Finding::Old => format!("{client} wrote without seeing the latest write"),
+        }
+    }
+
+    fn end(&self, record: &OperationRecord) -> Mono {
+        record.outcome.as_ref().map_or(self.world.now(), |(at, _)| *at)
+    }
+}
+
+fn is_read(record: &OperationRecord) -> bool {
+    matches!(Operation::from(record).kind, Kind::Read)
+}

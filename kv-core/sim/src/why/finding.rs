@@ -1,0 +1,125 @@
+//! What a client was told, and whether anything is wrong with that.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections;
+use kv_core::model::error::RequestError;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::{Receipt, Reply};
+use kv_core::model::time::Mono;
+use kv_core::model::version::Dot;
+use kv_core::text;
+
+use super::listed;
+use crate::{OperationRecord, World};
+
+/// What is wrong with an answer, if anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// Nothing is wrong.
+    Fine,
+    /// There is no answer yet.
+    Waiting,
+    /// The answer misses a write that some client knew of before the request was sent.
+    Old,
+    /// The request changed nothing.
+    Refused,
+    /// The client cannot know whether its request was carried out.
+    Unknown,
+    /// The answer took longer than any does on the network that the run began with.
+    Late,
+}
+
+/// The most messages that an answer waits for in a row: a round trip each to forward, read, repair and write.
+const HOPS_MAX: u64 = 8;
+
+/// What is wrong with the answer to an operation of this world.
+#[must_use]
+pub fn finding(world: &World, record: &OperationRecord) -> Finding {
+    let hop = world.config().network.latency_max.0 + world.config().sync.0;
+    match &record.outcome {
+        None => Finding::Waiting,
+        Some((_, Err(RequestError::Unknown(_)))) => Finding::Unknown,
+        Some((_, Err(_) | Ok(Reply::Strong(StrongReply::Unmet { .. })))) => Finding::Refused,
+        Some(_) if missed_write(world, record).is_some() => Finding::Old,
+        Some((at, _)) if (*at - record.called).0 > HOPS_MAX * hop => Finding::Late,
+        Some(_) => Finding::Fine,
+    }
+}
+
+/// What a client was told, in a word or two, such as "milk" or "saved". `None` while it waits.
+#[must_use]
+pub fn answer(record: &OperationRecord) -> Option<String> {
+    Some(match &record.outcome.as_ref()?.1 {
+        Ok(Reply::Read { values, .. }) if !values.is_empty() => {
+            let mut texts: Vec<_> = values.iter().map(|one| text::of_bytes(&one.value)).collect();
+            collections::sort(&mut texts);
+            listed(&texts)
+        }
+        Ok(Reply::Strong(StrongReply::Value { record: Some(found), .. })) => {
+            text::of_bytes(&found.value)
+        }
+        Ok(Reply::Read { .. } | Reply::Strong(StrongReply::Value { .. })) => "nothing".into(),
+        Err(RequestError::Unknown(_)) => "no answer".into(),
+        Err(_) | Ok(Reply::Strong(StrongReply::Unmet { .. })) => "refused".into(),
+        Ok(_) if record.operation.value().is_some() => "saved".into(),
+        Ok(_) => "deleted".into(),
+    })
+}
+
+/// A write that an answer should have included.
+pub(super) struct MissedWrite<'a> {
+    pub(super) dot: Dot,
+    /// `None` for a delete.
+    pub(super) value: Option<&'a Bytes>,
+    /// The write itself, or a read that returned it.
+    pub(super) witness: &'a OperationRecord,
+    /// When the witness was answered.
+    pub(super) known: Mono,
+    /// The receipt of the witness.
+    pub(super) receipt: &'a Receipt,
+}
+
+/// The latest acknowledged write that an answer misses, or else one that an earlier read has returned.
+pub(super) fn missed_write<'a>(
+    world: &'a World,
+    record: &OperationRecord,
+) -> Option<MissedWrite<'a>> {
+    let seen = match &record.outcome {
+        Some((_, Ok(Reply::Read { context, .. }))) => context,
+        Some((_, Ok(Reply::Written { context, .. }))) if !record.by_context => context,
+        _ => return None,
+    };
+    let (mut written, mut read) = (None, None);
+    for witness in world.operations() {
+        let Some((known, Ok(reply))) = &witness.outcome else { continue };
+        if *known >= record.called || witness.operation.key() != record.operation.key() {
+            continue;
+        }
+        let missed =
+            |dot, value, receipt| MissedWrite { dot, value, witness, known: *known, receipt };
+        match reply {
+            Reply::Written { dot, receipt, .. } if !seen.covers(*dot) => {
+                written = Some(missed(*dot, witness.operation.value(), receipt));
+            }
+            Reply::Read { values, receipt, .. } if read.is_none() => {
+                let unseen = values.iter().find(|one| !seen.covers(one.dot));
+                read = unseen.map(|one| missed(one.dot, Some(&one.value), receipt));
+            }
+            _ => {}
+        }
+    }
+    written.or(read)
+}
+
+/// The receipt of an operation that a quorum has answered.
+pub(super) fn receipt(record: &OperationRecord) -> Option<&Receipt> {
+    match &record.outcome {
+        Some((_, Ok(Reply::Read { receipt, .. } | Reply::Written { receipt, .. }))) => {
+            Some(receipt)
+        }
+        _ => None,
+    }
+}
