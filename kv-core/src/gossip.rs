@@ -5,9 +5,10 @@
 //! is suspected, until it grows again (van Renesse et al., "A Gossip-Style Failure Detection Service",
 //! 1998). Suspicion steers requests to other nodes. It never changes ownership.
 //!
-//! Three rules keep healthy nodes from being suspected. Heartbeats carry the sender's interval and
+//! These rules keep healthy nodes from being suspected. Heartbeats carry the sender's interval and
 //! allowed time, and the more generous allowance counts. A node that was stalled itself does not hold
-//! that time against the others. A new member starts out as trusted.
+//! that time against the others. A new member starts out as trusted. A shorter allowed time applies only to
+//! silence that begins after the change. In a large cluster, heartbeats get extra time to spread.
 //!
 //! If a heartbeat shows that two nodes have different settings, they exchange their whole settings
 //! documents. Left out: indirect probes and adaptive thresholds.
@@ -39,6 +40,8 @@ pub struct Gossip {
     rng: Rng,
     timers: TimerTable<1>,
     last_heartbeat: Mono,
+    /// The allowed time, to notice when it becomes shorter.
+    allowed: Micros,
     peers: Pairs<NodeId, Peer>,
     linked: Set<NodeId>,
     /// The members to which a link is up, in ascending order.
@@ -86,6 +89,7 @@ impl Gossip {
             rng,
             timers: TimerTable::default(),
             last_heartbeat: Mono(0),
+            allowed: Micros(0),
             peers: Pairs::default(),
             linked: Set::new(),
             others: Vec::new(),
@@ -98,6 +102,7 @@ impl Gossip {
     /// Takes over the members of a new layout. New members are trusted, and removed ones forgotten.
     pub fn adopt(&mut self, now: Now, layout: &Layout, settings: &Settings) {
         let me = self.me.node;
+        self.allowed = settings.span(Setting::GossipAllowedMs);
         self.peers.retain(|node, peer| layout.is_member(node, peer.latest.incarnation));
         for (&node, member) in layout.members.iter().filter(|(node, _)| **node != me) {
             let (incarnation, boot) = (member.incarnation, BootCount(0));
@@ -266,6 +271,12 @@ impl Gossip {
 
     /// Applies a shorter interval at once, not only after the next heartbeat.
     pub fn settings_changed(&mut self, now: Now, settings: &Settings) {
+        let allowed = settings.span(Setting::GossipAllowedMs);
+        if allowed < core::mem::replace(&mut self.allowed, allowed) {
+            for (_, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.alive) {
+                peer.renewed = now.mono;
+            }
+        }
         let soonest = now.mono + settings.span(Setting::GossipIntervalMs);
         if self.timers.next().is_some_and(|deadline| deadline > soonest) {
             self.timers.set(HEARTBEAT_TIMER, soonest);
@@ -298,10 +309,13 @@ impl Gossip {
 
     fn suspect_silent_members(&mut self, now: Mono, settings: &Settings, out: &mut Outbox) {
         let allowed = settings.span(Setting::GossipAllowedMs);
+        // A heartbeat reaches most members through others. Each doubling of the cluster adds about one hop.
+        let hops = (self.peers.len() as u64 / (FAN_OUT + 1)).max(1).ilog2();
+        let spreading = u64::from(hops) * settings.span(Setting::GossipIntervalMs).0;
         let mut has_changed = false;
         for (node, peer) in self.peers.iter_mut() {
             let silent = now - peer.renewed;
-            if peer.alive && silent > allowed.max(peer.allowed) {
+            if peer.alive && silent.0.saturating_sub(spreading) > allowed.max(peer.allowed).0 {
                 peer.alive = false;
                 has_changed = true;
                 out.event(EventKind::Suspected { node, silent });
