@@ -14,17 +14,19 @@
 //! ([`anti_entropy`]), with Merkle trees ([`merkle`]). They also learn which tombstones are no longer needed
 //! ([`partition_clock`]).
 //!
-//! [`scan`] lists the keys of the whole keyspace. Values may have a lifetime ([`expiry`]).
+//! [`scan`] lists the keys of the whole keyspace. A [`batch`] writes several keys together, and the [`feed`]
+//! tells watches what has changed. Values may have a lifetime ([`expiry`]).
 //!
 //! An operation has one of three outcomes: it succeeds, it fails without changing anything, or its
 //! outcome is unknown. A write that does not reach W nodes in time is unknown: the copies that were made
 //! remain, and later reads may find them.
 //!
-//! After DeCandia et al., "Dynamo" (2007), sections 4.4 to 4.7. Left out: writes while no owner can be
-//! reached.
+//! After DeCandia et al., "Dynamo" (2007), sections 4.4 to 4.7.
 
 mod anti_entropy;
+mod batch;
 mod expiry;
+mod feed;
 mod handoff;
 mod hints;
 mod lease;
@@ -36,10 +38,10 @@ mod recovery;
 mod replica;
 mod restore;
 mod scan;
+mod throttle;
 mod write;
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -52,7 +54,7 @@ use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId,
 use crate::model::message::{Message, Token};
 use crate::model::request::{Reply, Request};
 use crate::model::ring::layout::Layout;
-use crate::model::settings::{Setting, Settings};
+use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now, Stamp};
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
@@ -63,7 +65,7 @@ use crate::timers::earliest;
 
 pub use anti_entropy::{ComparisonView, RepairView};
 pub use lease::{Leases, parse_lease, parse_lease_key};
-use operation::{Intent, Operation, Origin, Phase};
+use operation::{Intent, Operation, Origin, Phase, StandIns};
 pub use partition_clock::{PartitionClocks, parse_clock_key};
 
 /// The maximum number of operations that a node coordinates at a time.
@@ -120,6 +122,10 @@ pub struct Eventual {
     replay_window: ReplayWindow,
     scans: Map<Token, scan::Scan>,
     recoveries: recovery::Recoveries,
+    feed: feed::Feed,
+    /// The bytes that hinted handoff and anti-entropy have sent and received.
+    repair_bytes: u64,
+    repair_throttle: throttle::Throttle,
 }
 
 impl Eventual {
@@ -153,6 +159,9 @@ impl Eventual {
             replay_window: ReplayWindow::default(),
             scans: Map::new(),
             recoveries: recovery::Recoveries::default(),
+            feed: feed::Feed::new(actor, boot),
+            repair_bytes: 0,
+            repair_throttle: throttle::Throttle::default(),
         }
     }
 
@@ -169,7 +178,7 @@ impl Eventual {
         self.operations.len()
     }
 
-    /// Starts a client's get, put or delete.
+    /// Starts a client's read, write or watch.
     pub fn on_request<D: Disk>(&mut self, env: &mut Env<'_, D>, id: RequestId, request: Request) {
         self.start(env, Origin::Client(id), request);
     }
@@ -182,6 +191,7 @@ impl Eventual {
             operation.origin = Origin::Nobody;
         }
         self.cancel_scan(id);
+        self.feed.cancel(id);
     }
 
     /// Handles a message from a member. Returns it if it is for another machine.
@@ -193,7 +203,10 @@ impl Eventual {
     ) -> Option<Message> {
         match message {
             Message::Store { token, epoch, key, object } => {
-                self.on_store(env, from, token, epoch, &key, &object);
+                self.on_store(env, from, token, epoch, &[(key, object)]);
+            }
+            Message::StoreBatch { token, epoch, objects } => {
+                self.on_store(env, from, token, epoch, &objects);
             }
             Message::Stored { token, refused } => self.on_stored(env, from, token, refused),
             Message::Fetch { token, epoch, key } => self.on_fetch(env, from, token, epoch, &key),
@@ -209,6 +222,7 @@ impl Eventual {
             Message::HandOff { token, epoch, objects } => {
                 self.on_hand_off(env, from, token, epoch, &objects);
             }
+            Message::HandOffClock { epoch, versions } => self.on_clock(env, from, epoch, versions),
             Message::HandedOff { token } => self.on_handed_off(env, from, token),
             Message::AntiEntropy(message) => self.on_anti_entropy(env, from, message),
             Message::Scanning(message) => self.on_scanning(env, from, message),
@@ -250,6 +264,7 @@ impl Eventual {
             }
         }
         self.end_scans(out);
+        self.feed.end_watches(out);
         self.bytes = 0;
         self.deadlines.clear();
         self.clients.clear();
@@ -280,6 +295,7 @@ impl Eventual {
         let handoff = self.handoff.as_ref().and_then(handoff::HandOff::next_deadline);
         let background = earliest(self.comparisons.next_deadline(), self.hints.next_deadline());
         let background = earliest(background, self.recoveries.next_deadline());
+        let background = earliest(background, self.feed.next_deadline());
         earliest(earliest(operation, handoff), earliest(background, self.next_scan_deadline()))
     }
 
@@ -293,6 +309,7 @@ impl Eventual {
             self.deadlines.remove(&(deadline, token));
         }
         self.continue_scans(env);
+        self.feed.answer_watches(env);
         self.repeat_handoff(env);
         self.compare(env);
     }
@@ -351,16 +368,6 @@ impl Eventual {
         if !folder.is_some_and(|folder| self.replay_window.note(from, folder, token)) {
             return; // A duplicate. The first request was carried out, and is answered once.
         }
-        let partition = key_of(&request).map(|key| env.layout.ring.partition_of(key));
-        let is_writer = |partition| env.layout.writers(partition).contains(&self.me);
-        if !partition.is_some_and(is_writer) {
-            let message = "the node that received the request does not own the key; nothing was \
-                 changed. Try again";
-            let result = Err(RequestError::Unavailable(String::from(message)));
-            let message = Message::Forwarded { token, result };
-            env.out.send(from, partition, LogPosition::START, message);
-            return;
-        }
         self.start(env, Origin::Peer { node: from, token, timeout }, request);
     }
 
@@ -370,18 +377,23 @@ impl Eventual {
         token: Token,
         result: Result<Reply, RequestError>,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&token) else {
+            return self.feed.pass_on(env, token, result);
+        };
         if let Phase::Forward { .. } = operation.phase {
             self.finish(env, token, result);
         }
     }
 
-    /// Starts an operation, or forwards it if it is a write and this node is not an owner.
+    /// Starts an operation, or forwards it if it is a write that another node must coordinate.
     fn start<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, request: Request) {
+        if let Request::Watch(request) = request {
+            return self.watch(env, origin, request);
+        }
         let operation = match Operation::new(env, self.me, origin, &request) {
             Ok(operation) if self.has_capacity(&operation) => Box::new(operation),
-            Ok(_) => return Operation::refuse(env, origin, RequestError::Busy),
-            Err(error) => return Operation::refuse(env, origin, error),
+            Ok(_) => return self.refuse(env, origin, RequestError::Busy),
+            Err(error) => return self.refuse(env, origin, error),
         };
         let token = self.new_token();
         if let Origin::Client(id) = origin {
@@ -389,19 +401,37 @@ impl Eventual {
         }
         self.deadlines.insert((operation.deadline, token));
         self.bytes += operation.bytes();
-        let is_owner = || env.layout.writers(operation.partition).contains(&self.me);
-        if operation.intent.is_write() && !is_owner() {
-            self.operations.insert(token, operation);
+        let writes = operation.intent.writes();
+        let forwards = !writes.is_empty() && !self.may_coordinate(env, &operation);
+        let is_batch = writes.len() > 1;
+        let reads_first = operation.intent.reads_first();
+        self.operations.insert(token, operation);
+        if forwards {
             self.forward(env, token, request);
+        } else if !reads_first {
+            self.begin_write(env, token, None);
+        } else if is_batch {
+            self.read_contexts(env, token);
         } else {
-            let reads_first = operation.intent.reads_first();
-            self.operations.insert(token, operation);
-            if reads_first {
-                self.begin_read(env, token);
-            } else {
-                self.begin_write(env, token, None);
-            }
+            self.begin_read(env, token);
         }
+    }
+
+    /// Answers a request that was not started.
+    fn refuse<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, error: RequestError) {
+        match origin {
+            Origin::Batch { token, .. } => self.finish(env, token, Err(error)),
+            _ => operation::deliver(env, origin, None, LogPosition::START, Err(error)),
+        }
+    }
+
+    /// Whether this node may coordinate a write: it is an owner, or it stands in while all owners are down.
+    fn may_coordinate<D>(&self, env: &Env<'_, D>, operation: &Operation) -> bool {
+        let partition = operation.partition;
+        env.layout.writers(partition).contains(&self.me)
+            || operation.sloppy
+                && self.other_reachable_owner(env, partition).is_none()
+                && StandIns::choose(env, partition).contains(self.me)
     }
 
     /// Whether another operation may start. A single value always fits, whatever its size.
@@ -418,8 +448,16 @@ impl Eventual {
     }
 
     fn forward<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, request: Request) {
-        let partition = self.operations.get(&token).map(|operation| operation.partition);
-        let target = partition.and_then(|partition| self.other_reachable_owner(env, partition));
+        let Some(operation) = self.operations.get(&token) else { return };
+        if let Origin::Peer { .. } = operation.origin {
+            let message = "the node that received the request does not own the key; nothing was \
+                 changed. Try again";
+            return self.finish(env, token, Err(RequestError::Unavailable(String::from(message))));
+        }
+        let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
+            let stand_in = StandIns::choose(env, operation.partition).nodes().next();
+            stand_in.filter(|_| operation.sloppy)
+        });
         let Some(operation) = self.operations.get_mut(&token) else { return };
         let Some(to) = target else {
             let message =
@@ -458,7 +496,7 @@ impl Eventual {
                 self.begin_read(env, token);
             }
             Phase::Write(_) => self.resend_write(env, token),
-            Phase::Read | Phase::Repair(_) | Phase::Forward { .. } => {}
+            Phase::Read | Phase::Repair(_) | Phase::Forward { .. } | Phase::Contexts => {}
         }
     }
 
@@ -470,6 +508,10 @@ impl Eventual {
         result: Result<Reply, RequestError>,
     ) {
         let Some(operation) = self.operations.get_mut(&token) else { return };
+        let for_batch = match operation.origin {
+            Origin::Batch { token, write } => Some((token, write, result.clone())),
+            _ => None,
+        };
         operation.answer(env, result);
         let awaits_readers = operation.awaits_readers(env.reachable);
         if let Origin::Client(id) = operation.origin {
@@ -477,6 +519,9 @@ impl Eventual {
         }
         if !awaits_readers {
             self.forget(token);
+        }
+        if let Some((batch, write, result)) = for_batch {
+            self.on_context(env, batch, write, result);
         }
     }
 
@@ -548,47 +593,3 @@ pub fn parse_object_key(bytes: &[u8]) -> Option<(PartitionId, &[u8])> {
 
 /// The first byte of the keys of all objects in the store.
 pub const OBJECTS: &[u8; 1] = b"o";
-
-fn key_of(request: &Request) -> Option<&Bytes> {
-    match request {
-        Request::Get { key, .. } | Request::Put { key, .. } | Request::Delete { key, .. } => {
-            Some(key)
-        }
-        Request::Scan(_)
-        | Request::Set { .. }
-        | Request::AddPeer { .. }
-        | Request::RemoveMember { .. }
-        | Request::ChangeAuth(_)
-        | Request::Strong { .. } => None,
-    }
-}
-
-/// Checks the sizes of the key and the value.
-fn check_sizes(request: &Request, settings: &Settings) -> Result<(), RequestError> {
-    let limits = crate::model::request::KEY_BYTES;
-    let key = key_of(request).map_or(0, Bytes::len);
-    if !limits.contains(&key) {
-        return Err(RequestError::Invalid(format!(
-            "a key must have {} to {} bytes, not {key}; nothing was changed",
-            limits.start(),
-            limits.end()
-        )));
-    }
-    let max = settings.get(Setting::ValueBytesMax);
-    match request {
-        Request::Put { value, .. } if value.len() as u64 > max => {
-            Err(RequestError::Invalid(format!(
-                "the value has {} bytes, but the limit is {max}; nothing was changed. Split the \
-                 value or raise value_bytes_max",
-                value.len()
-            )))
-        }
-        _ => Ok(()),
-    }
-}
-
-impl Intent {
-    fn is_write(&self) -> bool {
-        matches!(self, Self::Write { .. })
-    }
-}

@@ -118,11 +118,19 @@ pub enum Bug {
     HintRemovedEarly,
     /// The counter of a write comes from the clock of its key, which may have been pruned.
     CounterFromClock,
+    /// Read repair prunes the clock of the object that it sends, so the repair never ends.
+    RepairPrunesClock,
+    /// One node stands in for several owners, and counts for each of them.
+    StandInCountsTwice,
+    /// A stand-in that has nothing under a key counts for the read quorum.
+    EmptyStandInCounts,
+    /// Anti-entropy compares a write that is not durable yet.
+    ComparedDuringWrite,
 }
 
 impl Bug {
     /// The bugs in the `eventual` keyspace, and in the outbox and storage below it.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 19] = [
         Self::AcknowledgeBeforeSync,
         Self::ReadBeforeSync,
         Self::QuorumOneTooSmall,
@@ -138,6 +146,10 @@ impl Bug {
         Self::TombstoneRemovedEarly,
         Self::HintRemovedEarly,
         Self::CounterFromClock,
+        Self::RepairPrunesClock,
+        Self::StandInCountsTwice,
+        Self::EmptyStandInCounts,
+        Self::ComparedDuringWrite,
     ];
 
     /// The bugs in Raft, and in the log below it.

@@ -43,7 +43,7 @@ use crate::model::message::raft::Manifest;
 use crate::model::message::{Hello, Message};
 use crate::model::request::Request;
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
-use crate::model::settings::Settings;
+use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::model::version::{Dot, Object};
 use crate::outbox::Outbox;
@@ -355,7 +355,7 @@ impl Node {
             self.gossip.on_timer(now, epoch, &self.settings, &mut self.out);
         }
         let entropy = self.rng.any();
-        let replicas = self.settings.get(crate::model::settings::Setting::Replicas);
+        let replicas = self.settings.get(Setting::Replicas);
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
             self.adopt(now, adoption, disk);
         }
@@ -492,9 +492,10 @@ impl Node {
     }
 
     fn refresh_settings(&mut self, now: Now) {
-        let default = self.settings.get(crate::model::settings::Setting::Replicas);
+        let default = self.settings.get(Setting::Replicas);
         let replicas = self.cluster.layout().map_or(default, |layout| layout.replicas);
         self.settings = self.gossip.document().values(replicas);
+        self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
         self.gossip.settings_changed(now, &self.settings);
         let settings = &self.settings;
         let shards = self.cluster.layout().map_or(1, |layout| layout.shards.len());
@@ -607,7 +608,11 @@ impl Node {
             return;
         }
         match request {
-            Request::Get { .. } | Request::Put { .. } | Request::Delete { .. } => {
+            Request::Get { .. }
+            | Request::Put { .. }
+            | Request::Delete { .. }
+            | Request::Batch { .. }
+            | Request::Watch(_) => {
                 self.with_eventual(now, disk, |eventual, env| {
                     eventual.on_request(env, id, request);
                 });

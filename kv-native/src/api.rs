@@ -5,6 +5,7 @@
 
 mod answer;
 mod auth;
+mod batch;
 mod body;
 mod caller;
 mod config;
@@ -77,6 +78,8 @@ pub(crate) struct App {
 pub(crate) fn router(app: App) -> Router {
     let api = all_parts();
     let document = Arc::new(docs::document(&api.operations));
+    // The router clones the state of each layer several times per request, so that must be cheap.
+    let shared = Arc::new(app.clone());
     let router = api
         .router
         .merge(dkv::grpc_services())
@@ -85,9 +88,8 @@ pub(crate) fn router(app: App) -> Router {
         .route("/v1/{keyspace}/keys/", any(eventual::empty_key))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path)
-        .layer(from_fn_with_state(app.clone(), caller::authenticate))
-        .layer(from_fn_with_state(app.clone(), ready::when_member));
-    guarded(router, app.clone()).with_state(app)
+        .layer(from_fn_with_state(Arc::clone(&shared), caller::authenticate));
+    guarded(router, app).with_state(shared)
 }
 
 /// Adds the checks that every request must pass, whatever it asks for.
@@ -99,7 +101,7 @@ where
     router
         .layer(from_fn(standard::serve))
         .layer(from_fn(connections::admit))
-        .layer(from_fn_with_state(program, guard::check::<G>))
+        .layer(from_fn_with_state(Arc::new(program), guard::check::<G>))
 }
 
 /// The parts of the API that `/openapi.json` describes.
@@ -128,7 +130,7 @@ fn all_parts() -> Api {
 /// A part of the API: a router, and the description of its handlers.
 #[derive(Default)]
 pub(crate) struct Api {
-    router: Router<App>,
+    router: Router<Arc<App>>,
     operations: Vec<Operation>,
 }
 
@@ -180,7 +182,7 @@ impl Api {
     /// Adds a handler with its description.
     fn on<H, T>(mut self, operation: Operation, handler: H) -> Self
     where
-        H: Handler<T, App>,
+        H: Handler<T, Arc<App>>,
         T: 'static,
     {
         let filter = MethodFilter::try_from(operation.method.clone());

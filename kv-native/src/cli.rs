@@ -68,7 +68,7 @@ enum Command {
     },
     /// Print the keys of the cluster with their values, separated by tabs
     Scan(ScanArgs),
-    /// Print changes of the strong keyspace as they happen, one JSON object per line
+    /// Print changes of keys as they happen, one JSON object per line
     Watch(WatchArgs),
     /// Save all keys and values of the cluster in a folder
     ///
@@ -385,6 +385,9 @@ pub(crate) struct ScanArgs {
 pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
+    /// Keyspace to watch
+    #[arg(long, value_parser = ["eventual", "strong"], default_value = "strong")]
+    pub(crate) keyspace: String,
     /// Continue after the event with this id; only new changes if omitted
     #[arg(long, value_name = "ID")]
     pub(crate) after: Option<String>,

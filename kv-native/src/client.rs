@@ -225,6 +225,8 @@ fn status_text(status: &Value, members: &Value) -> String {
             ));
         }
     }
+    let (version, digest) = (&status["settings"]["version"], text(&status["settings"]["digest"]));
+    summary.push_str(&format!("settings version {version}, digest {digest}\n"));
     summary.push_str(&keys_text(status));
     for group in status["groups"].as_array().map(Vec::as_slice).unwrap_or_default() {
         summary.push_str(&group_text(group));
@@ -323,7 +325,7 @@ fn group_text(group: &Value) -> String {
     )
 }
 
-/// What owners of keys in `eventual` still lack, on one line. Empty if nothing is known to be missing.
+/// What owners of keys in `eventual` still lack, and the traffic of repairs. Empty if there is nothing to say.
 fn repairs_text(repairs: &Value) -> String {
     let number = |name: &str| repairs[name].as_u64().filter(|number| *number > 0);
     let seconds = number("oldest_difference_ms").unwrap_or_default() / 1_000;
@@ -335,6 +337,9 @@ fn repairs_text(repairs: &Value) -> String {
         keys.map(|keys| format!("{keys} keys wait for their owners")),
         copies
             .map(|copies| format!("{copies} copies on other nodes differ, for up to {seconds} s")),
+        number("under_replicated_keys")
+            .map(|keys| format!("{keys} keys have too few reachable copies")),
+        number("traffic_bytes").map(|bytes| format!("{} exchanged so far", format_bytes(bytes))),
     ];
     let waiting: Vec<String> = waiting.into_iter().flatten().collect();
     if waiting.is_empty() { String::new() } else { format!("repairs  {}\n", waiting.join("; ")) }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, value_parser};
 use indicatif::{ProgressBar, ProgressStyle};
+use kv_core::model::time::Micros;
 use kv_sim::fault::Faults;
 use kv_sim::trial::{self, Plan};
 use kv_sim::{SimConfig, Workload};
@@ -41,6 +42,9 @@ pub(crate) struct SimArgs {
     /// Change the number of replicas during the run, so that partitions move
     #[arg(long)]
     moves: bool,
+    /// Change a setting at this interval of simulated time, in addition to the faults
+    #[arg(long, value_name = "MILLISECONDS", value_parser = value_parser!(u64).range(1..=60_000))]
+    settings_every: Option<u64>,
     /// Stop at the first seed that fails
     #[arg(long)]
     first: bool,
@@ -105,6 +109,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
         nodes: args.nodes,
         per_second: args.ops,
         moves: args.moves,
+        settings_every: args.settings_every.map(Micros::from_millis),
         ..Plan::default()
     };
     check_arguments(args)?;

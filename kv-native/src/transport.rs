@@ -8,13 +8,17 @@
 //! If the cluster has a secret, a link is a TLS connection on which both sides have proved that they know
 //! it ([`crate::secure`]). It ends when the secret that the peer used is no longer accepted.
 //!
-//! Left out: splitting frames. A large frame is sent in one piece, so on a slow line it delays urgent ones.
+//! Large frames travel in [`parts`]. Urgent frames overtake them, and so do all others if their order does not
+//! matter.
 
 mod accept;
 mod dial;
+mod parts;
 
 pub(crate) use accept::accept;
 pub(crate) use dial::{DialError, keep_dialling};
+pub(crate) use parts::PART_BYTES;
+use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -47,8 +51,7 @@ const ARRIVED_BYTES_MAX: u32 = 256 << 20;
 const LANE: usize = 16_384;
 /// How often each side sends a ping.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// A connection is closed after this time without a complete frame. Even the largest frame must arrive in
-/// time.
+/// A connection is closed after this time without a complete frame.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The close reason for a peer that has the same name as another node.
 pub(crate) const SAME_NAME: &str =
@@ -202,6 +205,7 @@ impl Transport {
         let id = self.next_connection.fetch_add(1, Ordering::Relaxed);
         let (urgent, urgent_out) = mpsc::channel(LANE);
         let (bulk, bulk_out) = mpsc::channel(LANE);
+        let (large, large_out) = mpsc::channel(LANE);
         let (open, closed) = oneshot::channel();
         let bulk_bytes = Arc::new(AtomicU64::new(0));
         let pings = Arc::new(Pings::default());
@@ -214,6 +218,7 @@ impl Transport {
             dialled_by_peer,
             urgent,
             bulk,
+            large,
             bulk_bytes: Arc::clone(&bulk_bytes),
             _open: open,
         };
@@ -221,7 +226,12 @@ impl Transport {
         match decision.await {
             Ok(Verdict::Kept) => {
                 self.counters.links.fetch_add(1, Ordering::Relaxed);
-                let lanes = Lanes { urgent: urgent_out, bulk: bulk_out, bulk_bytes, pings };
+                let lanes = Lanes {
+                    urgent: urgent_out,
+                    bulk: Splitter::pair([bulk_out, large_out]),
+                    bulk_bytes,
+                    pings,
+                };
                 Some(Running { id, peer: peer.clone(), key, lanes, closed })
             }
             Ok(Verdict::Refused(reason)) => {
@@ -270,9 +280,11 @@ impl Transport {
         peer: &Hello,
         mut stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
     ) -> ConnectionError {
+        let mut joiner = Joiner::default();
         loop {
-            let frame = match next_binary(&mut stream).await {
-                Ok(frame) => frame,
+            let frame = match next_binary(&mut stream).await.and_then(|frame| joiner.add(frame)) {
+                Ok(Some(frame)) => frame,
+                Ok(None) => continue,
                 Err(error) => return error,
             };
             let envelope: Box<Envelope> = match codec::decode_frame(&frame) {
@@ -328,7 +340,7 @@ struct Running {
 /// The frames waiting to be sent on a link.
 struct Lanes {
     urgent: mpsc::Receiver<Bytes>,
-    bulk: mpsc::Receiver<Bytes>,
+    bulk: [Splitter; 2],
     bulk_bytes: Arc<AtomicU64>,
     pings: Arc<Pings>,
 }
@@ -354,8 +366,8 @@ async fn write(
             biased;
             frame = lanes.urgent.recv() => frame.map(Out::Binary),
             _ = ping.tick() => Some(Out::Ping(lanes.pings.sent.fetch_add(1, Ordering::Relaxed) + 1)),
-            frame = lanes.bulk.recv() => frame.map(|frame| {
-                lanes.bulk_bytes.fetch_sub(frame.len() as u64, Ordering::Relaxed);
+            frame = next_bulk(&mut lanes.bulk) => frame.map(|(frame, bytes)| {
+                lanes.bulk_bytes.fetch_sub(bytes as u64, Ordering::Relaxed);
                 Out::Binary(frame)
             }),
             () = std::future::ready(()), if unflushed => {
@@ -373,6 +385,15 @@ async fn write(
             return ConnectionError::Lost(error);
         }
         unflushed = true;
+    }
+}
+
+/// The next frame of the bulk lane. Large messages wait while there are others.
+async fn next_bulk([ordered, large]: &mut [Splitter; 2]) -> Option<(Bytes, usize)> {
+    tokio::select! {
+        biased;
+        frame = ordered.next() => frame,
+        frame = large.next() => frame,
     }
 }
 

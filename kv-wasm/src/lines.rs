@@ -289,6 +289,7 @@ fn reply_text(reply: &Reply) -> String {
         Reply::Written { siblings, .. } => {
             format!("written; the key now has {siblings} concurrent values")
         }
+        Reply::Changed(changed) => format!("{} changed keys", changed.keys.len()),
         Reply::Page { records, .. } => format!("{} keys", records.len()),
         Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
             text::of_bytes(&record.value)
@@ -311,7 +312,11 @@ fn receipt(reply: &Reply, names: &Names) -> String {
     match reply {
         Reply::Read { receipt, .. } => receipt_text(receipt, "answered by", names),
         Reply::Written { receipt, .. } => receipt_text(receipt, "on the disks of", names),
-        Reply::Page { .. } | Reply::Strong(_) | Reply::Done | Reply::InProgress => String::new(),
+        Reply::Page { .. }
+        | Reply::Changed(_)
+        | Reply::Strong(_)
+        | Reply::Done
+        | Reply::InProgress => String::new(),
     }
 }
 

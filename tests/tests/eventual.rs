@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::Stdio;
 
 use kv_tests::cluster::Cluster;
+use kv_tests::events::Events;
 use kv_tests::http::{Answer, call};
 use kv_tests::process::{NodeProcess, command};
 use serde_json::json;
@@ -278,4 +279,56 @@ fn the_client_commands_work() {
     assert!(failed(&["get", "--addr", "127.0.0.1:1", "k"]).contains("--addr"));
     assert_eq!(kv(node, &["get"], b"").0, Some(2));
     assert_eq!(kv(node, &["nonsense"], b"").0, Some(2));
+}
+
+#[test]
+fn a_batch_changes_several_keys_with_the_same_tag() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    cluster.wait_settled(3);
+    let [first, second, _] = &cluster.nodes[..] else { unreachable!() };
+    let written = put(first, "/v1/eventual/keys/%7Bcart%7Dcoupon", "", b"10").is(200).unwrap();
+    // This value travels in several parts.
+    let large = "milk".repeat(100_000);
+    let send = |key: &str, context: &str| {
+        let put = json!({ "action": "put", "key": key, "value": large });
+        let delete = json!({ "action": "delete", "key": "{cart}coupon", "context": context });
+        first.post(
+            "/v1/eventual/batch?w=3",
+            json!({ "operations": [put, delete] }).to_string().as_bytes(),
+        )
+    };
+    let context = written.header("kv-context");
+    assert!(send("items", context).is(400).unwrap().text().contains("different partitions"));
+    assert!(send("{cart}items", "?").is(400).unwrap().text().contains("operation 1"));
+    send("{cart}items", context).is(200).unwrap();
+    assert!(second.get("/v1/eventual/keys/%7Bcart%7Ditems").text() == large);
+    second.get("/v1/eventual/keys/%7Bcart%7Dcoupon").is(404).unwrap();
+}
+
+#[test]
+fn a_watch_continues_on_another_node_until_all_owners_have_restarted() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    cluster.wait_settled(3);
+    let path = "/v1/eventual/watch?prefix=cart";
+    let mut events = Events::open(&cluster.nodes[0], path, &[]);
+    for key in ["other", "cart"] {
+        put(&cluster.nodes[1], &format!("/v1/eventual/keys/{key}"), "", b"milk").is(200).unwrap();
+    }
+    let event = events.find(|event| event.data["values_base64"].is_array()).unwrap();
+    assert_eq!(event.data, json!({ "key": "cart", "values_base64": ["bWlsaw=="] }));
+
+    cluster.nodes[0].kill();
+    cluster.nodes[1].delete("/v1/eventual/keys/cart").is(200).unwrap();
+    let after = [("Last-Event-ID", event.id.as_str())];
+    let mut events = Events::open(&cluster.nodes[2], path, &after);
+    assert_eq!(events.next_data().data, json!({ "key": "cart", "deleted": true }));
+
+    cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    cluster.wait_settled(3);
+    cluster.wait_linked(0, &[1, 2]);
+    assert_eq!(Events::open(&cluster.nodes[0], path, &after).status, 410);
+    assert_eq!(Events::open(&cluster.nodes[0], path, &[("Last-Event-ID", "?")]).status, 400);
 }

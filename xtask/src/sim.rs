@@ -32,7 +32,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let raft_bugs = fs::read_to_string(folder.join("injected-raft-bugs.md"))?;
     let kv = page::kv(Profile::Release)?;
     let raft = raft(options.seeds / 5, &folder)?;
-    let fixed = search(&kv, &folder, "fixed.md", options.seeds, &[])?;
+    let fixed = search(&kv, &folder, "fixed.md", options.seeds, &["--settings-every", "50"])?;
     let moving = search(&kv, &folder, "moving.md", options.seeds / 2, &["--moves"])?;
     if options.report {
         let text = format!(
@@ -40,13 +40,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
              Written by `cargo xtask sim --report`. [How kv is tested](testing.md) explains the attacks and\n\
              the checkers.\n\n\
              - Date: {}\n- Commit: {}\n\n\
-             ## Clusters whose partitions do not move\n\n{fixed}\n\
-             ## Clusters whose partitions move\n\n{moving}\n\
+             ## Clusters whose settings change every 50 ms\n\n{fixed}\n\
+             ## Clusters whose number of replicas changes\n\n{moving}\n\
              ## Raft replicas\n\n{raft}\n\
              ## Injected bugs\n\n\
-             The same search finds each of these bugs, and then shrinks the failing run. One bug needs two\n\
-             writes that wait for a leader that is cut off. This rarely happens by chance, so a hand-written\n\
-             script shows it.\n\n{bugs}\n\
+             The same search finds each of these bugs, and then shrinks the failing run. A few bugs need a\n\
+             sequence of events that rarely happens by chance, so handwritten scripts show\n\
+             them.\n\n{bugs}\n\
              ## Injected Raft bugs\n\n\
              Scripts notice each of these bugs, and random attacks on replicas find it. The attacks for rare\n\
              bugs use a profile that makes the necessary events more likely.\n\n{raft_bugs}",

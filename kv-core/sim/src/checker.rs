@@ -137,6 +137,8 @@ pub enum Guarantee {
     ValidRequestsAreAccepted,
     /// Whatever a message claims to be durable is on the sender's disk when the message leaves.
     Durability,
+    /// A quorum consists of different nodes, each of which knows the key or owns it.
+    Quorum,
     /// Every request is answered within its time limit.
     AnswersInTime,
     /// A value or session with a time to live does not expire early, and does not live much longer.
@@ -166,6 +168,7 @@ impl fmt::Display for Guarantee {
             Self::Durability => "durability",
             Self::AnswersInTime => "answers in time",
             Self::TimeToLive => "time to live",
+            Self::Quorum => "quorum",
             Self::Recovery => "recovery",
             Self::Convergence => "convergence",
             Self::BoundedQueues => "bounded queues",

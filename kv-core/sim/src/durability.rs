@@ -7,7 +7,7 @@
 //!
 //! | message | must be on the sender's disk |
 //! | --- | --- |
-//! | returns, hands off or confirms a value | all its siblings, or what replaced them |
+//! | returns, compares, hands off or confirms a value | all its siblings, or what replaced them |
 //! | sends a write to be stored | those siblings that the sender itself has written, if it owns the key |
 //! | reports a write as done, also to a client | the same |
 //! | a message of Raft | see the table in [`kv_core::raft`] |
@@ -29,6 +29,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::id::GroupId;
+use kv_core::model::message::anti_entropy::AntiEntropy;
 use kv_core::model::message::{Envelope, Message, Token};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
@@ -110,6 +111,11 @@ impl DurabilityChecker {
                 self.remember(as_request, *token, || OpenRequest::Store(objects.clone()));
                 for (key, object) in objects {
                     self.check_versions(from, "hands off", key, dots(object));
+                }
+            }
+            Message::AntiEntropy(AntiEntropy::Versions(versions)) => {
+                for (key, object) in versions.objects.iter().filter(|(key, _)| from.owns(key)) {
+                    self.check_versions(from, "compares", key, dots(object));
                 }
             }
             Message::Stored { token, refused: None } | Message::HandedOff { token } => {

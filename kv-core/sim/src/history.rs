@@ -196,9 +196,11 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
             Answer { values: Vec::from([record.value.clone()]), versions: None }
         }
-        Reply::Page { .. } | Reply::Strong(_) | Reply::Done | Reply::InProgress => {
-            Answer::default()
-        }
+        Reply::Page { .. }
+        | Reply::Changed(_)
+        | Reply::Strong(_)
+        | Reply::Done
+        | Reply::InProgress => Answer::default(),
     }
 }
 

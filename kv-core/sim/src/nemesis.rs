@@ -123,7 +123,8 @@ impl Nemesis {
                 clients: self.rng.between(1, 20) as u16,
                 // Tables can only be damaged once enough was written to create them.
                 per_second: if self.disk_damage == DiskDamage::Tables { 240 } else { 80 },
-                keys: self.rng.between(1, 12) as u32,
+                // With many keys, some stay deleted until their tombstones are gone.
+                keys: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 80][self.rng.below(12) as usize],
                 writes: Ratio::per_mille(600),
                 quorum: if self.clients_choose { self.majority() as u32 } else { 0 },
                 strong: Ratio::per_mille(400),
@@ -164,6 +165,11 @@ impl Nemesis {
             }
             return;
         }
+    }
+
+    /// Changes a setting through one of the nodes.
+    pub(crate) fn change_setting(&mut self, nodes: u16) -> Action {
+        Action::Set { node: self.rng.below(nodes.into()) as u16, changes: self.settings() }
     }
 
     /// Draws the next actions.
@@ -407,7 +413,7 @@ impl Nemesis {
     /// own quorums, any settings will do.
     fn settings(&mut self) -> Vec<(Setting, u64)> {
         let least = if self.clients_choose { 1 } else { self.majority() };
-        let kinds = if self.replicas_max > REPLICAS { 11 } else { 8 };
+        let kinds = if self.replicas_max > REPLICAS { 14 } else { 10 };
         match self.rng.below(kinds) {
             0 => alloc::vec![(Setting::GossipIntervalMs, self.rng.between(50, 400))],
             1 => alloc::vec![(Setting::ClockThreshold, self.rng.between(8, 16))],
@@ -417,6 +423,12 @@ impl Nemesis {
             5 => alloc::vec![(Setting::AntiEntropyIntervalMs, self.rng.between(100, 1_000))],
             6 => alloc::vec![(Setting::MerkleBuckets, 1 << self.rng.below(11))],
             7 => alloc::vec![(Setting::HintedHandoff, self.rng.below(2))],
+            8 => alloc::vec![(Setting::CompactionTables, self.rng.between(2, 16))],
+            9 => alloc::vec![
+                (Setting::HintsMax, self.rng.between(1, 20)),
+                (Setting::RepairBytesPerSecond, 1 << self.rng.between(16, 24)),
+                (Setting::MoveBytesPerSecond, 1 << self.rng.between(16, 24)),
+            ],
             _ => alloc::vec![(Setting::Replicas, self.rng.between(REPLICAS, self.replicas_max))],
         }
     }

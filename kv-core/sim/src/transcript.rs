@@ -93,9 +93,13 @@ fn outcome_text(names: &Names, outcome: &Outcome) -> String {
             Some(revision) => format!("not written: the key has revision {}", revision.0),
             None => "not written: there is no such key".to_owned(),
         },
-        Ok(Reply::Page { .. } | Reply::Strong(_) | Reply::Done | Reply::InProgress) => {
-            "done".into()
-        }
+        Ok(
+            Reply::Page { .. }
+            | Reply::Changed(_)
+            | Reply::Strong(_)
+            | Reply::Done
+            | Reply::InProgress,
+        ) => "done".into(),
         Err(error) => error.to_string(),
     }
 }

@@ -13,6 +13,7 @@ mod end_state;
 mod expiry;
 mod full_disk;
 mod last_write;
+mod receipts;
 
 use alloc::format;
 use alloc::string::String;
@@ -99,6 +100,8 @@ pub struct Plan {
     pub per_second: Option<u32>,
     /// Whether to change the number of replicas during the run, which moves partitions.
     pub moves: bool,
+    /// How often to change a setting between the rounds; `None` changes settings only in rounds.
+    pub settings_every: Option<Micros>,
     /// Settings that stay fixed for the whole run; `None` draws them from the seed and lets them change.
     pub settings: Option<Vec<(Setting, u64)>>,
     /// The guarantees to check.
@@ -109,7 +112,16 @@ impl Default for Plan {
     fn default() -> Self {
         let requirements = Requirements::default();
         let (rounds, faults, settings) = (60, Faults::ALL, None);
-        Self { rounds, faults, nodes: None, per_second: None, moves: false, settings, requirements }
+        Self {
+            rounds,
+            faults,
+            nodes: None,
+            per_second: None,
+            moves: false,
+            settings_every: None,
+            settings,
+            requirements,
+        }
     }
 }
 
@@ -151,11 +163,18 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
         config.workload.quorum = 0;
     }
     let mut trial = Trial::begin(config, &plan.requirements)?;
+    let times = |every: Micros| (1..ACTIONS_MAX / 4).map(move |number| Mono(number * every.0));
+    let mut changes = plan.settings_every.into_iter().flat_map(times).peekable();
     for _ in 0..plan.rounds {
         if trial.world.actions().len() as u64 > ACTIONS_MAX / 2 {
             break; // Leaves room for the actions that end all faults and read all keys.
         }
-        trial.pass_until(nemesis.next_round(trial.world.now()));
+        let round = nemesis.next_round(trial.world.now());
+        while let Some(at) = changes.next_if(|at| *at < round) {
+            trial.pass_until(at);
+            trial.act(nemesis.change_setting(trial.world.nodes()));
+        }
+        trial.pass_until(round);
         nemesis.act_now(&mut trial.world);
     }
     Ok(trial.finish())
@@ -299,7 +318,11 @@ impl Trial {
         let keys = self.read_all();
         self.check_answers(final_reads);
         let expired = expiry::check(&self.history, healthy_since);
-        if let Some(violation) = expired.or_else(|| last_write::check(&self.history, final_reads)) {
+        let violation = expired
+            .or_else(|| last_write::check(&self.history, final_reads))
+            .or_else(|| receipts::check_quorums(&self.history))
+            .or_else(|| receipts::check_repairs_end(&self.history, final_reads));
+        if let Some(violation) = violation {
             self.violation.get_or_insert(violation);
         }
         self.check_history();

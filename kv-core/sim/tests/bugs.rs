@@ -39,6 +39,35 @@ fn trial_of(schedule: &Schedule) -> Report {
     trial::of_schedule(schedule, &Requirements::default()).expect("the schedule is valid")
 }
 
+/// The schedule for a bug that random attacks rarely show.
+fn handwritten(bug: Bug) -> Option<Schedule> {
+    match bug {
+        Bug::IndexReuseAcknowledged => Some(overwritten_entries()),
+        Bug::RepairPrunesClock => Some(long_clock()),
+        _ => None,
+    }
+}
+
+/// A node loses its disk again and again, and each of its incarnations writes a key. The clock of the key
+/// then has more pairs than the threshold.
+fn long_clock() -> Schedule {
+    let settings = vec![(Setting::ClockThreshold, 5), (Setting::ReadQuorum, 3)];
+    let config = SimConfig { nodes: 3, settings, ..SimConfig::default() };
+    let mut actions = Vec::new();
+    for round in 1..=7_u64 {
+        let (key, value) = (Bytes::from_static(b"k"), Bytes::from(round.to_string()));
+        let put = Action::Client {
+            client: None,
+            node: 2,
+            operation: ClientOperation::Put { key, value },
+        };
+        let steps = [(0, Action::Wipe { node: 2 }), (1, Action::Restart { node: 2 }), (5, put)];
+        let at = |second: u64| Mono((6 * round + second) * 1_000_000);
+        actions.extend(steps.map(|(second, action)| TimedAction { at: at(second), action }));
+    }
+    Schedule { config, actions, until: Mono(48_000_000) }
+}
+
 /// The leader of the shard is cut off with two writes in its log. The next leader's first entry and another
 /// client's write take their places in the log. Then the network heals.
 fn overwritten_entries() -> Schedule {
@@ -142,9 +171,10 @@ fn check_script(report: &Report) {
 }
 
 /// Other nodes stand in for owners that are down. Reads may then miss writes, so only the final state counts.
-fn sloppy() -> Plan {
+fn sloppy(write_quorum: u64) -> Plan {
     let settings = vec![
         (Setting::SloppyQuorum, 1),
+        (Setting::WriteQuorum, write_quorum),
         (Setting::RequestTimeoutMs, 500),
         (Setting::AntiEntropyIntervalMs, 500),
     ];
@@ -166,7 +196,10 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
     };
     match bug {
         Bug::HandOffUnsynced => vec![Plan { moves: true, ..Plan::default() }],
-        Bug::HintRemovedEarly => vec![sloppy()],
+        Bug::HintRemovedEarly => vec![sloppy(2)],
+        Bug::StandInCountsTwice => vec![sloppy(3)],
+        // With few requests, some keys are read before they are written.
+        Bug::EmptyStandInCounts => vec![Plan { per_second: Some(10), ..sloppy(2) }],
         Bug::SettingsReadTwice => vec![with_faults("settings,loss")],
         _ => vec![Plan::default(), with_faults("loss,cut,pause")],
     }
@@ -183,12 +216,10 @@ fn every_injected_bug_is_found_and_shrunk() {
     let is_chosen = |bug: &Bug| chosen.as_ref().is_none_or(|name| format!("{bug:?}") == *name);
     let all = Bug::ALL.into_iter().chain(Bug::STRONG).chain(PROMISED_TOO_EARLY);
     for bug in all.filter(is_chosen) {
-        if bug == Bug::IndexReuseAcknowledged {
-            // This needs two writes that wait at an isolated leader, which rarely happens by chance.
+        if let Some(schedule) = handwritten(bug) {
             inject(None);
-            assert_eq!(trial_of(&overwritten_entries()).violation, None);
+            assert_eq!(trial_of(&schedule).violation, None);
             inject(Some(bug));
-            let schedule = overwritten_entries();
             let violation = trial_of(&schedule).violation.expect("the bug is found");
             println!("{bug:?}: handwritten: {violation}");
             let (guarantee, actions) = (violation.guarantee, schedule.actions.len());
@@ -224,7 +255,7 @@ fn every_injected_bug_is_found_and_shrunk() {
         rows +=
             &format!("| {bug:?} | {seed} | {guarantee} | {before} | {after} on {nodes} nodes |\n");
         assert!(after * 2 < before, "{bug:?}: {after} of {before} are left");
-        if bug != Bug::HintRemovedEarly {
+        if best.requirements == Requirements::default() {
             // A script checks all properties, and sloppy quorums do not have them.
             check_script(best);
         }

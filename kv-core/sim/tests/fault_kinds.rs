@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_sim::checker::Property;
 use kv_sim::fault::count::Kind;
 use kv_sim::fault::{Fault, Faults};
@@ -27,7 +28,12 @@ fn there_is_no_violation_while_partitions_move() {
     check_seeds("moving partitions", seeds(100), &Plan { moves: true, ..Plan::default() });
 }
 
-/// Some bugs show only if little else goes wrong.
+#[test]
+fn there_is_no_violation_while_settings_change_all_the_time() {
+    let plan = Plan { settings_every: Some(Micros::from_millis(50)), ..Plan::default() };
+    check_seeds("changing settings", seeds(80).into_iter().step_by(8).collect(), &plan);
+}
+
 /// Reads may then miss writes, but no acknowledged write is lost, and all owners converge.
 #[test]
 fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
@@ -46,6 +52,7 @@ fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
     check_seeds("sloppy quorums", seeds(100), &plan);
 }
 
+/// Some bugs show only if little else goes wrong.
 #[test]
 fn there_is_no_violation_with_a_single_kind_of_fault() {
     for fault in Fault::ALL {

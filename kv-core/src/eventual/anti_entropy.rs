@@ -196,8 +196,11 @@ impl Eventual {
         if self.comparisons.step_at.is_some_and(|at| at <= now) {
             self.comparisons.step_at = None;
             self.build_trees(env);
-            self.list_versions(env);
-            self.deliver_hints(env);
+            let rate = env.settings.get(Setting::RepairBytesPerSecond);
+            if self.repair_throttle.wait(now, rate).is_none() {
+                self.list_versions(env);
+                self.deliver_hints(env);
+            }
             self.recover_next(env);
             if self.comparisons.has_expired {
                 self.comparisons.has_expired = self.delete_expired(env);
@@ -226,7 +229,7 @@ impl Eventual {
 
     /// Sends the roots of the partitions that both nodes store.
     fn send_roots<D: Disk>(
-        &self,
+        &mut self,
         env: &mut Env<'_, D>,
         peer: NodeId,
         among: impl Fn(PartitionId) -> bool,
@@ -249,7 +252,7 @@ impl Eventual {
         if !roots.is_empty() {
             // The receiver may conclude that writes were replaced. So all of this must be durable first.
             let after = env.store.end();
-            send(env, peer, None, after, AntiEntropy::Roots(roots));
+            self.send_repair(env, peer, None, after, AntiEntropy::Roots(roots));
         }
     }
 
@@ -274,6 +277,7 @@ impl Eventual {
         from: NodeId,
         message: AntiEntropy,
     ) {
+        self.record_traffic(env, &message);
         match message {
             AntiEntropy::Roots(roots) => self.on_roots(env, from, &roots),
             AntiEntropy::Buckets { partition, hashes } => {
@@ -286,10 +290,34 @@ impl Eventual {
             }
             AntiEntropy::Objects(objects) => {
                 // What cannot be stored now is found again in the next comparison.
-                self.store_all(env, &objects);
+                let _ = self.store_merged(env, &objects);
             }
         }
         self.continue_in_background(env);
+    }
+
+    /// Sends a message of anti-entropy once the log is durable up to `after`.
+    pub(super) fn send_repair<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        to: NodeId,
+        about: Option<PartitionId>,
+        after: LogPosition,
+        message: AntiEntropy,
+    ) {
+        self.record_traffic(env, &message);
+        let after = if is_injected(Bug::ComparedDuringWrite) { LogPosition::START } else { after };
+        env.out.send(to, about, after, Message::AntiEntropy(message));
+    }
+
+    fn record_traffic<D>(&mut self, env: &Env<'_, D>, message: &AntiEntropy) {
+        let bytes = codec::encode(message).len() as u64;
+        self.repair_bytes += bytes;
+        // The interval limits the hashes. If they counted for the rate, they could use all of it.
+        if !matches!(message, AntiEntropy::Roots(_) | AntiEntropy::Buckets { .. }) {
+            let rate = env.settings.get(Setting::RepairBytesPerSecond);
+            self.repair_throttle.record(bytes, env.now.mono, rate);
+        }
     }
 
     fn on_roots<D: Disk>(&mut self, env: &mut Env<'_, D>, from: NodeId, roots: &[Root]) {
@@ -305,7 +333,7 @@ impl Eventual {
                 let buckets = env.settings.get(Setting::MerkleBuckets) as usize;
                 let (partition, hashes) = (*partition, tree.buckets(buckets));
                 let message = AntiEntropy::Buckets { partition, hashes };
-                send(env, from, Some(partition), LogPosition::START, message);
+                self.send_repair(env, from, Some(partition), LogPosition::START, message);
             }
         }
     }
@@ -398,7 +426,7 @@ impl Eventual {
             covers: Some(covered(end.clone())),
         };
         let after = env.store.end();
-        send(env, peer, Some(partition), after, AntiEntropy::Versions(versions));
+        self.send_repair(env, peer, Some(partition), after, AntiEntropy::Versions(versions));
         if let Some(next) = end {
             listing.next = next;
             self.comparisons.listings.push_back(listing);
@@ -460,18 +488,18 @@ impl Eventual {
             }
             let my_copy = my_copy.widened(&seen);
             if bytes < SENT_MAX && their_copy.would_change(&my_copy, &their_seen) {
-                bytes += size(&my_copy);
+                bytes += my_copy.value_bytes();
                 sent.push((key.clone(), my_copy));
             }
         }
         let after = env.store.end();
         if !sent.is_empty() {
             report_repairs(env, from, &sent);
-            send(env, from, Some(partition), after, AntiEntropy::Objects(sent));
+            self.send_repair(env, from, Some(partition), after, AntiEntropy::Objects(sent));
         }
         if !missing.is_empty() || token != UNAWAITED {
             let message = AntiEntropy::Missing { token, keys: missing };
-            send(env, from, Some(partition), after, message);
+            self.send_repair(env, from, Some(partition), after, message);
         }
     }
 
@@ -515,14 +543,14 @@ impl Eventual {
                 && let Ok(found) = Self::load(env, partition, key)
             {
                 let object = found.map(|(object, _)| object).unwrap_or_default();
-                bytes += size(&object);
+                bytes += object.value_bytes();
                 objects.push((key.clone(), object.widened(&self.seen(partition))));
             }
         }
         if !objects.is_empty() {
             report_repairs(env, to, &objects);
             let after = env.store.end();
-            send(env, to, None, after, AntiEntropy::Objects(objects));
+            self.send_repair(env, to, None, after, AntiEntropy::Objects(objects));
         }
     }
 
@@ -535,7 +563,7 @@ impl Eventual {
         {
             let partition = building.partition;
             let start = building.next.clone();
-            let covered = Covered { start, end: None, buckets: 1, numbers: [0].into() };
+            let covered = Covered::all_from(start);
             // A partition that cannot be read gets no tree until it has been recovered.
             let Some((objects, next)) = self.read_range(env, partition, &covered, left) else {
                 self.recoveries.add(partition);
@@ -554,6 +582,9 @@ impl Eventual {
 
     /// Removes tombstones that say no more than what this node has seen of their partition.
     fn remove_tombstones<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        if self.is_handing_off() {
+            return; // New owners get the clocks of the moment when the hand-off began.
+        }
         let mut left = TOMBSTONES_MAX;
         let with_tombstones = self.trees.iter().filter(|(_, tree)| !tree.tombstones().is_empty());
         for partition in with_tombstones.map(|(partition, _)| partition).collect::<Vec<_>>() {
@@ -590,23 +621,8 @@ impl Eventual {
     }
 }
 
-fn send<D>(
-    env: &mut Env<'_, D>,
-    to: NodeId,
-    about: Option<PartitionId>,
-    after: LogPosition,
-    message: AntiEntropy,
-) {
-    env.out.send(to, about, after, Message::AntiEntropy(message));
-}
-
 fn report_repairs<D>(env: &mut Env<'_, D>, replica: NodeId, objects: &[(Bytes, Object)]) {
     for (key, _) in objects {
         env.out.event(EventKind::Repaired { replica, key: hash::of(key) });
     }
-}
-
-/// The size of all values in an object, in bytes.
-fn size(object: &Object) -> usize {
-    object.siblings().map(|(_, sibling)| sibling.value.as_ref().map_or(0, Bytes::len)).sum()
 }

@@ -5,23 +5,35 @@
 //! are merged. At the end, the member has done its part of the move. Objects written in the meantime
 //! reach the new owners anyway, because writes go to old and new owners.
 //!
+//! Deletes whose tombstones are gone exist only in partition clocks ([`super::partition_clock`]). So after its
+//! objects, a member hands over the clocks that it had at the start. The new owners now hold everything that it held
+//! then, so they adopt these clocks. With each clock comes a list of the member's keys, by which they find the deleted
+//! values that a stale member has sent them.
+//!
 //! What a member no longer owns is removed later ([`super::hints`]). Left out: sending only differences.
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::merkle::Summary;
+use super::partition_clock::PartitionClocks;
 use super::replica::Changes;
+use super::throttle::Throttle;
 use super::{Env, Eventual, OBJECTS, parse_object_key, report_unreadable};
 use crate::codec;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
-use crate::model::id::{Epoch, LogPosition, NodeId};
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::message::anti_entropy::{Covered, Versions};
 use crate::model::message::{Message, Token};
-use crate::model::ring::layout::Stage;
+use crate::model::ring::layout::{Layout, Stage};
+use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::model::version::Object;
+use crate::model::version::{Clock, Object};
 use crate::storage::Item;
 use crate::storage::disk::Disk;
 
@@ -32,7 +44,7 @@ const BATCH_BYTES: u64 = 256 << 10;
 const BATCH_OBJECTS: usize = 512;
 
 /// How long a batch may stay unconfirmed before it is sent again.
-const RESEND: Micros = Micros::from_millis(2_000);
+const RESEND: Micros = Micros::from_millis(1_000);
 
 /// This node's part of one stage of a move.
 #[derive(Clone, Debug)]
@@ -40,9 +52,12 @@ pub(super) struct HandOff {
     since: Epoch,
     /// Where to continue in the store, or `None` at its end.
     cursor: Option<Vec<u8>>,
+    /// The clocks that remain to be sent after the objects, each with the next key to list.
+    clocks: Vec<(PartitionId, Clock, Bytes)>,
     token: Token,
-    /// The objects that each new owner has not confirmed.
-    awaited: Map<NodeId, Vec<(Bytes, Object)>>,
+    /// What each new owner has not confirmed.
+    awaited: Map<NodeId, Message>,
+    throttle: Throttle,
     after: LogPosition,
     /// When to send the next batch, or the current one again.
     next_send_at: Mono,
@@ -53,7 +68,11 @@ pub(super) struct HandOff {
 
 impl HandOff {
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        (self.cursor.is_some() || !self.awaited.is_empty()).then_some(self.next_send_at)
+        (!self.is_done()).then_some(self.next_send_at)
+    }
+
+    fn is_done(&self) -> bool {
+        self.cursor.is_none() && self.clocks.is_empty() && self.awaited.is_empty()
     }
 }
 
@@ -62,7 +81,12 @@ impl Eventual {
     #[must_use]
     pub fn stage_done(&self) -> Option<Epoch> {
         let handoff = self.handoff.as_ref()?;
-        (handoff.cursor.is_none() && handoff.awaited.is_empty()).then_some(handoff.since)
+        handoff.is_done().then_some(handoff.since)
+    }
+
+    /// Whether this node has more to hand over.
+    pub(super) fn is_handing_off(&self) -> bool {
+        self.handoff.as_ref().is_some_and(|handoff| !handoff.is_done())
     }
 
     /// Starts, restarts or ends this node's part of a move, as the layout requires.
@@ -75,7 +99,14 @@ impl Eventual {
             return;
         }
         let is_copying = moving.stage == Stage::Copy;
+        let partitions = (0..env.layout.ring.partitions()).map(PartitionId);
+        let clocks =
+            partitions.filter(|partition| is_copying && self.clocks.get(*partition).is_some());
+        let clocks =
+            clocks.map(|partition| (partition, self.seen(partition), Bytes::new())).collect();
         self.handoff = Some(HandOff {
+            clocks,
+            throttle: Throttle::default(),
             since: moving.since,
             cursor: is_copying.then(|| OBJECTS.to_vec()),
             token: 0,
@@ -91,10 +122,20 @@ impl Eventual {
     pub(super) fn repeat_handoff<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         let Some(mut handoff) = self.handoff.take() else { return };
         if handoff.next_deadline().is_some_and(|at| at <= env.now.mono) {
-            if handoff.awaited.is_empty() {
-                self.next_batch(env, &mut handoff);
+            let rate = env.settings.get(Setting::MoveBytesPerSecond);
+            if let Some(wait) = handoff.throttle.wait(env.now.mono, rate) {
+                handoff.next_send_at = env.now.mono + wait;
+            } else {
+                if handoff.awaited.is_empty() {
+                    handoff.token = self.new_token();
+                    handoff.read_failed = false;
+                    match handoff.cursor.take() {
+                        Some(cursor) => self.next_objects(env, &mut handoff, cursor),
+                        None => self.next_clock(env, &mut handoff),
+                    }
+                }
+                self.send_batch(env, &mut handoff);
             }
-            self.send_batch(env, &mut handoff);
         }
         self.handoff = Some(handoff);
     }
@@ -108,39 +149,61 @@ impl Eventual {
         epoch: Epoch,
         objects: &[(Bytes, Object)],
     ) {
-        if epoch < env.layout.epoch && env.layout.moving.is_none() {
-            return; // The move it belongs to is over.
-        }
-        // Without an answer, the sender tries again.
-        if let Some(after) = self.store_all(env, objects) {
+        // A node that does not know of the move would take the objects for hints, and remove them again. Without an
+        // answer, the sender tries again.
+        if is_copying_since(env.layout, epoch)
+            && let Ok(at) = self.store_merged(env, objects)
+        {
+            let after = if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { at };
             env.out.send(from, None, after, Message::HandedOff { token });
         }
     }
 
-    /// Merges objects into the local copies. Returns the log position that these depend on, or `None` if
-    /// nothing was stored, because one of the copies is damaged or the disk is full.
-    pub(super) fn store_all<D: Disk>(
+    /// Handles the clock of a member that has handed over all of its objects.
+    pub(super) fn on_clock<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        objects: &[(Bytes, Object)],
-    ) -> Option<LogPosition> {
-        let mut changes = Changes::default();
-        let mut after = LogPosition::START;
-        for (key, object) in objects {
-            let Ok(stored_at) = self.merge_into(env, key, object, &mut changes) else {
-                self.restore(env, key);
-                return None;
-            };
-            after = after.max(stored_at.unwrap_or_default());
+        from: NodeId,
+        epoch: Epoch,
+        versions: Versions,
+    ) {
+        let (token, partition) = (versions.token, versions.partition);
+        if !is_copying_since(env.layout, epoch) || partition.0 >= env.layout.ring.partitions() {
+            return;
         }
-        if !changes.batch.is_empty() {
-            let at = self.write_objects(env, &changes).ok()?;
-            if !is_injected(Bug::HandOffUnsynced) {
-                after = after.max(at);
+        // This node still has the objects, because the copying begins anew if a member loses its disk.
+        if self.adopt_clock(env, versions).is_some() {
+            env.out.send(from, None, env.store.end(), Message::HandedOff { token });
+        }
+    }
+
+    /// Adopts a clock, and removes the values that it shows to be deleted. `None` if the disk prevents this.
+    fn adopt_clock<D: Disk>(&mut self, env: &mut Env<'_, D>, versions: Versions) -> Option<()> {
+        let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
+        let Covered { start, end, .. } = covers?;
+        let theirs: Map<Bytes, Object> = objects.into_iter().collect();
+        let mut seen = self.seen(partition);
+        seen.merge(&their_seen);
+        let mut next = Some(start);
+        while let Some(start) = next {
+            let covered = Covered { end: end.clone(), ..Covered::all_from(start) };
+            let mine;
+            (mine, next) = self.read_range(env, partition, &covered, BATCH_OBJECTS)?;
+            let mut changes = Changes::default();
+            for (key, object) in &mine {
+                // A value that a later write has replaced stays until that write arrives.
+                let is_listed = |dot| theirs.get(key).is_some_and(|theirs| theirs.knows(dot));
+                if let Cow::Owned(rest) =
+                    object.without(|dot| their_seen.covers(dot) && !is_listed(dot))
+                {
+                    changes.put(partition, key, Summary::of(key, Some(object)), &rest);
+                }
             }
-            objects.iter().for_each(|(key, _)| self.cancel_restore(key));
+            PartitionClocks::put(partition, &seen, &mut changes.batch);
+            let at = self.write_objects(env, &changes).ok()?;
+            self.clocks.confirm(partition, seen.clone(), at);
         }
-        Some(after)
+        Some(())
     }
 
     /// Records that a new owner has the current batch on disk.
@@ -154,13 +217,13 @@ impl Eventual {
         if handoff.token != token {
             return;
         }
-        if let Some(objects) = handoff.awaited.remove(&from) {
+        if let Some(Message::HandOff { objects, .. }) = handoff.awaited.remove(&from) {
             *handoff.sent.entry(from).or_default() += objects.len() as u64;
         }
         if handoff.awaited.is_empty() {
             handoff.next_send_at = env.now.mono;
         }
-        if handoff.cursor.is_none() && handoff.awaited.is_empty() {
+        if handoff.is_done() {
             for (to, objects) in core::mem::take(&mut handoff.sent) {
                 env.out.event(EventKind::HandedOff { to, objects });
             }
@@ -168,9 +231,8 @@ impl Eventual {
     }
 
     /// Collects objects from the cursor on, for the new owners that may lack them.
-    fn next_batch<D: Disk>(&mut self, env: &mut Env<'_, D>, handoff: &mut HandOff) {
-        let Some(cursor) = handoff.cursor.take() else { return };
-        handoff.read_failed = false;
+    fn next_objects<D: Disk>(&self, env: &mut Env<'_, D>, handoff: &mut HandOff, cursor: Vec<u8>) {
+        let mut batches: Map<NodeId, Vec<(Bytes, Object)>> = Map::new();
         let (mut bytes, mut examined) = (0, 0);
         let mut scan = env.store.scan_prefix(OBJECTS, &cursor);
         loop {
@@ -181,7 +243,6 @@ impl Eventual {
                     // Objects may be missing from here on. The hand-off continues when they can be read
                     // again.
                     report_unreadable(env.out, &fault);
-                    handoff.awaited.clear();
                     handoff.cursor = Some(cursor);
                     handoff.read_failed = true;
                     return;
@@ -193,19 +254,54 @@ impl Eventual {
             }
             examined += 1;
             let Some((partition, key)) = parse_object_key(store_key) else { continue };
-            let owners = env.layout.owners(partition);
-            if env.layout.old_owners(partition).is_none() && owners.contains(&self.me) {
-                continue; // Its owners are the same as before.
+            let receivers = self.receivers(env.layout, partition);
+            if receivers.is_empty() {
+                continue;
             }
             let Ok(object) = codec::decode::<Object>(value) else { continue };
             handoff.after = handoff.after.max(at);
-            for owner in owners.into_iter().filter(|owner| *owner != self.me) {
+            for owner in receivers {
                 bytes += value.len() as u64;
                 let entry = (Bytes::copy_from_slice(key), object.clone());
-                handoff.awaited.entry(owner).or_default().push(entry);
+                batches.entry(owner).or_default().push(entry);
             }
         }
-        handoff.token = self.new_token();
+        handoff.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
+        let (token, epoch) = (handoff.token, handoff.since);
+        for (owner, objects) in batches {
+            handoff.awaited.insert(owner, Message::HandOff { token, epoch, objects });
+        }
+    }
+
+    /// Lists the next keys of a partition whose clock the new owners need.
+    fn next_clock<D: Disk>(&self, env: &Env<'_, D>, handoff: &mut HandOff) {
+        let Some((partition, seen, start)) = handoff.clocks.pop() else { return };
+        let receivers = self.receivers(env.layout, partition);
+        // If this node has lost objects since the start, the clock is no longer true.
+        if receivers.is_empty() || !self.seen(partition).includes(&seen) {
+            return;
+        }
+        let covered = Covered::all_from(start);
+        let Some((objects, end)) = self.read_range(env, partition, &covered, BATCH_OBJECTS) else {
+            handoff.clocks.push((partition, seen, covered.start));
+            handoff.read_failed = true;
+            return;
+        };
+        handoff.clocks.extend(end.clone().map(|next| (partition, seen.clone(), next)));
+        handoff.after = env.store.end();
+        let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
+        let covers = Some(Covered { end, ..covered });
+        let versions = Versions { token: handoff.token, partition, seen, objects, covers };
+        let message = Message::HandOffClock { epoch: handoff.since, versions };
+        handoff.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
+    }
+
+    /// The nodes that get this node's copy of a partition. There are none if its owners stay the same.
+    fn receivers(&self, layout: &Layout, partition: PartitionId) -> Vec<NodeId> {
+        let mut owners = layout.owners(partition);
+        let stays = layout.old_owners(partition).is_none() && owners.contains(&self.me);
+        owners.retain(|owner| !stays && *owner != self.me);
+        owners
     }
 
     fn send_batch<D: Disk>(&mut self, env: &mut Env<'_, D>, handoff: &mut HandOff) {
@@ -213,14 +309,18 @@ impl Eventual {
         let is_immediate = handoff.awaited.is_empty() && !handoff.read_failed;
         let pause = if is_immediate { Micros(0) } else { RESEND };
         handoff.next_send_at = env.now.mono + pause;
-        for (&node, objects) in &handoff.awaited {
-            let message = Message::HandOff {
-                token: handoff.token,
-                epoch: env.layout.epoch,
-                objects: objects.clone(),
-            };
-            let after = handoff.after;
-            env.out.send(node, None, after, message);
+        for (&node, message) in &handoff.awaited {
+            if !handoff.sent.contains_key(&node) {
+                // The node accepts nothing until it knows of the move.
+                let layout = Message::Adopt(Box::new(env.layout.clone()));
+                env.out.send(node, None, LogPosition::START, layout);
+            }
+            env.out.send(node, None, handoff.after, message.clone());
         }
     }
+}
+
+/// Whether the copying that began in this epoch is in progress.
+fn is_copying_since(layout: &Layout, epoch: Epoch) -> bool {
+    layout.moving.as_ref().is_some_and(|moving| moving.since == epoch)
 }

@@ -22,15 +22,12 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
+use crate::model::message::Token;
 use crate::model::message::anti_entropy::{AntiEntropy, Covered, Versions};
-use crate::model::message::{Message, Token};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
-
-/// The maximum number of keys to remember for one owner.
-const KEYS_MAX: usize = 10_000;
 
 /// The maximum number of keys to remember for all owners together.
 const ALL_KEYS_MAX: usize = 100_000;
@@ -46,8 +43,8 @@ const ATTEMPTS: u32 = 5;
 pub(super) struct Hints {
     /// The keys of writes that each owner has missed.
     missed: Map<NodeId, Set<(PartitionId, Bytes)>>,
-    /// The partitions that this node does not own but stores something of, and has yet to look at.
-    unowned: Set<PartitionId>,
+    /// The partitions that this node does not own but stores something of, each with the next key to deliver.
+    unowned: Map<PartitionId, Bytes>,
     delivery: Option<Delivery>,
 }
 
@@ -109,11 +106,9 @@ impl Hints {
         let can_receive = |node: &NodeId| reachable.contains(node);
         self.delivery.is_none() && (!self.unowned.is_empty() || self.missed.keys().any(can_receive))
     }
-}
 
-impl Eventual {
     /// Remembers a write for the owners that cannot be reached now.
-    pub(super) fn remember_missed<D: Disk>(
+    pub(super) fn remember_missed<D>(
         &mut self,
         env: &Env<'_, D>,
         partition: PartitionId,
@@ -123,18 +118,20 @@ impl Eventual {
         if all_are_reachable || !env.settings.is_on(Setting::HintedHandoff) {
             return;
         }
-        let mut all: usize = self.hints.missed.values().map(Set::len).sum();
+        let mut all: usize = self.missed.values().map(Set::len).sum();
         for owner in env.layout.writers(partition) {
             if !env.reachable.contains(&owner) && all < ALL_KEYS_MAX {
-                let keys = self.hints.missed.entry(owner).or_default();
-                if keys.len() < KEYS_MAX {
+                let keys = self.missed.entry(owner).or_default();
+                if (keys.len() as u64) < env.settings.get(Setting::HintsMax) {
                     all += 1;
                     keys.insert((partition, key.clone()));
                 }
             }
         }
     }
+}
 
+impl Eventual {
     /// Looks for objects in partitions that this node does not own.
     pub(super) fn find_unowned<D: Disk>(&mut self, env: &Env<'_, D>) {
         if env.layout.moving.is_some() {
@@ -143,7 +140,9 @@ impl Eventual {
         let stored = self.trees.iter().filter(|(_, tree)| !tree.is_empty());
         let stored = stored.map(|(partition, _)| partition);
         let unowned = stored.filter(|it| !env.layout.writers(*it).contains(&self.me));
-        self.hints.unowned = unowned.collect();
+        for partition in unowned {
+            self.hints.unowned.entry(partition).or_default();
+        }
     }
 
     /// Forgets the hints for nodes that are no longer members.
@@ -159,8 +158,8 @@ impl Eventual {
             return;
         }
         // These come first, because an owner with a full disk is sent what it has missed again and again.
-        if let Some(partition) = self.hints.unowned.pop_first() {
-            self.deliver_unowned(env, partition, Bytes::new());
+        if let Some((partition, start)) = self.hints.unowned.pop_first() {
+            self.deliver_unowned(env, partition, start);
         }
         if self.hints.delivery.is_none() {
             self.deliver_missed(env);
@@ -193,7 +192,7 @@ impl Eventual {
         partition: PartitionId,
         start: Bytes,
     ) {
-        let covered = Covered { start, end: None, buckets: 1, numbers: [0].into() };
+        let covered = Covered::all_from(start);
         let Some((objects, next)) = self.read_range(env, partition, &covered, STEP_OBJECTS) else {
             return;
         };
@@ -250,8 +249,13 @@ impl Eventual {
         let seen = self.seen(partition);
         let versions = Versions { token, partition, seen, objects, covers: None };
         for owner in owners {
-            let message = Message::AntiEntropy(AntiEntropy::Versions(versions.clone()));
-            env.out.send(owner, Some(partition), after, message);
+            self.send_repair(
+                env,
+                owner,
+                Some(partition),
+                after,
+                AntiEntropy::Versions(versions.clone()),
+            );
         }
     }
 
@@ -288,7 +292,7 @@ impl Eventual {
                     self.remove_unowned(env, &delivery);
                 }
                 if let Some(next) = next.clone() {
-                    self.deliver_unowned(env, delivery.partition, next);
+                    self.hints.unowned.insert(delivery.partition, next);
                 }
             }
         }

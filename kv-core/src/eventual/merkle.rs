@@ -64,6 +64,13 @@ pub(super) struct Change {
     pub(super) after: Summary,
 }
 
+impl Change {
+    /// Whether the key has other values than before, and not just other metadata.
+    pub(super) fn affects_values(&self) -> bool {
+        self.before.hash != self.after.hash
+    }
+}
+
 /// The tree of one partition.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tree {

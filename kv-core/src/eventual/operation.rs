@@ -8,22 +8,23 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::read::Copy;
-use super::{Env, check_sizes, key_of};
+use super::{Env, batch};
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::{Message, Token};
-use crate::model::request::{Basis, QuorumOptions, Receipt, Reply, Request};
+use crate::model::request::{Basis, KEY_BYTES, KeyWrite, QuorumOptions, Receipt, Reply, Request};
 use crate::model::settings::{Setting, Settings};
-use crate::model::time::{Micros, Mono, Wall};
+use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Context, Dot, Object};
 
 /// An operation that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) origin: Origin,
+    /// The key; for a batch, its first key.
     pub(super) key: Bytes,
     pub(super) partition: PartitionId,
     pub(super) deadline: Mono,
@@ -34,6 +35,8 @@ pub(super) struct Operation {
     pub(super) repair: ReadRepair,
     /// The clock threshold, pinned when the operation began.
     pub(super) clock_threshold: u64,
+    /// The maximum number of siblings, pinned when the operation began.
+    pub(super) siblings_max: u64,
     /// Whether other nodes stand in for owners that are down, pinned when the operation began.
     pub(super) sloppy: bool,
     /// The nodes that stand in for readers that are down.
@@ -132,6 +135,8 @@ pub(super) enum Origin {
     Client(RequestId),
     /// A member that has forwarded the request, and how long its client waits.
     Peer { node: NodeId, token: Token, timeout: Micros },
+    /// A batch on this node, which needs the context for one of its writes.
+    Batch { token: Token, write: usize },
     /// Nobody, or nobody any more.
     Nobody,
 }
@@ -140,12 +145,8 @@ pub(super) enum Origin {
 #[derive(Clone, Debug)]
 pub(super) enum Intent {
     Read,
-    Write {
-        value: Option<Bytes>,
-        basis: Basis,
-        /// When the value ends, if it does.
-        expires: Option<Wall>,
-    },
+    /// Write one key, or several of one partition.
+    Write(Vec<KeyWrite>),
     /// Restore a key that this node cannot read.
     Restore,
 }
@@ -154,8 +155,20 @@ impl Intent {
     pub(super) fn reads_first(&self) -> bool {
         match self {
             Self::Read | Self::Restore => true,
-            Self::Write { basis, .. } => *basis == Basis::ReadFirst,
+            Self::Write(writes) => writes.iter().any(|write| write.basis == Basis::ReadFirst),
         }
+    }
+
+    /// What the operation writes. Empty if it only reads.
+    pub(super) fn writes(&self) -> &[KeyWrite] {
+        match self {
+            Self::Write(writes) => writes,
+            Self::Read | Self::Restore => &[],
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        self.writes().iter().flat_map(|write| &write.value).map(|value| value.len() as u64).sum()
     }
 }
 
@@ -166,6 +179,8 @@ pub(super) enum Phase {
     Read,
     /// The repair of stale readers, before the answer.
     Repair(Repair),
+    /// The reads that find out what the writes of a batch replace.
+    Contexts,
     /// The confirmations of the writers.
     Write(PendingWrite),
     /// The owner to which it was forwarded.
@@ -199,7 +214,8 @@ impl Repair {
 /// A write that waits for its quorums.
 #[derive(Clone, Debug)]
 pub(super) struct PendingWrite {
-    pub(super) object: Object,
+    /// The keys with their new objects. There is at least one.
+    pub(super) objects: Vec<(Bytes, Object)>,
     pub(super) dot: Dot,
     /// What the client has seen once the write has succeeded.
     pub(super) context: Context,
@@ -233,7 +249,9 @@ impl StandIns {
         let owners = env.layout.writers(partition);
         let is_free = |node: &NodeId| env.reachable.contains(node) && !owners.contains(node);
         let all = env.layout.ring.preference_list(partition, u64::MAX);
-        let mut free = all.into_iter().filter(is_free);
+        let times = if is_injected(Bug::StandInCountsTwice) { 2 } else { 1 };
+        let mut free =
+            all.into_iter().filter(is_free).flat_map(|node| core::iter::repeat_n(node, times));
         let down = owners.iter().filter(|owner| !env.reachable.contains(owner));
         let stand_in = |owner: &NodeId| Some((*owner, free.next()?));
         Self(down.map_while(stand_in).collect())
@@ -266,41 +284,43 @@ impl Operation {
         origin: Origin,
         request: &Request,
     ) -> Result<Self, RequestError> {
-        check_sizes(request, env.settings)?;
-        let key = key_of(request).cloned().unwrap_or_default();
-        let (options, intent) = match request {
-            Request::Put { value, basis, options, .. } => {
-                let (value, basis) = (Some(value.clone()), basis.clone());
-                let end = |ttl: Micros| Wall(env.now.wall.0.saturating_add(ttl.0));
-                let expires = options.ttl.map(end);
-                (*options, Intent::Write { value, basis, expires })
+        let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
+            let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
+            Intent::Write([KeyWrite { key, value, basis, ttl }].into())
+        };
+        let (key, options, intent) = match request {
+            Request::Get { key, options } => (key, options, Intent::Read),
+            Request::Put { key, value, basis, options } => {
+                (key, options, write(key, Some(value), basis, options.ttl))
             }
-            Request::Delete { basis, options, .. } => {
-                let basis = basis.clone();
-                (*options, Intent::Write { value: None, basis, expires: None })
+            Request::Delete { key, basis, options } => {
+                (key, options, write(key, None, basis, None))
             }
-            Request::Get { options, .. } => (*options, Intent::Read),
-            Request::Scan(_)
-            | Request::Set { .. }
-            | Request::AddPeer { .. }
-            | Request::RemoveMember { .. }
-            | Request::ChangeAuth(_)
-            | Request::Strong { .. } => {
+            Request::Batch { writes, options } => {
+                (batch::check(env, writes)?, options, Intent::Write(writes.clone()))
+            }
+            _ => {
                 return Err(RequestError::Invalid(String::from(
                     "this request does not belong to the eventual keyspace",
                 )));
             }
         };
         let settings = env.settings;
+        check_sizes(key, intent.bytes(), settings)?;
         Ok(Self {
             origin,
-            partition: env.layout.ring.partition_of(&key),
-            key,
+            partition: env.layout.ring.partition_of(key),
+            key: key.clone(),
             deadline: env.now.mono + timeout(env, origin, options.timeout),
             intent,
-            quorums: Quorums::new(&options, settings, env.layout.replicas)?,
-            repair: ReadRepair::of(settings),
+            quorums: Quorums::new(options, settings, env.layout.replicas)?,
+            repair: match origin {
+                // The write that follows brings the replicas up to date.
+                Origin::Batch { .. } => ReadRepair::Off,
+                _ => ReadRepair::of(settings),
+            },
             clock_threshold: settings.get(Setting::ClockThreshold),
+            siblings_max: settings.get(Setting::SiblingsMax),
             sloppy: options.sloppy.unwrap_or_else(|| settings.is_on(Setting::SloppyQuorum)),
             stand_ins: StandIns::default(),
             receipt: Receipt {
@@ -319,17 +339,29 @@ impl Operation {
         })
     }
 
-    /// The size of the value to write, in bytes.
+    /// The size of the values to write, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        match &self.intent {
-            Intent::Write { value: Some(value), .. } => value.len() as u64,
-            Intent::Write { value: None, .. } | Intent::Read | Intent::Restore => 0,
+        self.intent.bytes()
+    }
+
+    /// The options with which another operation gets the same quorums.
+    pub(super) fn options(&self, now: Mono) -> QuorumOptions {
+        let nodes = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
+        QuorumOptions {
+            replicas: self.quorums.replicas,
+            read_quorum: nodes(self.quorums.read),
+            write_quorum: nodes(self.quorums.write),
+            owner_reads: nodes(self.quorums.owner_reads),
+            owner_writes: nodes(self.quorums.owner_writes),
+            timeout: Some(self.deadline - now),
+            sloppy: Some(self.sloppy),
+            ttl: None,
         }
     }
 
-    /// Answers a request that was not started.
-    pub(super) fn refuse<D>(env: &mut Env<'_, D>, origin: Origin, error: RequestError) {
-        deliver(env, origin, None, LogPosition::START, Err(error));
+    /// Whether the operation reads only to find out what a write replaces.
+    pub(super) fn prepares_write(&self) -> bool {
+        matches!(self.intent, Intent::Write(_)) || matches!(self.origin, Origin::Batch { .. })
     }
 
     /// Answers whoever is waiting. This happens once per operation.
@@ -352,7 +384,7 @@ impl Operation {
     pub(super) fn removal_error(&self) -> RequestError {
         let message = String::from("this node was removed from its cluster");
         match self.phase {
-            Phase::Read | Phase::Repair(_) => {
+            Phase::Read | Phase::Repair(_) | Phase::Contexts => {
                 RequestError::Unavailable(message + "; nothing was changed. Use another node")
             }
             Phase::Write(_) | Phase::Forward { .. } => RequestError::Unknown(message),
@@ -367,6 +399,9 @@ impl Operation {
                  or lower read_quorum",
                 self.answers.len(),
                 self.readers_needed
+            )),
+            Phase::Contexts => RequestError::Unavailable(String::from(
+                "too few replicas answered in time; nothing was changed. Try again",
             )),
             Phase::Repair(repair) => {
                 let (held, need) = repair.lacking().unwrap_or_default();
@@ -390,6 +425,26 @@ impl Operation {
     }
 }
 
+/// Checks the sizes of a key and of the values that a request writes.
+pub(super) fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
+    if !KEY_BYTES.contains(&key.len()) {
+        return Err(RequestError::Invalid(format!(
+            "a key must have {} to {} bytes, not {}; nothing was changed",
+            KEY_BYTES.start(),
+            KEY_BYTES.end(),
+            key.len()
+        )));
+    }
+    let max = settings.get(Setting::ValueBytesMax);
+    if bytes > max {
+        return Err(RequestError::Invalid(format!(
+            "the value has {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
+             value or raise value_bytes_max"
+        )));
+    }
+    Ok(())
+}
+
 /// Checks a number of nodes that a request asks for.
 pub(super) fn check_nodes(nodes: u64, name: &str, replicas: u64) -> Result<u64, RequestError> {
     if (1..=replicas).contains(&nodes) {
@@ -405,14 +460,17 @@ pub(super) fn timeout<D>(env: &Env<'_, D>, origin: Origin, asked: Option<Micros>
     let default = env.settings.span(Setting::RequestTimeoutMs);
     match origin {
         Origin::Peer { timeout, .. } => timeout.min(TIMEOUT_MAX),
-        Origin::Client(_) | Origin::Nobody => asked.unwrap_or(default).min(TIMEOUT_MAX),
+        Origin::Client(_) | Origin::Batch { .. } | Origin::Nobody => {
+            asked.unwrap_or(default).min(TIMEOUT_MAX)
+        }
     }
 }
 
 /// The maximum timeout, whatever a client asks for.
 const TIMEOUT_MAX: Micros = Micros::from_millis(600_000);
 
-fn deliver<D>(
+/// Sends an answer to a client or another node.
+pub(super) fn deliver<D>(
     env: &mut Env<'_, D>,
     origin: Origin,
     partition: Option<PartitionId>,
@@ -425,6 +483,6 @@ fn deliver<D>(
             let message = Message::Forwarded { token, result: result.map(Box::new) };
             env.out.send(node, partition, after, message);
         }
-        Origin::Nobody => {}
+        Origin::Batch { .. } | Origin::Nobody => {}
     }
 }

@@ -17,6 +17,7 @@ use super::{Env, Eventual};
 use crate::collections::pairs::Pairs;
 use crate::collections::{self, Set};
 use crate::hash;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
@@ -43,7 +44,7 @@ impl Eventual {
             readers.retain(|node| *node != self.me);
             (others, need) = (None, readers.len() as u64);
         }
-        if operation.sloppy && operation.intent.is_write() {
+        if operation.sloppy && operation.prepares_write() {
             // Otherwise, a key that has no value yet could not be written: the nodes that stand in for its
             // owners cannot confirm that.
             let is_up = |node: &&NodeId| env.reachable.contains(node);
@@ -62,7 +63,9 @@ impl Eventual {
         operation.receipt.repaired.clear();
         operation.phase = Phase::Read;
         operation.receipt.epoch = env.layout.epoch;
-        operation.receipt.asked.clone_from(&readers);
+        operation.receipt.needed = need;
+        operation.receipt.stand_ins = operation.stand_ins.nodes().collect();
+        operation.receipt.asked = [&readers[..], &operation.receipt.stand_ins].concat();
         operation.readers = readers;
         operation.others = others.map(|nodes| {
             let need = quorums.read.min(nodes.len() as u64);
@@ -81,6 +84,11 @@ impl Eventual {
             ));
             return self.finish(env, token, Err(error));
         }
+        self.ask_readers(env, token);
+    }
+
+    fn ask_readers<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
+        let Some(operation) = self.operations.get(&token) else { return };
         let (mut local, mut lost) = (None, None);
         for node in operation.nodes_asked() {
             if node == self.me {
@@ -109,6 +117,9 @@ impl Eventual {
         found: Option<(Object, LogPosition)>,
     ) {
         let Some(operation) = self.operations.get(&token) else { return };
+        if found.is_none() && !operation.counts_absence_on(self.me) {
+            return;
+        }
         let (seen, seen_at) = self.learned(operation.partition);
         let (object, at) =
             found.map_or((None, seen_at), |(object, at)| (Some(object), at.max(seen_at)));
@@ -140,7 +151,7 @@ impl Eventual {
                     operation.ask_reader(env, token, node);
                 }
             }
-            Phase::Forward { .. } => {}
+            Phase::Forward { .. } | Phase::Contexts => {}
         }
     }
 
@@ -157,9 +168,8 @@ impl Eventual {
         let was_asked = operation.nodes_asked().any(|node| node == from);
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
         let (Ok(object), true) = (object, was_asked) else { return };
-        let is_stand_in = operation.stand_ins.contains(from);
-        if is_stand_in && object.is_none() {
-            return; // A node that stands in for an owner knows only of recent writes.
+        if object.is_none() && !operation.counts_absence_on(from) {
+            return;
         }
         let copy = Copy { object, seen };
         let is_complete = match &operation.phase {
@@ -186,7 +196,7 @@ impl Eventual {
                 self.repair_replica(env, token, token, from, &merged);
                 self.check_repair(env, token);
             }
-            Phase::Repair(_) | Phase::Write(_) | Phase::Forward { .. } => {}
+            Phase::Repair(_) | Phase::Write(_) | Phase::Forward { .. } | Phase::Contexts => {}
         }
     }
 
@@ -201,7 +211,7 @@ impl Eventual {
         if let Intent::Restore = operation.intent {
             return self.end_restore(env, token, &merged);
         }
-        if let Intent::Write { .. } = operation.intent {
+        if let Intent::Write(_) = operation.intent {
             let seen = Context::of(&operation.key, operation.seen_in(&merged));
             return self.begin_write(env, token, Some(seen));
         }
@@ -284,15 +294,20 @@ impl Eventual {
         let Some(operation) = self.operations.get(&token) else { return };
         let (key, partition) = (operation.key.clone(), operation.partition);
         env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
+        let mut object = merged.clone();
+        if is_injected(Bug::RepairPrunesClock)
+            && let Some(dot) = merged.live().next()
+        {
+            object.prune(operation.clock_threshold, dot);
+        }
         if node != self.me {
             let after = operation.after;
             let epoch = env.layout.epoch;
-            let object = merged.clone();
             let message = Message::Store { token: reply_token, epoch, key, object };
             env.out.send(node, Some(partition), after, message);
             return;
         }
-        let stored = self.store_merged(env, &key, merged);
+        let stored = self.store_merged(env, &[(key, object)]);
         if let (Ok(at), Some(operation)) = (stored, self.operations.get_mut(&token)) {
             operation.after = operation.after.max(at);
             if let Phase::Repair(repair) = &mut operation.phase {
@@ -306,6 +321,14 @@ impl Operation {
     fn ask_reader<D>(&self, env: &mut Env<'_, D>, token: Token, node: NodeId) {
         let message = Message::Fetch { token, epoch: env.layout.epoch, key: self.key.clone() };
         env.out.send(node, Some(self.partition), LogPosition::START, message);
+    }
+
+    /// Whether it counts as an answer that a node has nothing under the key. A stand-in knows only recent writes,
+    /// so its answer does not count, unless it coordinates a write because there is no owner to ask.
+    fn counts_absence_on(&self, node: NodeId) -> bool {
+        !self.stand_ins.contains(node)
+            || self.prepares_write() && node == self.receipt.coordinator
+            || is_injected(Bug::EmptyStandInCounts)
     }
 
     /// What a client has seen once it gets the object that was merged from all answers so far. This includes

@@ -29,21 +29,20 @@ impl Eventual {
         from: NodeId,
         token: Token,
         epoch: Epoch,
-        key: &Bytes,
-        object: &Object,
+        objects: &[(Bytes, Object)],
     ) {
-        let partition = env.layout.ring.partition_of(key);
+        let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
         let stored = if refuses_epoch(env, from, epoch) {
             Err(Refusal::StaleEpoch)
         } else {
-            self.store_merged(env, key, object)
+            self.store_merged(env, objects)
         };
         let (refused, after) = match stored {
             Ok(_) if is_injected(Bug::AcknowledgeBeforeSync) => (None, LogPosition::START),
             Ok(at) => (None, at),
             Err(refusal) => (Some(refusal), LogPosition::START),
         };
-        env.out.send(from, Some(partition), after, Message::Stored { token, refused });
+        env.out.send(from, partition, after, Message::Stored { token, refused });
     }
 
     pub(super) fn on_fetch<D: Disk>(
@@ -78,25 +77,24 @@ impl Eventual {
         env.out.send(from, Some(partition), after, message);
     }
 
-    /// Merges an object into the local copy. Returns the log position that the copy depends on.
+    /// Merges objects into the local copies, all or none. Returns the log position that the copies depend on.
     pub(super) fn store_merged<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        key: &Bytes,
-        object: &Object,
+        objects: &[(Bytes, Object)],
     ) -> Result<LogPosition, Refusal> {
         let mut changes = Changes::default();
-        match self.merge_into(env, key, object, &mut changes) {
-            Ok(Some(at)) => return Ok(at),
-            Ok(None) => {}
-            Err(refusal) => {
-                self.restore(env, key);
-                return Err(refusal);
-            }
+        let mut after = LogPosition::START;
+        for (key, object) in objects {
+            let merged = self.merge_into(env, key, object, &mut changes);
+            let known_at = merged.inspect_err(|_| self.restore(env, key))?;
+            after = after.max(known_at.unwrap_or_default());
         }
-        let at = self.write_objects(env, &changes)?;
-        self.cancel_restore(key);
-        Ok(at)
+        if !changes.batch.is_empty() {
+            after = self.write_objects(env, &changes)?;
+            objects.iter().for_each(|(key, _)| self.cancel_restore(key));
+        }
+        Ok(after)
     }
 
     /// Adds the merged copy to `changes`. If the node already knows everything in the object, returns the log
@@ -154,7 +152,12 @@ impl Eventual {
         changes: &Changes,
     ) -> Result<LogPosition, StoreError> {
         let at = env.store.apply(&changes.batch, env.disk)?;
-        changes.summaries.iter().for_each(|change| self.trees.change(change));
+        for change in &changes.summaries {
+            self.trees.change(change);
+            if change.affects_values() {
+                self.feed.push(&change.key, env.now.mono);
+            }
+        }
         Ok(at)
     }
 }

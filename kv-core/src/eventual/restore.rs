@@ -95,7 +95,7 @@ impl Eventual {
         self.forget(token);
         let Some(waiting) = waiting else { return };
         let stored = match Self::load(env, partition, &key) {
-            Ok(_) => self.store_merged(env, &key, merged),
+            Ok(_) => self.store_merged(env, &[(key.clone(), merged.clone())]),
             Err(_) => self.replace_damaged(env, partition, &key, merged),
         };
         if stored.is_err() {

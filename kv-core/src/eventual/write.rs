@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::merkle::Summary;
-use super::operation::{Group, Intent, Operation, Origin, PendingWrite, Phase, Quorums, StandIns};
+use super::operation::{Group, Operation, Origin, PendingWrite, Phase, Quorums, StandIns};
 use super::replica::Changes;
 use super::{Env, Eventual, UNSYNCED_MAX, report_unreadable};
 use crate::collections::Set;
@@ -20,20 +20,17 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId};
+use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::{Message, Refusal, Token};
-use crate::model::request::{Basis, QuorumOptions, Reply, Request};
+use crate::model::request::{Basis, KeyWrite, Receipt, Reply, Request};
 use crate::model::settings::Setting;
-use crate::model::time::Micros;
+use crate::model::time::Wall;
 use crate::model::version::{Context, Dot, Object, Sibling};
 use crate::storage::disk::Disk;
 use crate::storage::{StoreError, Unreadable};
 
-/// The maximum number of siblings under one key.
-const SIBLINGS_MAX: usize = 100;
-
-/// The maximum size of all siblings of a key, in bytes, because they travel in one message. A single
-/// value may be larger.
+/// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
+/// applies only if there are siblings.
 const SIBLINGS_BYTES_MAX: usize = 16 << 20;
 
 impl Eventual {
@@ -51,11 +48,9 @@ impl Eventual {
             quorums.write = env.settings.get(Setting::WriteQuorum);
         }
         let groups = groups(env, operation, quorums);
-        let write = check_reachable(env, &groups).and_then(|()| {
-            let context = self.context(token, seen)?;
-            self.write_here(env, token, context)
-        });
-        let (object, dot, context, at) = match write {
+        let write =
+            check_reachable(env, &groups).and_then(|()| self.write_here(env, token, seen, groups));
+        let (pending, at) = match write {
             Ok(written) => written,
             // Another owner may have room. If it has none either, it answers the client.
             Err(RequestError::Full) if self.can_forward(env, token) => {
@@ -69,10 +64,10 @@ impl Eventual {
         }
         operation.receipt.acknowledged = alloc::vec![self.me];
         operation.receipt.asked = alloc::vec![self.me];
-        let refused = Set::new();
-        let (partition, key) = (operation.partition, operation.key.clone());
-        operation.phase = Phase::Write(PendingWrite { object, dot, context, groups, refused });
-        self.remember_missed(env, partition, &key);
+        for (key, _) in &pending.objects {
+            self.hints.remember_missed(env, operation.partition, key);
+        }
+        operation.phase = Phase::Write(pending);
         self.ask_writers(env, token, |_| true);
         self.check_write(env, token);
     }
@@ -103,7 +98,7 @@ impl Eventual {
                 self.check_repair(env, token);
             }
             // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
-            (_, Some(_)) | (Phase::Read | Phase::Repair(_) | Phase::Forward { .. }, None) => {}
+            _ => {}
         }
     }
 
@@ -137,118 +132,94 @@ impl Eventual {
     /// Forwards a write that has changed nothing here to another owner.
     fn forward_write<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
         let Some(operation) = self.operations.get(&token) else { return };
-        let Intent::Write { value, basis, expires } = operation.intent.clone() else { return };
-        let key = operation.key.clone();
-        let nodes = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
-        let quorums = operation.quorums;
-        let options = QuorumOptions {
-            replicas: quorums.replicas,
-            read_quorum: nodes(quorums.read),
-            write_quorum: nodes(quorums.write),
-            owner_reads: nodes(quorums.owner_reads),
-            owner_writes: nodes(quorums.owner_writes),
-            timeout: None,
-            sloppy: Some(operation.sloppy),
-            ttl: expires.map(|end| Micros(end.0.saturating_sub(env.now.wall.0))),
-        };
-        let request = match value {
-            Some(value) => Request::Put { key, value, basis, options },
-            None => Request::Delete { key, basis, options },
-        };
-        self.forward(env, token, request);
+        let (writes, options) =
+            (operation.intent.writes().to_vec(), operation.options(env.now.mono));
+        self.forward(env, token, Request::Batch { writes, options });
     }
 
-    /// What the write has seen. Refuses a context that was not made for this key.
-    fn context(&self, token: Token, seen: Option<Context>) -> Result<Context, RequestError> {
-        let Some(operation) = self.operations.get(&token) else { return Ok(Context::default()) };
-        let context = match (&operation.intent, seen) {
-            (_, Some(seen)) => seen,
-            (Intent::Write { basis: Basis::Context(context), .. }, None) => context.clone(),
-            (Intent::Write { .. } | Intent::Read | Intent::Restore, None) => Context::default(),
-        };
-        // A context that claims counters which were never used would make later writes look seen.
-        let used = self.leases.used(operation.partition);
-        let actor = self.leases.actor(operation.partition, self.actor);
-        let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
-        if !context.latest().all(is_used) || !context.is_of(&operation.key) {
-            return Err(RequestError::Invalid(String::from(
-                "the context does not belong to this key of this cluster; nothing was changed. \
-                 Read the key again",
-            )));
-        }
-        Ok(context)
-    }
-
-    /// Writes the operation's value to the local copy.
+    /// Writes the operation's values to the local copies, in one log record.
     fn write_here<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         token: Token,
-        context: Context,
-    ) -> Result<(Object, Dot, Context, LogPosition), RequestError> {
+        mut seen: Option<Context>,
+        groups: Vec<Group>,
+    ) -> Result<(PendingWrite, LogPosition), RequestError> {
         let Some(operation) = self.operations.get(&token) else { return Err(RequestError::Busy) };
-        let Operation {
-            key,
-            partition,
-            intent: Intent::Write { value, expires, .. },
-            clock_threshold,
-            ..
-        } = operation.as_ref()
-        else {
-            return Err(RequestError::Busy);
-        };
         if env.store.unsynced_bytes() > UNSYNCED_MAX {
             return Err(RequestError::Busy);
         }
-        let found = match Self::load(env, *partition, key) {
-            Ok(found) => found,
-            Err(fault) => {
-                let key = key.clone();
-                self.restore(env, &key);
-                return Err(unreadable(env, &fault));
-            }
-        };
-        let before = Summary::of(key, found.as_ref().map(|(object, _)| object));
-        let mut object = found.map(|(object, _)| object).unwrap_or_default();
+        let partition = operation.partition;
         let mut changes = Changes::default();
-        let counter = self.leases.next(*partition, &mut changes.batch);
-        let actor = self.leases.actor(*partition, self.actor);
-        let dot = match is_injected(Bug::CounterFromClock) {
-            true => object.clock().next(actor),
-            false => Dot { actor, counter },
-        };
-        if object.knows(dot) {
-            return Err(RequestError::Conflict(String::from(
-                "an earlier write of this key used an invalid context, which claims to have seen \
-                 writes that this node has not made yet; nothing was changed. Write through \
-                 another node",
-            )));
+        let counter = self.leases.next(partition, &mut changes.batch);
+        let mut dot = Dot { actor: self.leases.actor(partition, self.actor), counter };
+        let (mut objects, mut first_context, mut pruned) = (Vec::new(), None, Vec::new());
+        for write in operation.intent.writes() {
+            let key = write.key.clone();
+            let context = self.context(partition, write, seen.take())?;
+            let found = match Self::load(env, partition, &key) {
+                Ok(found) => found.map(|(object, _)| object),
+                Err(fault) => {
+                    self.restore(env, &key);
+                    return Err(unreadable(env, &fault));
+                }
+            };
+            let before = Summary::of(&key, found.as_ref());
+            let mut object = found.unwrap_or_default();
+            if is_injected(Bug::CounterFromClock) {
+                dot = object.clock().next(dot.actor);
+            }
+            let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
+            add_value(env, &mut object, write, &context, dot)?;
+            let pairs = object.prune(operation.clock_threshold, dot);
+            pruned
+                .extend((pairs > 0).then(|| EventKind::ClockPruned { key: hash::of(&key), pairs }));
+            changes.put(partition, &key, before, &object);
+            // The object's clock also covers siblings that the client has not seen.
+            first_context.get_or_insert_with(|| match has_unseen {
+                false => Context::of(&key, object.clock().clone()),
+                true => context.after_write(&key, dot),
+            });
+            objects.push((key, object));
+            check_siblings(&objects, operation.siblings_max)?;
         }
-        let stamp = env.clock.tick(env.now.wall);
-        let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
-        object.write(&context, dot, Sibling { stamp, value: value.clone(), expires: *expires });
-        check_siblings(&object)?;
-        let pruned = object.prune(*clock_threshold, dot);
-        changes.put(*partition, key, before, &object);
-        let (key, partition) = (key.clone(), *partition);
         let at = self.apply(env, &changes).map_err(|error| match error {
             StoreError::Full => RequestError::Full,
             StoreError::Busy => RequestError::Busy,
             StoreError::Failed(error) => RequestError::Unknown(format!("{error}")),
         })?;
         self.leases.confirm(partition, counter);
-        self.restoring.remove(&key);
-        let key_hash = hash::of(&key);
-        env.out.event(EventKind::Stored { partition, key: key_hash, dot });
-        if pruned > 0 {
-            env.out.event(EventKind::ClockPruned { key: key_hash, pairs: pruned });
+        for (key, _) in &objects {
+            self.cancel_restore(key);
+            env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
         }
-        // The object's clock also covers siblings that the client has not seen.
-        let context = match has_unseen {
-            false => Context::of(&key, object.clock().clone()),
-            true => context.after_write(&key, dot),
+        pruned.into_iter().for_each(|event| env.out.event(event));
+        let context = first_context.unwrap_or_default();
+        Ok((PendingWrite { objects, dot, context, groups, refused: Set::new() }, at))
+    }
+
+    /// What a write has seen. Refuses a context that was not made for its key.
+    fn context(
+        &self,
+        partition: PartitionId,
+        write: &KeyWrite,
+        seen: Option<Context>,
+    ) -> Result<Context, RequestError> {
+        let context = match &write.basis {
+            Basis::Context(context) => context.clone(),
+            Basis::ReadFirst => seen.unwrap_or_default(),
         };
-        Ok((object, dot, context, at))
+        // A context that claims counters which were never used would make later writes look seen.
+        let used = self.leases.used(partition);
+        let actor = self.leases.actor(partition, self.actor);
+        let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
+        if !context.latest().all(is_used) || !context.is_of(&write.key) {
+            return Err(RequestError::Invalid(String::from(
+                "the context does not belong to this key of this cluster; nothing was changed. \
+                 Read the key again",
+            )));
+        }
+        Ok(context)
     }
 
     /// Sends the object to those of the writers that have not confirmed it.
@@ -262,6 +233,7 @@ impl Eventual {
         let Phase::Write(writing) = &operation.phase else { return };
         let stand_ins = writing.groups.first().map(|group| group.stand_ins.clone());
         let stand_ins = stand_ins.unwrap_or_default();
+        operation.receipt.stand_ins = stand_ins.nodes().collect();
         for node in env.layout.writers(operation.partition).into_iter().chain(stand_ins.nodes()) {
             if operation.receipt.acknowledged.contains(&node) || node == self.me || !among(node) {
                 continue;
@@ -269,11 +241,12 @@ impl Eventual {
             if !operation.receipt.asked.contains(&node) {
                 operation.receipt.asked.push(node);
             }
-            let message = Message::Store {
-                token,
-                epoch: env.layout.epoch,
-                key: operation.key.clone(),
-                object: writing.object.clone(),
+            let epoch = env.layout.epoch;
+            let message = match &writing.objects[..] {
+                [(key, object)] => {
+                    Message::Store { token, epoch, key: key.clone(), object: object.clone() }
+                }
+                objects => Message::StoreBatch { token, epoch, objects: objects.to_vec() },
             };
             let after = operation.after;
             env.out.send(node, Some(operation.partition), after, message);
@@ -291,11 +264,13 @@ impl Eventual {
         };
         let missing = u64::from(is_injected(Bug::QuorumOneTooSmall));
         if writing.groups.iter().all(|group| count(group) + missing >= group.need) {
+            let needed = writing.groups.iter().map(|group| group.need).max().unwrap_or_default();
+            let (_, first) = &writing.objects[0];
             let reply = Reply::Written {
                 dot: writing.dot,
                 context: writing.context.clone(),
-                siblings: u32::try_from(writing.object.siblings().count()).unwrap_or(u32::MAX),
-                receipt: Box::new(operation.receipt.clone()),
+                siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),
+                receipt: Box::new(Receipt { needed, ..operation.receipt.clone() }),
             };
             self.finish(env, token, Ok(reply));
         } else if writing
@@ -310,12 +285,36 @@ impl Eventual {
     }
 }
 
+/// Adds the value of a write to an object, in place of what the context covers.
+fn add_value<D>(
+    env: &mut Env<'_, D>,
+    object: &mut Object,
+    write: &KeyWrite,
+    context: &Context,
+    dot: Dot,
+) -> Result<(), RequestError> {
+    if object.knows(dot) {
+        return Err(RequestError::Conflict(String::from(
+            "an earlier write of this key used an invalid context, which claims to have seen \
+             writes that this node has not made yet; nothing was changed. Write through another \
+             node",
+        )));
+    }
+    let stamp = env.clock.tick(env.now.wall);
+    let expires = write.ttl.map(|ttl| Wall(env.now.wall.0.saturating_add(ttl.0)));
+    object.write(context, dot, Sibling { stamp, value: write.value.clone(), expires });
+    Ok(())
+}
+
 /// Returns an error if the siblings are too many or too large.
-fn check_siblings(object: &Object) -> Result<(), RequestError> {
-    let siblings = object.siblings().count();
-    let bytes: usize =
-        object.siblings().map(|(_, sibling)| sibling.value.as_ref().map_or(0, Bytes::len)).sum();
-    if siblings > SIBLINGS_MAX || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
+fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestError> {
+    let siblings = objects
+        .iter()
+        .map(|(_, object)| object.siblings().count() as u64)
+        .max()
+        .unwrap_or_default();
+    let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
+    if siblings > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
         return Err(RequestError::Conflict(format!(
             "the key already has {} concurrent values, and another one would exceed the limit; \
              nothing was changed. Read the key and write with the context of the response",

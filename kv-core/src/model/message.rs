@@ -106,6 +106,15 @@ pub enum Message {
         /// The whole object.
         object: Object,
     },
+    /// Coordinator to replica: like [`Self::Store`], for several keys of one partition. Store all or none.
+    StoreBatch {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch. A replica with a later one refuses.
+        epoch: Epoch,
+        /// The keys with their whole objects.
+        objects: Vec<(Bytes, Object)>,
+    },
     /// Replica to coordinator: the object is durable, or was refused.
     Stored {
         /// The token of the question.
@@ -138,7 +147,7 @@ pub enum Message {
         token: Token,
         /// The sender's epoch.
         epoch: Epoch,
-        /// A get, put or delete.
+        /// A write or a watch.
         request: Box<Request>,
         /// How much longer the client waits.
         timeout: Micros,
@@ -154,12 +163,19 @@ pub enum Message {
     HandOff {
         /// Returned in the answer.
         token: Token,
-        /// The epoch in which the partitions are moving.
+        /// The epoch in which the copying began.
         epoch: Epoch,
         /// The keys with their objects.
         objects: Vec<(Bytes, Object)>,
     },
-    /// New owner to member: the objects are durable.
+    /// Member to new owner, after all objects: what my partition clock covers and this list lacks was deleted.
+    HandOffClock {
+        /// The epoch in which the copying began.
+        epoch: Epoch,
+        /// The clock, and what the sender holds in a range of the partition.
+        versions: anti_entropy::Versions,
+    },
+    /// New owner to member: what you have handed over is durable.
     HandedOff {
         /// The token of the question.
         token: Token,
@@ -344,6 +360,8 @@ impl Message {
     pub fn lane(&self) -> Lane {
         match self {
             Self::Store { .. }
+            | Self::StoreBatch { .. }
+            | Self::HandOffClock { .. }
             | Self::Stored { .. }
             | Self::Fetch { .. }
             | Self::Fetched { .. }
@@ -369,17 +387,31 @@ impl Message {
         }
     }
 
+    /// Whether later messages may overtake this one at no cost, because none of them builds on it.
+    #[must_use]
+    pub fn is_independent(&self) -> bool {
+        matches!(
+            self,
+            Self::Store { .. }
+                | Self::StoreBatch { .. }
+                | Self::Fetched { .. }
+                | Self::Forward { .. }
+                | Self::HandOff { .. }
+                | Self::Scanning(_)
+        )
+    }
+
     /// The kind of message, for metrics and the page.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Store { .. } => "store",
+            Self::Store { .. } | Self::StoreBatch { .. } => "store",
             Self::Stored { .. } => "stored",
             Self::Fetch { .. } => "fetch",
             Self::Fetched { .. } => "fetched",
             Self::Forward { .. } => "forward",
             Self::Forwarded { .. } => "forwarded",
-            Self::HandOff { .. } => "hand_off",
+            Self::HandOff { .. } | Self::HandOffClock { .. } => "hand_off",
             Self::HandedOff { .. } => "handed_off",
             Self::Join { .. } => "join",
             Self::JoinRefused { .. } => "join_refused",

@@ -5,6 +5,7 @@
 
 mod permission;
 pub mod strong;
+pub mod watch;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -18,6 +19,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Stamp};
 use crate::model::version::{Context, Dot};
 use strong::{StrongReply, StrongRequest};
+use watch::{ChangedKeys, WatchRequest};
 
 /// How many bytes a key may have.
 pub const KEY_BYTES: core::ops::RangeInclusive<usize> = 1..=1_024;
@@ -52,6 +54,15 @@ pub enum Request {
         /// Quorums and timeout.
         options: QuorumOptions,
     },
+    /// Writes and deletes several keys of one partition, all or none.
+    Batch {
+        /// The writes, each for a different key.
+        writes: Vec<KeyWrite>,
+        /// Quorums and timeout.
+        options: QuorumOptions,
+    },
+    /// Waits for changes to the copies of one member in the `eventual` keyspace.
+    Watch(WatchRequest),
     /// Lists keys of the `eventual` keyspace with their values.
     Scan(ScanRequest),
     /// Changes settings, all of them or none.
@@ -81,6 +92,19 @@ pub enum Request {
         /// How long to wait. `None` takes the timeout from the settings.
         timeout: Option<Micros>,
     },
+}
+
+/// A put or a delete in the `eventual` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyWrite {
+    /// The key.
+    pub key: Bytes,
+    /// The new value, or `None` for a delete.
+    pub value: Option<Bytes>,
+    /// The earlier writes that this one replaces.
+    pub basis: Basis,
+    /// How long the value lives. It does not expire if this is `None`.
+    pub ttl: Option<Micros>,
 }
 
 /// Options of one read or write. The settings apply where an option is `None`.
@@ -145,7 +169,8 @@ pub enum Reply {
         /// How the answer was obtained.
         receipt: Box<Receipt>,
     },
-    /// Answers a put or a delete, which is now durable on a write quorum.
+    /// Answers a put, a delete or a batch, which is now durable on a write quorum. All keys of a batch share the
+    /// dot; the context and the siblings are those of its first key.
     Written {
         /// The dot of the write.
         dot: Dot,
@@ -156,6 +181,8 @@ pub enum Reply {
         /// How the answer was obtained.
         receipt: Box<Receipt>,
     },
+    /// Answers a watch.
+    Changed(ChangedKeys),
     /// Answers a scan.
     Page {
         /// The live keys that were found.
@@ -203,6 +230,10 @@ pub struct Receipt {
     pub asked: Vec<NodeId>,
     /// The replicas that answered in time. For a write, those on which it is durable.
     pub acknowledged: Vec<NodeId>,
+    /// How many answers the quorum needed.
+    pub needed: u64,
+    /// The nodes that were asked in place of owners that are down.
+    pub stand_ins: Vec<NodeId>,
     /// The stale replicas to which read repair sent the missing writes.
     pub repaired: Vec<NodeId>,
     /// The epoch of the layout that was used.

@@ -115,11 +115,19 @@ impl Ring {
     }
 }
 
-/// The number of the partition that a key belongs to, if there are `partitions` of them.
+/// The number of the partition that a key belongs to, if there are `partitions` of them. Keys that begin with
+/// the same tag in braces, such as `{cart7}items` and `{cart7}total`, belong to the same partition.
 #[must_use]
 pub fn partition_of(key: &[u8], partitions: u16) -> u16 {
     let bits = partitions.max(1).ilog2();
-    if bits == 0 { 0 } else { (hash::of(key) >> (64 - bits)) as u16 }
+    if bits == 0 { 0 } else { (hash::of(tag(key).unwrap_or(key)) >> (64 - bits)) as u16 }
+}
+
+/// The tag at the start of a key. It contains no quotes, so that a key in JSON does not have one by accident.
+fn tag(key: &[u8]) -> Option<&[u8]> {
+    let rest = key.strip_prefix(b"{")?;
+    let tag = &rest[..rest.iter().position(|byte| *byte == b'}')?];
+    (!tag.is_empty() && !tag.contains(&b'"')).then_some(tag)
 }
 
 #[cfg(test)]
@@ -216,6 +224,38 @@ mod tests {
             ring = ring.with_members(&current);
             let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
             assert_eq!(claimants.collect::<String>(), expected);
+        }
+    }
+
+    #[test]
+    fn ten_members_store_almost_equal_shares_and_each_join_copies_little() {
+        let owners = |ring: &Ring, partition| ring.preference_list(PartitionId(partition), 3);
+        let mut ring = Ring::new(256, NodeId(1)).with_members(&members(1..=3));
+        for nodes in 4..=10 {
+            let next = ring.with_members(&members(1..=nodes));
+            let gained: Vec<NodeId> = (0..256)
+                .flat_map(|partition| {
+                    let before = owners(&ring, partition);
+                    owners(&next, partition).into_iter().filter(move |node| !before.contains(node))
+                })
+                .collect();
+            let between_old = gained.iter().filter(|node| node.0 != nodes).count();
+            assert_eq!(between_old, 0, "of {} copies with {nodes} members", gained.len());
+            assert!(gained.len() as u64 * nodes * 10 <= 3 * 256 * 11, "{} copies", gained.len());
+            ring = next;
+        }
+        let share = |node| {
+            (0..256).filter(|partition| owners(&ring, *partition).contains(&NodeId(node))).count()
+        };
+        let largest = (1..=10).map(share).max().unwrap();
+        assert!(largest * 10 * 100 <= 3 * 256 * 105, "{largest} partitions");
+    }
+
+    #[test]
+    fn only_a_tag_at_the_start_of_a_key_counts() {
+        assert_eq!(tag(b"{cart7}items}"), Some(&b"cart7"[..]));
+        for key in ["a{cart7}", "{}a", "{cart7", r#"{"a":{},"b":1}"#] {
+            assert_eq!(tag(key.as_bytes()), None, "{key}");
         }
     }
 

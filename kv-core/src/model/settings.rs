@@ -57,6 +57,16 @@ pub enum Setting {
     MerkleBuckets,
     /// Whether reads repair the stale replicas that they find.
     ReadRepair,
+    /// How fast each node exchanges data for hinted handoff and anti-entropy.
+    RepairBytesPerSecond,
+    /// How fast each node copies partitions to their new owners.
+    MoveBytesPerSecond,
+    /// How many missed writes a node remembers for each unreachable owner.
+    HintsMax,
+    /// How many concurrent values a key may have before further ones are refused.
+    SiblingsMax,
+    /// How many new tables a node collects before it merges them.
+    CompactionTables,
 }
 
 /// The values that a setting accepts.
@@ -100,7 +110,7 @@ pub struct Spec {
 }
 
 /// All settings, each at the index of its discriminant.
-pub const TABLE: [Spec; 16] = [
+pub const TABLE: [Spec; 21] = [
     Spec {
         setting: Setting::Replicas,
         name: "replicas",
@@ -191,8 +201,8 @@ pub const TABLE: [Spec; 16] = [
         default: 8 << 20,
         unit: "bytes",
         meaning: "The maximum size of a value.",
-        trade_off: "A higher limit accepts larger values, but each of them delays other messages \
-             and writes for longer.",
+        trade_off: "A higher limit accepts larger values, but each of them takes more memory and \
+             keeps the disk busy for longer.",
     },
     Spec {
         setting: Setting::ElectionTimeoutMs,
@@ -267,6 +277,56 @@ pub const TABLE: [Spec; 16] = [
         meaning: "Whether reads repair the stale replicas that they find.",
         trade_off: "If it is off, reads send fewer messages, but stale replicas wait for \
              anti-entropy, and a read may return less than an earlier one.",
+    },
+    Spec {
+        setting: Setting::RepairBytesPerSecond,
+        name: "repair_bytes_per_second",
+        kind: Kind::Number { min: 1 << 10, max: 1 << 30 },
+        default: 16 << 20,
+        unit: "bytes/s",
+        meaning: "How fast each node exchanges data for hinted handoff and anti-entropy.",
+        trade_off: "At a higher rate, owners catch up sooner. A lower one leaves more of the \
+             network and the disks to clients.",
+    },
+    Spec {
+        setting: Setting::MoveBytesPerSecond,
+        name: "move_bytes_per_second",
+        kind: Kind::Number { min: 1 << 10, max: 1 << 30 },
+        default: 64 << 20,
+        unit: "bytes/s",
+        meaning: "How fast each node copies partitions to their new owners.",
+        trade_off: "At a higher rate, members join and leave sooner. A lower one leaves more of \
+             the network and the disks to clients.",
+    },
+    Spec {
+        setting: Setting::HintsMax,
+        name: "hints_max",
+        kind: Kind::Number { min: 1, max: 100_000 },
+        default: 10_000,
+        unit: "keys",
+        meaning: "How many missed writes a node remembers for each unreachable owner.",
+        trade_off: "More hints take more memory. Writes beyond the limit are left to \
+             anti-entropy, which takes longer.",
+    },
+    Spec {
+        setting: Setting::SiblingsMax,
+        name: "siblings_max",
+        kind: Kind::Number { min: 2, max: 1_000 },
+        default: 100,
+        unit: "values",
+        meaning: "How many concurrent values a key may have before further ones are refused.",
+        trade_off: "A higher limit refuses fewer writes, but every read and write of the key \
+             carries all of its values.",
+    },
+    Spec {
+        setting: Setting::CompactionTables,
+        name: "compaction_tables",
+        kind: Kind::Number { min: 2, max: 16 },
+        default: 4,
+        unit: "tables",
+        meaning: "How many new tables a node collects before it merges them.",
+        trade_off: "With more tables, data is rewritten less often. With fewer, a read has fewer \
+             tables to search.",
     },
 ];
 

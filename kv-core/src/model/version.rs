@@ -311,8 +311,13 @@ impl Object {
     #[must_use]
     pub fn without_replaced(&self, held: Option<&Self>, seen: &Clock) -> Cow<'_, Self> {
         let holds = |dot: Dot| held.is_some_and(|held| held.siblings.contains(dot));
-        let is_replaced = |dot: Dot| seen.covers(dot) && !holds(dot);
-        if !self.siblings.keys().any(is_replaced) {
+        self.without(|dot| seen.covers(dot) && !holds(dot))
+    }
+
+    /// This copy, without some siblings that are known to be replaced. It is borrowed if there are none.
+    #[must_use]
+    pub fn without(&self, is_replaced: impl Fn(Dot) -> bool) -> Cow<'_, Self> {
+        if !self.siblings.keys().any(&is_replaced) {
             return Cow::Borrowed(self);
         }
         let mut rest = self.clone();
@@ -401,6 +406,12 @@ impl Object {
     /// The writes that are only known to be replaced.
     fn replaced(&self) -> impl Iterator<Item = (Dot, &Sibling)> {
         self.siblings.iter().filter(|(dot, _)| !self.clock.covers(*dot))
+    }
+
+    /// The size of all values, in bytes.
+    #[must_use]
+    pub fn value_bytes(&self) -> usize {
+        self.siblings().map(|(_, sibling)| sibling.value.as_ref().map_or(0, Bytes::len)).sum()
     }
 
     /// Whether any sibling holds a value, and not a delete.

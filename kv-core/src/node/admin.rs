@@ -190,6 +190,8 @@ pub(super) fn operation_of(request: &Request) -> Operation {
         Request::Get { .. } => Operation::Get,
         Request::Put { .. } => Operation::Put,
         Request::Delete { .. } => Operation::Delete,
+        Request::Batch { .. } => Operation::Write,
+        Request::Watch(_) => Operation::Watch,
         Request::Scan(_) => Operation::Scan,
         Request::Set { .. } => Operation::Set,
         Request::AddPeer { .. } => Operation::AddPeer,

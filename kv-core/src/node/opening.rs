@@ -142,6 +142,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let default = Settings::default().get(Setting::Replicas);
     let replicas = layout.as_ref().map_or(default, |layout| layout.replicas);
     let settings = document.values(replicas);
+    store.set_level_0_tables(settings.get(Setting::CompactionTables));
     let sizes = (boot.partitions, boot.shards);
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),

@@ -92,7 +92,7 @@ impl Node {
             repairs: self
                 .cluster
                 .membership()
-                .map(|layout| self.eventual.repairs(layout, now))
+                .map(|layout| self.eventual.repairs(layout, self.gossip.reachable(), now))
                 .unwrap_or_default(),
             requests_open: self.eventual.open_requests() + self.strong.open_requests(),
             outputs_held: self.out.held(),

@@ -13,6 +13,8 @@ pub struct StoreOptions {
     pub table_bytes: u64,
     /// Target size of level 1, the first level whose tables do not overlap.
     pub level_bytes: u64,
+    /// A compaction of level 0 starts when it has this many tables.
+    pub level_0_tables: u64,
     /// Size of a table's block before compression.
     pub block_bytes: u64,
     /// Bits per key in the Bloom filter of a table.
@@ -47,6 +49,7 @@ impl StoreOptions {
         memtable_bytes: 64 * Self::MIB,
         table_bytes: 64 * Self::MIB,
         level_bytes: 256 * Self::MIB,
+        level_0_tables: 4,
         block_bytes: 4 * Self::KIB,
         filter_bits: 10,
         compressed_from: 2,
@@ -60,6 +63,7 @@ impl StoreOptions {
         memtable_bytes: 32 * Self::KIB,
         table_bytes: 32 * Self::KIB,
         level_bytes: 128 * Self::KIB,
+        level_0_tables: 4,
         block_bytes: Self::KIB,
         filter_bits: 10,
         compressed_from: 2,

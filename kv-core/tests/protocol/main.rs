@@ -4,6 +4,7 @@
 //! loses power or its disk.
 
 mod basics;
+mod batch;
 mod chaos;
 mod contexts;
 mod damaged_shards;

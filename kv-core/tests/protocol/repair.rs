@@ -213,3 +213,87 @@ fn the_number_of_buckets_can_change_at_any_time() {
     let error = net.ask(0, Request::Set { changes }).unwrap_err().to_string();
     assert!(error.contains("a power of two from 1 to 1024"), "{error}");
 }
+
+#[test]
+fn new_owners_do_not_get_deleted_values_from_a_stale_owner() {
+    let mut net = Net::cluster(3);
+    set(&mut net, &[(Setting::AntiEntropyIntervalMs, 1_000)]);
+    let keys: Vec<String> = (0..40).map(|number| format!("k{number}")).collect();
+    keys.iter().for_each(|key| assert!(is_written(Some(&net.ask(0, put(key, "v"))))));
+    net.crash(2);
+    let (deleted, kept) = keys.split_at(20);
+    deleted.iter().for_each(|key| assert!(is_written(Some(&net.ask(1, delete(key))))));
+    net.run(10_000);
+    assert_eq!([0, 1].map(|index| net.view(index).repairs.tombstones), [0, 0]);
+    // The stale owner returns, and partitions move before anybody has repaired it.
+    net.hold = Box::new(|envelope| matches!(envelope.message, Message::AntiEntropy(_)));
+    net.start(2);
+    let new = net.add(Founding::Join);
+    net.link_all();
+    net.run(10_000);
+    assert!(net.layout(new).is_some_and(|layout| layout.moving.is_none()));
+    deleted.iter().for_each(|key| assert!(!holds(&net, new, key), "{key} is back"));
+    net.release();
+    net.run(10_000);
+    deleted.iter().for_each(|key| assert_eq!(values(&net.ask(new, get(key))), [""; 0]));
+    kept.iter().for_each(|key| assert_eq!(values(&net.ask(new, get(key))), ["v"]));
+}
+
+#[test]
+fn stand_ins_accept_writes_while_all_owners_are_down() {
+    let mut net = Net::cluster(7);
+    set(&mut net, &[(Setting::SloppyQuorum, 1)]);
+    let (owners, others): (Vec<usize>, Vec<usize>) =
+        (0..7).partition(|index| net.node(*index).owns(b"k"));
+    owners.iter().for_each(|index| net.crash(*index));
+    assert!(net.ask(others[0], get("k")).is_err(), "stand-ins cannot tell that a key is absent");
+    for index in &others {
+        let Ok(Reply::Written { receipt, .. }) = net.ask(*index, put("k", "v")) else {
+            panic!("no write through {index}")
+        };
+        assert!(receipt.acknowledged.iter().all(|node| receipt.stand_ins.contains(node)));
+    }
+    owners.iter().for_each(|index| net.start(*index));
+    net.link_all();
+    net.run(25_000);
+    assert_eq!(values(&net.ask(owners[0], get("k"))), ["v"]);
+    assert!(others.iter().all(|index| net.object(*index, b"k").is_none()), "handed over");
+}
+
+#[test]
+fn repairs_keep_to_their_rate_and_cover_what_hints_have_dropped() {
+    let mut net = Net::cluster(3);
+    set(&mut net, &[(Setting::HintsMax, 50), (Setting::RepairBytesPerSecond, 1_024)]);
+    net.crash(2);
+    for number in 0..100 {
+        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), &"v".repeat(1_000))))));
+    }
+    let repairs = net.view(0).repairs;
+    assert_eq!((repairs.missed_writes(), repairs.under_replicated_keys), (50, 100));
+    net.start(2);
+    net.link_all();
+    net.run(5_000);
+    assert!((1..50).contains(&net.view(2).repairs.owned_keys), "{:?}", net.view(2).repairs);
+    set(&mut net, &[(Setting::RepairBytesPerSecond, 1 << 20)]);
+    net.run(5_000);
+    let repairs = net.view(2).repairs;
+    assert_eq!((repairs.owned_keys, repairs.under_replicated_keys), (100, 0));
+    assert!(repairs.traffic_bytes > 100_000);
+}
+
+#[test]
+fn partitions_move_at_the_rate_that_is_set() {
+    let mut net = Net::cluster(1);
+    set(&mut net, &[(Setting::MoveBytesPerSecond, 1_024)]);
+    // Anti-entropy would copy the keys as well, at a rate of its own.
+    net.hold = Box::new(|envelope| matches!(envelope.message, Message::AntiEntropy(_)));
+    for number in 0..30 {
+        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), &"v".repeat(20_000))))));
+    }
+    net.add(Founding::Join);
+    net.link_all();
+    net.run(10_000);
+    assert!((1..30).contains(&net.view(1).repairs.owned_keys));
+    set(&mut net, &[(Setting::MoveBytesPerSecond, 1 << 30)]);
+    assert_eq!(net.view(1).repairs.owned_keys, 30);
+}

@@ -16,6 +16,7 @@ pub(crate) const SMALL: StoreOptions = StoreOptions {
     memtable_bytes: 1_200,
     table_bytes: 1_500,
     level_bytes: 2_500,
+    level_0_tables: 4,
     block_bytes: 200,
     filter_bits: 10,
     compressed_from: 2,

@@ -16,7 +16,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::auth::Auth;
 
-use super::{App, LINK, is_grpc, refusal};
+use super::{App, LINK, is_grpc, ready, refusal};
 use crate::auth::{Identity, user_of};
 use crate::connections::Peer;
 use crate::driver::Caller;
@@ -35,23 +35,25 @@ const OPEN: [&str; 9] = [
     LINK,
 ];
 
-impl FromRequestParts<Self> for App {
+impl FromRequestParts<Arc<Self>> for App {
     type Rejection = Infallible;
 
     /// Gives handlers the node on behalf of the user who sent the request.
-    async fn from_request_parts(parts: &mut Parts, app: &Self) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<Self>) -> Result<Self, Infallible> {
         let caller = parts.extensions.get::<Caller>().cloned().unwrap_or_default();
-        Ok(Self { handle: app.handle.on_behalf_of(caller), ..app.clone() })
+        Ok(Self { handle: app.handle.on_behalf_of(caller), ..Self::clone(app) })
     }
 }
 
 /// Identifies the user. Refuses requests without a valid token once the cluster serves only users.
 pub(super) async fn authenticate(
-    State(app): State<App>,
+    State(app): State<Arc<App>>,
     ConnectInfo(peer): ConnectInfo<Peer>,
     mut request: Request,
     next: Next,
 ) -> Response {
+    // Only a member knows the users.
+    ready::when_member(&app, request.method(), request.uri().path()).await;
     let status = app.handle.status();
     let auth = status.layout.as_ref().map(|layout| &layout.auth);
     let Some(auth) = auth.filter(|auth| !auth.users.is_empty()) else {

@@ -5,8 +5,10 @@
 //! meanwhile. A write without one reads first and replaces what it finds. Options that the keyspace or
 //! the method does not support are refused, not ignored.
 
+mod batch;
 mod options;
 mod scan;
+mod watch;
 
 use axum::Json;
 use axum::body::Body;
@@ -42,7 +44,9 @@ const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {
-    scan::register(api)
+    [scan::register, batch::register, watch::register]
+        .into_iter()
+        .fold(api, |all, add| add(all))
         .on(
             operation(
                 Method::GET,
@@ -214,6 +218,8 @@ fn add_receipt(
         // A replica acknowledges a write only after its sync.
         "fsynced": if write { acknowledged.clone() } else { Vec::new() },
         "acknowledged": acknowledged,
+        "needed": receipt.needed,
+        "stand_ins": names(&receipt.stand_ins),
         "repaired": names(&receipt.repaired),
         "dots": dots.into_iter().map(dot_text).collect::<Vec<_>>(),
         "ring_epoch": receipt.epoch.0,

@@ -14,6 +14,8 @@
 //! This module also refuses clients without TLS that are further away than allowed ([`crate::secure`]), and
 //! nodes that have not proved that they know the cluster secret.
 
+use std::sync::Arc;
+
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::uri::Authority;
@@ -51,13 +53,13 @@ pub(crate) trait Guarded: Clone + Send + Sync + 'static {
 
 /// Serves or refuses a request. Headers keep pages of other origins from using the answer.
 pub(crate) async fn check<G: Guarded>(
-    State(guarded): State<G>,
+    State(guarded): State<Arc<G>>,
     ConnectInfo(peer): ConnectInfo<Peer>,
     request: Request,
     next: Next,
 ) -> Response {
     let path = request.uri().path();
-    let checked = check_distance(&guarded, &peer, path)
+    let checked = check_distance(&*guarded, &peer, path)
         .and_then(|()| check_origin(request.method(), path, request.headers()))
         .and_then(|()| check_host(&request, |host| guarded.is_known_host(host)));
     let mut response = match checked {

@@ -84,6 +84,11 @@ fn repairs(repairs: &RepairView, text: &mut Families) {
     for (name, help, value) in [
         ("missed_writes", "Writes waiting for owners that missed them.", repairs.missed_writes()),
         ("unowned_keys", "Keys stored here for other owners.", repairs.unowned_keys),
+        (
+            "under_replicated_keys",
+            "Keys here with fewer reachable copies than owners.",
+            repairs.under_replicated_keys,
+        ),
         ("tombstones", "Deleted keys that still have a tombstone.", repairs.tombstones),
         (
             "differences",
@@ -93,6 +98,8 @@ fn repairs(repairs: &RepairView, text: &mut Families) {
     ] {
         text.one(&format!("kv_repair_{name}"), "gauge", help, value);
     }
+    let help = "Bytes sent and received for hinted handoff and anti-entropy.";
+    text.one("kv_repair_traffic_bytes_total", "counter", help, repairs.traffic_bytes);
     let oldest = repairs.oldest_difference.unwrap_or_default().as_millis() as f64 / 1_000.0;
     let help = "Age of the oldest of these differences; 0 if there is none.";
     text.one("kv_repair_oldest_difference_seconds", "gauge", help, oldest);

@@ -1,9 +1,7 @@
 //! Readiness: whether requests can succeed on this node now, and waiting until it is in a cluster.
 
 use axum::Json;
-use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::PartitionId;
 use kv_core::model::settings::Setting;
@@ -75,11 +73,10 @@ fn not_ready_reason(view: &NodeView) -> Option<String> {
 
 /// Makes a request that needs the cluster wait until this node is in one, for at most the request timeout.
 /// Its body is not read yet, so it occupies only a connection.
-pub(super) async fn when_member(State(app): State<App>, request: Request, next: Next) -> Response {
-    if needs_cluster(request.method(), request.uri().path()) {
+pub(super) async fn when_member(app: &App, method: &Method, path: &str) {
+    if needs_cluster(method, path) {
         app.handle.when_member().await;
     }
-    next.run(request).await
 }
 
 /// Whether a request reads keys or changes something. All others concern only this node.

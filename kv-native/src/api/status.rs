@@ -105,6 +105,10 @@ async fn status(app: App) -> Result<Response, Failure> {
             "keys": keys,
         },
         "cluster": view.layout.as_ref().map(cluster),
+        "settings": {
+            "version": view.choices.latest().0,
+            "digest": format!("{:016x}", view.choices.digest()),
+        },
         "peers": peers,
         "groups": view.groups.iter().map(group).collect::<Vec<_>>(),
         "repairs": repairs(&view.repairs),
@@ -119,6 +123,8 @@ fn repairs(repairs: &RepairView) -> Value {
     json!({
         "missed_writes": repairs.missed_writes(),
         "unowned_keys": repairs.unowned_keys,
+        "under_replicated_keys": repairs.under_replicated_keys,
+        "traffic_bytes": repairs.traffic_bytes,
         "tombstones": repairs.tombstones,
         "differences": repairs.differences,
         "oldest_difference_ms": repairs.oldest_difference.map(|age| age.as_millis()),

@@ -12,7 +12,7 @@ use crate::cli::{Exit, WatchArgs, output, say};
 pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
     let node = Node::from_args(&args.at)?;
     let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-    let mut url = node.url(&format!("/v1/strong/watch?prefix={}", encode(&args.prefix)));
+    let mut url = node.url(&format!("/v1/{}/watch?prefix={}", args.keyspace, encode(&args.prefix)));
     if let Some(after) = &args.after {
         url.push_str(&format!("&after={}", encode(after)));
     }

@@ -118,6 +118,8 @@ fn describe_change(request: &Request) -> Option<String> {
         | Request::Put { .. }
         | Request::Delete { .. }
         | Request::Scan(_)
+        | Request::Batch { .. }
+        | Request::Watch(_)
         | Request::Strong { .. } => None,
     }
 }

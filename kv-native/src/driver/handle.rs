@@ -158,6 +158,9 @@ impl Handle {
 
     /// Waits until this node is in a cluster, but no longer than a request may take.
     pub(crate) async fn when_member(&self) {
+        if self.status.borrow().layout.is_some() {
+            return;
+        }
         let mut status = self.status.clone();
         let member = status.wait_for(|status| status.layout.is_some());
         // After a timeout, the request itself fails, and the client gets that error.
@@ -259,6 +262,7 @@ fn time_limit(request: &mut Request) -> Option<&mut Option<Micros>> {
     match request {
         Request::Get { options, .. }
         | Request::Put { options, .. }
+        | Request::Batch { options, .. }
         | Request::Delete { options, .. } => Some(&mut options.timeout),
         Request::Scan(scan) => Some(&mut scan.timeout),
         Request::Strong { timeout, .. } => Some(timeout),
@@ -272,7 +276,13 @@ fn duration(micros: Micros) -> Duration {
 
 /// How much of [`WAITING_BYTES`] a request takes.
 fn weight(request: &Request) -> u32 {
-    let value = if let Request::Put { value, .. } = request { value.len() } else { 0 };
+    let value = match request {
+        Request::Put { value, .. } => value.len(),
+        Request::Batch { writes, .. } => {
+            writes.iter().flat_map(|write| &write.value).map(|value| value.len()).sum()
+        }
+        _ => 0,
+    };
     u32::try_from(value + REQUEST_BYTES).unwrap_or(u32::MAX)
 }
 

@@ -22,7 +22,7 @@ use kv_core::model::message::{Envelope, Hello, Lane};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
-use crate::transport::{COPIED, FRAME_BYTES_MAX, OUTDATED, Pings, Process, SAME_NAME};
+use crate::transport::{COPIED, FRAME_BYTES_MAX, OUTDATED, PART_BYTES, Pings, Process, SAME_NAME};
 
 /// The most bytes that may wait on the bulk lane of one link.
 const BULK_BYTES_MAX: u64 = 256 << 20;
@@ -52,6 +52,8 @@ pub(crate) struct Connection {
     pub(crate) urgent: mpsc::Sender<Bytes>,
     /// The lane for all other frames.
     pub(crate) bulk: mpsc::Sender<Bytes>,
+    /// The part of the bulk lane for large frames that others may overtake.
+    pub(crate) large: mpsc::Sender<Bytes>,
     /// The bytes waiting on the bulk lane. The writer subtracts what it has sent.
     pub(crate) bulk_bytes: Arc<AtomicU64>,
     /// Dropping it ends the connection at once.
@@ -143,7 +145,7 @@ impl Links {
     /// network.
     pub(crate) fn send(&mut self, lane: Lane, envelope: &Envelope) -> Option<Input> {
         let link = self.links.get(&envelope.to)?;
-        match link.queue(lane, Bytes::from(codec::encode_frame(envelope))) {
+        match link.queue(lane, envelope) {
             Ok(()) => None,
             Err(Overflow::Closed) => self.take_down(envelope.to),
             Err(Overflow::Full) => {
@@ -178,7 +180,8 @@ enum Overflow {
 }
 
 impl Connection {
-    fn queue(&self, lane: Lane, frame: Bytes) -> Result<(), Overflow> {
+    fn queue(&self, lane: Lane, envelope: &Envelope) -> Result<(), Overflow> {
+        let frame = Bytes::from(codec::encode_frame(envelope));
         if frame.len() > FRAME_BYTES_MAX {
             return Err(Overflow::TooLarge(frame.len()));
         }
@@ -189,7 +192,8 @@ impl Connection {
                 if self.bulk_bytes.fetch_add(bytes, Ordering::Relaxed) > BULK_BYTES_MAX {
                     return Err(Overflow::Full);
                 }
-                &self.bulk
+                let gives_way = frame.len() > PART_BYTES && envelope.message.is_independent();
+                if gives_way { &self.large } else { &self.bulk }
             }
         };
         queue.try_send(frame).map_err(|error| match error {
@@ -257,6 +261,7 @@ mod tests {
             pings: Arc::default(),
             dialled_by_peer,
             urgent,
+            large: bulk.clone(),
             bulk,
             bulk_bytes: Arc::default(),
             _open: open,

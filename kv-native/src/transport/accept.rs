@@ -2,6 +2,7 @@
 
 use std::future::ready;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::extract::{ConnectInfo, State};
@@ -17,7 +18,7 @@ use crate::secure::{Channel, Key};
 
 /// Accepts a connection from another node.
 pub(crate) async fn accept(
-    State(app): State<App>,
+    State(app): State<Arc<App>>,
     ConnectInfo(from): ConnectInfo<Peer>,
     upgrade: WebSocketUpgrade,
 ) -> Response {

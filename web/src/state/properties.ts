@@ -57,6 +57,7 @@ const VIOLATIONS: Readonly<Record<string, string>> = {
   'answers in time': 'A request was not answered in time',
   'time to live': 'A value or session expired too early or too late',
   linearizability: 'No single order explains the answers',
+  quorum: 'Too few nodes took part in an answer',
   recovery: 'The cluster did not recover',
   convergence: 'Copies of a key stayed different',
   'bounded queues': 'A queue grew without bound',

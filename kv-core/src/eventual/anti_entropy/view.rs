@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::KnownDifference;
+use crate::collections::Set;
 use crate::eventual::Eventual;
 use crate::eventual::merkle::{Tree, bucket_of};
 use crate::model::id::{NodeId, PartitionId};
@@ -24,6 +25,10 @@ pub struct RepairView {
     pub owned_partitions: u64,
     /// The number of live keys that this node stores for other owners.
     pub unowned_keys: u64,
+    /// The number of live keys here that have fewer reachable copies than owners.
+    pub under_replicated_keys: u64,
+    /// The bytes that hinted handoff and anti-entropy have sent and received since the node started.
+    pub traffic_bytes: u64,
     /// The number of deleted keys that are still stored as tombstones.
     pub tombstones: u64,
     /// The number of pairs of a partition and another owner whose values differ.
@@ -70,14 +75,26 @@ impl ComparisonView {
 impl Eventual {
     /// Describes what this node has yet to repair.
     #[must_use]
-    pub fn repairs(&self, layout: &Layout, now: Mono) -> RepairView {
+    pub fn repairs(&self, layout: &Layout, reachable: &Set<NodeId>, now: Mono) -> RepairView {
         let is_owner = |partition| layout.writers(partition).contains(&self.me);
         let (owned, unowned): (Vec<_>, Vec<_>) =
             self.trees.iter().partition(|(partition, _)| is_owner(*partition));
         let keys = |trees: &[(PartitionId, &Tree)]| trees.iter().map(|(_, tree)| tree.live()).sum();
         let differences = &self.comparisons.differences;
         let oldest = differences.values().map(|difference| difference.since).min();
+        let lacks_copy = |(partition, tree): &&(PartitionId, &Tree)| {
+            let copies = || {
+                layout.readers(*partition).iter().filter(|node| reachable.contains(*node)).count()
+            };
+            tree.live() > 0 && copies() < layout.owners(*partition).len()
+        };
         RepairView {
+            under_replicated_keys: owned
+                .iter()
+                .filter(lacks_copy)
+                .map(|(_, tree)| tree.live())
+                .sum(),
+            traffic_bytes: self.repair_bytes,
             missed: self.hints.missed_writes(),
             owned_keys: keys(&owned),
             owned_partitions: owned.len() as u64,

@@ -83,6 +83,14 @@ pub struct Covered {
     pub numbers: Vec<u32>,
 }
 
+impl Covered {
+    /// All keys from this one on.
+    #[must_use]
+    pub fn all_from(start: Bytes) -> Self {
+        Self { start, end: None, buckets: 1, numbers: [0].into() }
+    }
+}
+
 impl AntiEntropy {
     /// The kind of message, for metrics and the page.
     #[must_use]

@@ -22,6 +22,10 @@ impl Request {
             Self::Put { key, .. } | Self::Delete { key, .. } => {
                 rights.writes(eventual, &KeyRange::of_key(key))
             }
+            Self::Batch { writes, .. } => {
+                writes.iter().all(|write| rights.writes(eventual, &KeyRange::of_key(&write.key)))
+            }
+            Self::Watch(request) => rights.reads(eventual, &KeyRange::of_prefix(&request.prefix)),
             Self::Scan(request) => rights.reads(eventual, &KeyRange::of_prefix(&request.prefix)),
             Self::Set { .. }
             | Self::AddPeer { .. }

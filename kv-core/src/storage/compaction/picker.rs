@@ -16,9 +16,6 @@ pub(in super::super) enum Pick {
     Move { table: TableMeta, level: usize },
 }
 
-/// A compaction of level 0 starts when it has this many tables.
-const LEVEL_0_TABLES: usize = 4;
-
 /// The size ratio between a level and the one above it.
 const RATIO: u64 = 10;
 
@@ -37,7 +34,7 @@ pub(in super::super) fn pick(
         return pick_everything(root);
     }
     let [upper, ..] = &root.levels[..] else { return None };
-    if LEVEL_0_TABLES <= upper.len() {
+    if options.level_0_tables <= upper.len() as u64 {
         let runs = upper.iter().map(|table| alloc::vec![table.clone()]).collect();
         return Some(with_next_level(root, runs, 1));
     }

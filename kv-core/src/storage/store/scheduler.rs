@@ -125,6 +125,12 @@ impl Store {
         Some((id, job))
     }
 
+    /// Sets how many tables level 0 collects before they are merged.
+    pub fn set_level_0_tables(&mut self, tables: u64) {
+        self.options.level_0_tables = tables;
+        self.work.compacted = false;
+    }
+
     /// Reports the result of a job.
     pub fn job_done(
         &mut self,

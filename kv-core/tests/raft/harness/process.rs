@@ -26,6 +26,7 @@ pub(crate) const STORE: StoreOptions = StoreOptions {
     memtable_bytes: 6_000,
     table_bytes: 6_000,
     level_bytes: 20_000,
+    level_0_tables: 4,
     block_bytes: 500,
     filter_bits: 10,
     compressed_from: 2,

@@ -1,6 +1,7 @@
 //! The gRPC services, as routes of the node's router.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
@@ -29,7 +30,7 @@ pub(super) const NAMES: [&str; 2] =
     [KvStoreServer::<Served>::NAME, ClusterServiceServer::<Served>::NAME];
 
 /// The routes of all services.
-pub(crate) fn services() -> Router<App> {
+pub(crate) fn services() -> Router<Arc<App>> {
     let router = Router::new()
         .route(&path::<KvStoreServer<Served>>(), post(store))
         .route(&path::<ClusterServiceServer<Served>>(), post(cluster))
@@ -90,7 +91,7 @@ where
 }
 
 /// The reflection service in both versions that tools ask for.
-fn reflection() -> Result<Router<App>, Error> {
+fn reflection() -> Result<Router<Arc<App>>, Error> {
     let descriptors = || {
         Builder::configure()
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
@@ -100,7 +101,7 @@ fn reflection() -> Result<Router<App>, Error> {
     Ok(mounted(new).merge(mounted(old)))
 }
 
-fn mounted<S>(service: S) -> Router<App>
+fn mounted<S>(service: S) -> Router<Arc<App>>
 where
     S: Service<Request, Response = axum::http::Response<tonic::body::Body>, Error = Infallible>
         + NamedService

@@ -133,7 +133,8 @@ pub(crate) fn unsupported(name: &str, known: &str) -> Failure {
     ))
 }
 
-fn refused(message: String) -> Failure {
+/// The failure for an invalid request.
+pub(super) fn refused(message: String) -> Failure {
     Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
 }
 

@@ -89,7 +89,8 @@ fn request_of(uri: &Uri) -> Result<ScanRequest, Failure> {
     Ok(request)
 }
 
-fn record_json(record: &Record, has_values: bool) -> Value {
+/// A key with its values, as clients get it.
+pub(super) fn record_json(record: &Record, has_values: bool) -> Value {
     let key = query::encoded(&record.key);
     if !has_values {
         return json!({ "key": key });

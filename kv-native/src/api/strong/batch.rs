@@ -6,9 +6,6 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::{
     Action, Condition, StrongReply, StrongRequest, WriteOperation,
@@ -19,9 +16,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::super::answer::{Failure, Style};
-use super::super::{Api, App, Body as RequestBody, Operation as Endpoint, body, query};
+use super::super::batch::{key_of, parse, value_of};
+use super::super::{Api, App, Body as RequestBody, Operation as Endpoint, body};
 use super::options::Options;
-use super::{ask, bad_request, condition_not_met, header, receipt, session, unexpected};
+use super::{ask, condition_not_met, header, receipt, session, unexpected};
 
 /// Registers this path.
 pub(super) fn register(api: Api) -> Api {
@@ -71,13 +69,6 @@ pub(super) fn register(api: Api) -> Api {
         ],
     };
     api.on(operation, batch)
-}
-
-/// The JSON body of a batch.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Batch {
-    operations: Vec<Operation>,
 }
 
 /// One operation. Keys are percent-encoded, as in a path.
@@ -153,17 +144,7 @@ fn value_bytes(operation: &WriteOperation) -> u64 {
 
 /// Parses the operations in a body.
 fn operations_of(body: &[u8]) -> Result<Vec<WriteOperation>, Failure> {
-    let batch: Batch = serde_json::from_slice(body).map_err(|error| {
-        bad_request(format!(
-            "the body must be like {{\"operations\": [{{\"action\": \"put\", \"key\": \"foo\", \"value\": \"bar\"}}]}}: {error}; nothing was changed"
-        ))
-    })?;
-    let one = |(number, operation): (usize, Operation)| {
-        operation.into_write().map_err(|message| {
-            bad_request(format!("operation {number}: {message}; nothing was changed"))
-        })
-    };
-    batch.operations.into_iter().enumerate().map(one).collect()
+    parse(body, Operation::into_write)
 }
 
 impl Operation {
@@ -182,28 +163,14 @@ impl Operation {
             Some(Expected::State(KeyState::Absent)) => Condition::Absent,
             Some(Expected::State(KeyState::Present)) => Condition::Present,
         };
-        let key = query::decoded(&key).ok_or_else(|| {
-            format!(
-                "the key {key:?} has a % that is not followed by two hexadecimal digits (write % as %25)"
-            )
-        })?;
-        Ok(WriteOperation { key: key.into(), condition, action })
-    }
-}
-
-fn value_of(text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
-    match (text, base64) {
-        (Some(text), None) => Ok(text.into()),
-        (None, Some(base64)) => STANDARD
-            .decode(base64)
-            .map(Bytes::from)
-            .map_err(|error| format!("value_base64 is not valid base64: {error}")),
-        _ => Err("a put needs either value or value_base64".into()),
+        Ok(WriteOperation { key: key_of(&key)?, condition, action })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn operation(json: &str) -> Option<WriteOperation> {

@@ -1,0 +1,194 @@
+//! The feed of a node: the latest keys whose values have changed in its store, and the watches that wait for more.
+//!
+//! [`crate::model::request::watch`] explains how a watch combines the feeds of all members. A node records nothing
+//! until the first watch arrives.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::operation::{Origin, deliver};
+use super::{Env, Eventual};
+use crate::hash;
+use crate::model::error::RequestError;
+use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
+use crate::model::message::{Message, Token};
+use crate::model::request::watch::{ChangedKeys, FeedPosition, WatchRequest};
+use crate::model::request::{Reply, Request};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
+use crate::storage::disk::Disk;
+use crate::timers::earliest;
+
+/// How many changes a feed keeps.
+const CHANGES_MAX: usize = 50_000;
+
+/// The maximum number of keys in one answer.
+const PAGE_KEYS: usize = 256;
+
+/// The maximum number of waiting requests. A watch has one for each member.
+const WATCHES_MAX: usize = 4_096;
+
+/// The longest wait for a change.
+const WAIT_MAX: Micros = Micros::from_millis(60_000);
+
+/// How long changes are collected before watches are answered.
+const DELAY: Micros = Micros::from_millis(10);
+
+/// The feed of one node.
+#[derive(Clone, Debug)]
+pub(super) struct Feed {
+    end: FeedPosition,
+    /// The keys of the changes right before `end`.
+    keys: VecDeque<Bytes>,
+    is_recording: bool,
+    watches: Vec<Watch>,
+    /// When to look at the watches again.
+    due: Option<Mono>,
+}
+
+/// A request that waits for a change.
+#[derive(Clone, Debug)]
+struct Watch {
+    origin: Origin,
+    request: WatchRequest,
+    deadline: Mono,
+    /// The token with which the request was forwarded, if it is for another member.
+    forwarded: Option<Token>,
+}
+
+impl Eventual {
+    /// Lets a request wait for this node's feed, or forwards it to the member whose feed it follows.
+    pub(super) fn watch<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        origin: Origin,
+        request: WatchRequest,
+    ) {
+        if self.feed.watches.len() >= WATCHES_MAX {
+            return self.refuse(env, origin, RequestError::Busy);
+        }
+        let (member, wait) = (request.member, request.wait.min(WAIT_MAX));
+        let mut watch = Watch { origin, request, deadline: env.now.mono + wait, forwarded: None };
+        if member == self.me {
+            self.feed.is_recording = true;
+        } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
+            let (token, epoch) = (self.new_token(), env.layout.epoch);
+            let request = Box::new(Request::Watch(watch.request.clone()));
+            let message = Message::Forward { token, epoch, request, timeout: wait };
+            env.out.send(member, None, LogPosition::START, message);
+            watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
+            watch.forwarded = Some(token);
+        } else {
+            return self.refuse(env, origin, unreachable_member());
+        }
+        self.feed.answer_or_keep(env, watch);
+    }
+}
+
+impl Feed {
+    /// The feed of a node that has just been opened.
+    pub(super) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
+        let end = FeedPosition { feed: hash::of_value(&(incarnation, boot)), changes: 0 };
+        Self { end, keys: VecDeque::new(), is_recording: false, watches: Vec::new(), due: None }
+    }
+
+    /// Records that the values of a key have changed.
+    pub(super) fn push(&mut self, key: &[u8], now: Mono) {
+        if !self.is_recording {
+            return;
+        }
+        if self.keys.len() == CHANGES_MAX {
+            self.keys.pop_front();
+        }
+        // A copy, because the key may be part of a much larger buffer.
+        self.keys.push_back(Bytes::copy_from_slice(key));
+        self.end.changes += 1;
+        self.due = self.due.map(|due| due.min(now + DELAY));
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.due
+    }
+
+    /// Answers the watches that have changes to report, or have waited long enough.
+    pub(super) fn answer_watches<D>(&mut self, env: &mut Env<'_, D>) {
+        if self.due.take_if(|due| *due <= env.now.mono).is_some() {
+            for watch in core::mem::take(&mut self.watches) {
+                self.answer_or_keep(env, watch);
+            }
+        }
+    }
+
+    /// Gives a client the answer of another member.
+    pub(super) fn pass_on<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        token: Token,
+        result: Result<Reply, RequestError>,
+    ) {
+        if let Some(index) = self.watches.iter().position(|watch| watch.forwarded == Some(token)) {
+            deliver(env, self.watches.swap_remove(index).origin, None, LogPosition::START, result);
+        }
+    }
+
+    /// Forgets a watch that nobody waits for any more.
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        self.watches
+            .retain(|watch| !matches!(watch.origin, Origin::Client(client) if client == id));
+    }
+
+    /// Ends all watches, because this node is no longer a member.
+    pub(super) fn end_watches(&mut self, out: &mut Outbox) {
+        self.due = None;
+        for watch in self.watches.drain(..) {
+            if let Origin::Client(id) = watch.origin {
+                out.reply(id, LogPosition::START, Err(unreachable_member()));
+            }
+        }
+    }
+
+    fn answer_or_keep<D>(&mut self, env: &mut Env<'_, D>, mut watch: Watch) {
+        let has_expired = watch.deadline <= env.now.mono;
+        if watch.forwarded.is_none() {
+            let page = self.page(&watch.request);
+            if has_expired || page.gap || !page.keys.is_empty() || watch.request.after.is_none() {
+                let after = env.store.end();
+                return deliver(env, watch.origin, None, after, Ok(Reply::Changed(page)));
+            }
+            watch.request.after = Some(page.upto);
+        } else if has_expired {
+            return deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
+        }
+        self.due = earliest(self.due, Some(watch.deadline));
+        self.watches.push(watch);
+    }
+
+    /// The next keys for a request. After a gap, they begin with the oldest change that the feed still has.
+    fn page(&self, request: &WatchRequest) -> ChangedKeys {
+        let first = self.end.changes - self.keys.len() as u64;
+        let after = request.after.unwrap_or(self.end);
+        let gap =
+            after.feed != self.end.feed || !(first..=self.end.changes).contains(&after.changes);
+        let upto = if gap { FeedPosition { changes: first, ..self.end } } else { after };
+        let mut page = ChangedKeys { keys: Vec::new(), upto, gap };
+        for key in self.keys.range((upto.changes - first) as usize..) {
+            if page.keys.len() == PAGE_KEYS {
+                break;
+            }
+            page.upto.changes += 1;
+            if key.starts_with(&request.prefix) && !page.keys.contains(key) {
+                page.keys.push(key.clone());
+            }
+        }
+        page
+    }
+}
+
+fn unreachable_member() -> RequestError {
+    RequestError::Unavailable(String::from("the member cannot be reached. Try again later"))
+}
