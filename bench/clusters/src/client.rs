@@ -3,7 +3,7 @@
 
 mod etcd;
 mod grpc;
-mod http;
+pub(crate) mod http;
 mod redis;
 
 use anyhow::Result;

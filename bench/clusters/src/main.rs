@@ -26,6 +26,7 @@
 //! | `load.rs` | runs many clients and measures them |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
+//! | `repair.rs` | measures anti-entropy with a million keys |
 //! | `secure.rs` | measures the cost of a cluster secret and TLS |
 //! | `watchers.rs` | measures the cost of a thousand idle watchers |
 //! | `table.rs` | shows medians and ratios, and compares them with goals |
@@ -37,6 +38,7 @@ mod client;
 mod load;
 mod measure;
 mod proxy;
+mod repair;
 mod rounds;
 mod secure;
 mod servers;
@@ -114,6 +116,9 @@ struct Options {
     /// How clients connect to kv; only HTTP serves the eventual keyspace
     #[arg(long, value_enum, default_value = "http")]
     via: Via,
+    /// Measure only anti-entropy, with a million keys in the eventual keyspace
+    #[arg(long)]
+    repair: bool,
     /// Measure only this system, for example with a profiler
     #[arg(long, value_enum)]
     only: Option<System>,
@@ -233,6 +238,10 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     }
     if options.proxy {
         print!("{}", proxy::run(plan, options).await?);
+        return Ok(());
+    }
+    if options.repair {
+        print!("{}", repair::run(options).await?);
         return Ok(());
     }
     if plan.systems.is_empty() {

@@ -26,7 +26,7 @@ trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
-pub(super) struct Client {
+pub(crate) struct Client {
     stream: Box<dyn Stream>,
     keyspace: Keyspace,
     host: String,
@@ -35,7 +35,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) async fn connect(
+    pub(crate) async fn connect(
         keyspace: Keyspace,
         address: &str,
         tls: Option<&TlsConnector>,
@@ -76,7 +76,7 @@ impl Client {
     }
 
     /// Stores a value under several keys with one request.
-    pub(super) async fn put_pairs(&mut self, keys: &[String], value: &[u8]) -> Result<()> {
+    pub(crate) async fn put_pairs(&mut self, keys: &[String], value: &[u8]) -> Result<()> {
         // These values are text.
         let value: String = value.iter().map(|byte| char::from(b'a' + byte % 26)).collect();
         let pair =
@@ -89,6 +89,14 @@ impl Client {
     pub(super) async fn read_pairs(&mut self, keys: &[String]) -> Result<usize> {
         let keys: Vec<String> = keys.iter().map(|key| string(key)).collect();
         self.send("POST /fetch", &keys).await
+    }
+
+    /// Returns the body of a path.
+    pub(crate) async fn text_of(&mut self, path: &str) -> Result<String> {
+        self.request.clear();
+        write!(self.request, "GET {path} HTTP/1.1\r\nhost: {}\r\n\r\n", self.host)?;
+        let length = self.call().await?;
+        Ok(String::from_utf8_lossy(&self.response[self.response.len() - length..]).into_owned())
     }
 
     /// Sends a JSON list.
