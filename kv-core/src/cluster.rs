@@ -35,6 +35,7 @@ use crate::model::message::raft::Membership;
 use crate::model::message::{ClusterCommand, Hello, Message};
 use crate::model::request::Reply;
 use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::timers::TimerTable;
@@ -328,6 +329,7 @@ impl Cluster {
             ClusterCommand::MoveDone { .. }
                 | ClusterCommand::ShardSettled { .. }
                 | ClusterCommand::MemberDrained { .. }
+                | ClusterCommand::Sharding(ShardingChange::Report(..))
         );
         layout.epoch <= epoch || is_report
     }

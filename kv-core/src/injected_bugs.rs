@@ -126,6 +126,14 @@ pub enum Bug {
     EmptyStandInCounts,
     /// Anti-entropy compares a write that is not durable yet.
     ComparedDuringWrite,
+    /// Causal: a context from before a change of shards or members counts as empty.
+    ContextResetOnViewChange,
+    /// Causal: a replica must have exactly the writes in a context, and no later ones.
+    ClocksComparedForEquality,
+    /// Causal: a replica waits for writes of other shards, which it never receives.
+    OtherShardAwaited,
+    /// Causal: of two concurrent writes, the one that arrives later wins.
+    ArbitrationByArrival,
 }
 
 impl Bug {
@@ -194,6 +202,14 @@ impl Bug {
         Self::ReadUnconfirmed,
         Self::IndexReuseAcknowledged,
         Self::WallClockInLog,
+    ];
+
+    /// The bugs in the `causal` keyspace.
+    pub const CAUSAL: [Self; 4] = [
+        Self::ContextResetOnViewChange,
+        Self::ClocksComparedForEquality,
+        Self::OtherShardAwaited,
+        Self::ArbitrationByArrival,
     ];
 }
 

@@ -30,6 +30,7 @@ pub mod timers;
 
 pub mod raft;
 
+pub mod causal;
 pub mod cluster;
 pub mod eventual;
 pub mod gossip;

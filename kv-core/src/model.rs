@@ -3,6 +3,7 @@
 //! These modules define values and pure functions on them. Nothing here sends, stores or waits.
 
 pub mod auth;
+pub mod causality;
 pub mod error;
 pub mod event;
 pub mod id;

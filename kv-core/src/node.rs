@@ -13,6 +13,7 @@
 //! Left out: the decisions of the protocols.
 
 mod admin;
+mod adoption;
 pub mod entry;
 mod groups;
 pub mod metadata;
@@ -23,7 +24,6 @@ mod view;
 
 use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -31,7 +31,8 @@ pub use opening::OpenError;
 pub use queues::Queue;
 pub use view::{NodeView, PeerView};
 
-use crate::cluster::{Adoption, Cluster};
+use crate::causal::{self, Causal};
+use crate::cluster::Cluster;
 use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
@@ -40,19 +41,18 @@ use crate::model::error::RequestError;
 use crate::model::event::{Cause, DropReason, EventKind};
 use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::raft::Manifest;
-use crate::model::message::{Hello, Message};
+use crate::model::message::{ClusterCommand, Hello, Message};
 use crate::model::request::Request;
-use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::model::version::{Dot, Object};
 use crate::outbox::Outbox;
-use crate::raft::Group;
 use crate::raft::groups::Groups;
 use crate::rng::Rng;
 use crate::storage::disk::{Disk, DiskError};
-use crate::storage::{Batch, JobResult, Outcome, Store, Suspect};
-use crate::strong::{self, NewShard, Strong};
+use crate::storage::{JobResult, Outcome, Store, Suspect};
+use crate::strong::{self, Strong};
 use crate::timers::{TimerTable, earliest};
 
 /// How long after the last sync the node writes a marker that its whole log is durable.
@@ -91,6 +91,7 @@ pub struct Node {
     cluster: Cluster,
     eventual: Eventual,
     strong: Strong,
+    causal: Causal,
     groups: Groups,
     /// The latest snapshot of the metadata group, for replicas that lack entries.
     metadata_snapshot: Option<(Manifest, Bytes)>,
@@ -124,7 +125,7 @@ impl Node {
             Input::Cancel { id } => self.on_cancel(id),
             Input::Link { peer, up } => self.on_link(now, peer, up, disk),
             Input::Synced { upto, result } => self.on_synced(now, upto, result),
-            Input::JobDone { id, result } => self.on_job_done(id, result, disk),
+            Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Timer => self.on_timer(now, disk),
         }
         self.settle(now, concerns_groups, disk);
@@ -146,6 +147,7 @@ impl Node {
             self.cluster.next_deadline(),
             self.eventual.next_deadline(),
             self.strong.next_deadline(),
+            self.causal.next_deadline(),
             self.groups.next_deadline(),
             self.timers.next(),
         ];
@@ -273,6 +275,27 @@ impl Node {
         Some(run(&mut self.eventual, &mut env))
     }
 
+    /// Runs the machine of the causal keyspace with what it needs. Does nothing unless this node is a member.
+    fn with_causal<D: Disk>(
+        &mut self,
+        now: Now,
+        disk: &mut D,
+        run: impl FnOnce(&mut Causal, &mut causal::Env<'_, D>),
+    ) {
+        let Some(layout) = self.cluster.membership() else { return };
+        let mut env = causal::Env {
+            now,
+            layout,
+            settings: &self.settings,
+            reachable: self.gossip.reachable(),
+            store: &mut self.store,
+            disk,
+            clock: &mut self.clock,
+            out: &mut self.out,
+        };
+        run(&mut self.causal, &mut env);
+    }
+
     /// Runs the machine of the strong keyspace with what it needs. Does nothing if this node was never in a
     /// cluster. A node that was removed still runs it, to hand its shards on.
     fn with_strong<D: Disk, R>(
@@ -322,6 +345,7 @@ impl Node {
 
     fn on_job_done(
         &mut self,
+        now: Now,
         id: JobId,
         result: Result<JobResult, DiskError>,
         disk: &mut impl Disk,
@@ -342,6 +366,7 @@ impl Node {
             Outcome::Verified { file, damaged_at, .. } => {
                 self.strong.mark_damaged_file(file, &self.store);
                 self.eventual.check_file(file, &self.store);
+                self.with_causal(now, disk, |causal, env| causal.on_damaged_file(env, file));
                 EventKind::FileDamaged { file, offset: damaged_at }
             }
             Outcome::Unverified { file } => EventKind::FileDamaged { file, offset: None },
@@ -361,6 +386,7 @@ impl Node {
         }
         self.with_eventual(now, disk, |eventual, env| eventual.on_timer(env));
         self.with_strong(now, disk, |strong, env| strong.on_timer(env));
+        self.with_causal(now, disk, |causal, env| causal.on_timer(env));
         if self.timers.take_due(REVIEW_TIMER, now.mono) {
             self.voters_due = true;
             self.strong.request_review();
@@ -386,111 +412,6 @@ impl Node {
         }
     }
 
-    /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
-    /// if the disk is full. The layout will arrive again.
-    fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut impl Disk) -> bool {
-        let mut batch = Batch::default();
-        batch.put(opening::LAYOUT, crate::codec::encode(&adoption.layout));
-        let leaves = adoption.switched && self.cluster.layout().is_some();
-        if leaves {
-            batch.remove(opening::SETTINGS);
-        }
-        if adoption.switched {
-            batch.remove(opening::PROMISE);
-        }
-        let group =
-            adoption.switched.then(|| self.begin_metadata(now, &adoption.layout, &mut batch));
-        let shards = match adoption.switched {
-            true => self.begin_shards(now, &adoption.layout, &mut batch, disk),
-            false => Vec::new(),
-        };
-        let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
-        if let Some(mut group) = group {
-            group.written(at);
-            self.groups.insert(group);
-        }
-        self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
-            strong.insert_shards(env, shards, at);
-        });
-        let layout = adoption.layout.clone();
-        let newcomers = self.newcomers(&layout);
-        self.out.send_as_member_of(layout.cluster, at);
-        if leaves {
-            self.gossip.replace_document(crate::model::settings::SettingsDocument::default());
-        }
-        if adoption.switched && layout.founder != self.cluster.hello().node {
-            self.out.event(EventKind::Joined(layout.cluster));
-        }
-        self.out.event(EventKind::LayoutChanged {
-            epoch: layout.epoch,
-            members: layout.members.len() as u64,
-            moving: layout.moving.is_some(),
-        });
-        self.report_auth_change(&layout);
-        self.cluster.adopted(now, adoption, at, &mut self.out);
-        for node in newcomers {
-            // Sent right behind the layout, so that the new member does not serve requests under other
-            // settings.
-            self.gossip.send_settings(node, false, &mut self.out);
-        }
-        self.voters_due = true;
-        self.refresh_settings(now);
-        self.gossip.adopt(now, &layout, &self.settings);
-        if self.cluster.membership().is_some() {
-            self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
-            self.with_strong(now, disk, |strong, env| {
-                strong.on_layout(env);
-                strong.follow_layout(env);
-            });
-        } else {
-            self.gossip.stop();
-            self.eventual.leave(&mut self.out);
-            self.strong.leave(&mut self.out);
-        }
-        true
-    }
-
-    /// Removes the shards of the previous cluster, and creates those of a cluster that this node founds.
-    /// The caller writes the batch.
-    fn begin_shards(
-        &mut self,
-        now: Now,
-        layout: &Layout,
-        batch: &mut Batch,
-        disk: &mut impl Disk,
-    ) -> Vec<NewShard> {
-        self.with_strong(now, disk, |strong, env| strong.forget_shards(env, batch));
-        let founds = layout.at == FOUNDED_AT && layout.founder == self.cluster.hello().node;
-        let found =
-            |strong: &mut Strong, env: &mut strong::Env<'_, _>| strong.create_shards(env, batch);
-        match founds {
-            true => self.with_strong_in(now, Some(layout), disk, found).unwrap_or_default(),
-            false => Vec::new(),
-        }
-    }
-
-    fn report_auth_change(&mut self, layout: &Layout) {
-        let known = self.cluster.layout().map(|known| &known.auth);
-        let before = known.map_or_else(Default::default, Arc::clone);
-        if before != layout.auth {
-            let (users, enabled) = (layout.auth.users.len() as u64, layout.auth.enabled);
-            self.out.event(EventKind::AuthChanged { users, enabled });
-        }
-    }
-
-    /// The members that a layout adds, if this node leads the metadata group and is linked to them.
-    fn newcomers(&self, layout: &Layout) -> Vec<NodeId> {
-        let leads = self.groups.get(metadata::METADATA).is_some_and(Group::is_leader);
-        let linked = self.cluster.linked();
-        let new = |node: &NodeId, incarnation| {
-            linked.contains_key(node)
-                && self.cluster.layout().is_some_and(|known| !known.is_member(*node, incarnation))
-        };
-        let members = layout.members.iter().filter(|_| leads);
-        let new = members.filter(|(node, member)| new(node, member.incarnation));
-        new.map(|(node, _)| *node).collect()
-    }
-
     fn refresh_settings(&mut self, now: Now) {
         let default = self.settings.get(Setting::Replicas);
         let replicas = self.cluster.layout().map_or(default, |layout| layout.replicas);
@@ -508,6 +429,10 @@ impl Node {
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
     fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut impl Disk) {
         loop {
+            for change in self.causal.take_proposals() {
+                // A refused proposal is repeated.
+                let _ = self.cluster.propose(ClusterCommand::Sharding(change), &mut self.out);
+            }
             if let Some(since) = self.eventual.stage_done() {
                 self.cluster.on_stage_done(now, since, &mut self.out);
                 concerns_groups = true;
@@ -590,12 +515,14 @@ impl Node {
         if !up {
             self.with_eventual(now, disk, |eventual, env| eventual.on_link_down(env, node));
             self.with_strong(now, disk, |strong, env| strong.on_link_down(env, node));
+            self.with_causal(now, disk, |causal, env| causal.on_link_down(env, node));
         }
     }
 
     fn on_cancel(&mut self, id: RequestId) {
         self.cluster.forget_change(id);
         self.strong.cancel(id);
+        self.causal.cancel(id);
         self.eventual.cancel(id);
     }
 
@@ -629,6 +556,11 @@ impl Node {
             Request::ChangeAuth(change) => {
                 self.request_change(now, id, crate::cluster::PendingChange::Auth(change))
             }
+            Request::Causal { request, timeout } => {
+                self.with_causal(now, disk, |causal, env| {
+                    causal.on_request(env, id, request, timeout);
+                });
+            }
             Request::Strong { request, timeout } => {
                 self.with_strong(now, disk, |strong, env| {
                     strong.on_request(env, id, request, timeout);
@@ -650,10 +582,15 @@ fn concerns_groups(input: &Input) -> bool {
                 | Message::Forward { .. }
                 | Message::Forwarded { .. }
                 | Message::Heartbeats { .. }
+                | Message::Causal(_)
         ),
-        Input::Request { request, .. } => {
-            !matches!(**request, Request::Get { .. } | Request::Put { .. } | Request::Delete { .. })
-        }
+        Input::Request { request, .. } => !matches!(
+            **request,
+            Request::Get { .. }
+                | Request::Put { .. }
+                | Request::Delete { .. }
+                | Request::Causal { .. }
+        ),
         Input::Synced { .. } => false,
         _ => true,
     }

@@ -4,6 +4,7 @@
 //! 64-bit numbers that are not counts appear as text.
 
 use kv_core::collections::{self, Set};
+use kv_core::model::auth::Keyspace;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::ring;
 use kv_core::model::ring::layout::Layout;
@@ -397,7 +398,8 @@ pub fn known_keys(world: &World) -> Set<Vec<u8>> {
     });
     let recent = world.operations().map(|record| &record.operation);
     let mut keys: Set<Vec<u8>> = Set::new();
-    let eventual = asked.chain(recent).filter(|operation| !operation.is_strong());
+    let eventual =
+        asked.chain(recent).filter(|operation| operation.keyspace() == Keyspace::Eventual);
     keys.extend(eventual.map(|operation| operation.key().to_vec()));
     let workloads = world.actions().iter().filter_map(|timed| match &timed.action {
         Action::Workload(workload) => Some(workload.keys),

@@ -7,7 +7,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::request::{Receipt, Reply};
 use kv_core::text;
-use kv_sim::{OperationRecord, TimedAction, TraceEntry, World};
+use kv_sim::{CausalOperation, ClientOperation, OperationRecord, TimedAction, TraceEntry, World};
 use serde::Serialize;
 use tsify::Tsify;
 
@@ -231,7 +231,7 @@ impl OperationLine {
             Ok(reply) => Outcome {
                 at_us: at.0,
                 done: is_done(reply),
-                text: reply_text(reply),
+                text: reply_text(&record.operation, reply),
                 receipt: receipt(reply, names),
             },
             Err(error) => Outcome {
@@ -274,8 +274,17 @@ pub(crate) fn is_done(reply: &Reply) -> bool {
 }
 
 /// Describes the reply to an operation.
-fn reply_text(reply: &Reply) -> String {
+fn reply_text(operation: &ClientOperation, reply: &Reply) -> String {
     match reply {
+        Reply::Causal(reply) => match (operation, reply.value()) {
+            (ClientOperation::Causal(CausalOperation::Get { .. }), Some(value)) => {
+                text::of_bytes(value)
+            }
+            (ClientOperation::Causal(CausalOperation::Get { .. }), None) => {
+                "there is no such key".into()
+            }
+            _ => "written".into(),
+        },
         Reply::Read { values, .. } => match values.as_slice() {
             [] => "there is no such key".into(),
             [one] => text::of_bytes(&one.value),
@@ -304,7 +313,7 @@ fn reply_text(reply: &Reply) -> String {
         Reply::Strong(StrongReply::Unmet { found: None, .. }) => {
             "nothing changed, because there is no such key".into()
         }
-        Reply::Strong(_) | Reply::Done | Reply::InProgress => "done".into(),
+        Reply::CausalPage(_) | Reply::Strong(_) | Reply::Done | Reply::InProgress => "done".into(),
     }
 }
 
@@ -312,7 +321,11 @@ fn receipt(reply: &Reply, names: &Names) -> String {
     match reply {
         Reply::Read { receipt, .. } => receipt_text(receipt, "answered by", names),
         Reply::Written { receipt, .. } => receipt_text(receipt, "on the disks of", names),
-        Reply::Page { .. }
+        Reply::Causal(reply) => {
+            format!("answered by {} in shard {}", names.name(reply.replica), reply.shard)
+        }
+        Reply::CausalPage(_)
+        | Reply::Page { .. }
         | Reply::Changed(_)
         | Reply::Strong(_)
         | Reply::Done

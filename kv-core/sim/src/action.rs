@@ -8,9 +8,11 @@ pub mod command;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::model::auth::Keyspace;
 use kv_core::model::id::{FileId, Index};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Ratio;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{LinkConfig, NetworkConfig, Workload};
@@ -178,6 +180,24 @@ pub enum Action {
         /// The node that can no longer create files.
         node: u16,
     },
+    /// Sets the share of the generated clients' operations that use the `causal` keyspace.
+    CausalShare(Ratio),
+    /// An operator divides the `causal` keyspace anew.
+    Reshard {
+        /// The node that receives the request.
+        node: u16,
+        /// The new number of shards.
+        shards: u32,
+    },
+    /// An operator moves a node into a shard of the `causal` keyspace.
+    AddReplica {
+        /// The node to move.
+        node: u16,
+        /// The node that receives the request.
+        by: u16,
+        /// The number of the shard, counted from 0.
+        shard: u32,
+    },
 }
 
 /// What a client asks for in a simulated run.
@@ -203,6 +223,30 @@ pub enum ClientOperation {
     /// An operation in the `strong` keyspace. Generated clients with odd numbers send their writes in
     /// sessions.
     Strong(StrongOperation),
+    /// An operation in the `causal` keyspace. A client with a number sends everything it has seen as its context.
+    Causal(CausalOperation),
+}
+
+/// A client's operation in the `causal` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CausalOperation {
+    /// Reads a key.
+    Get {
+        /// The key to read.
+        key: Bytes,
+    },
+    /// Writes a key.
+    Put {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+    },
+    /// Deletes a key.
+    Delete {
+        /// The key to delete.
+        key: Bytes,
+    },
 }
 
 /// A client's operation in the `strong` keyspace.
@@ -266,6 +310,8 @@ impl Action {
             | Self::Drift { node, .. }
             | Self::Jump { node, .. }
             | Self::Remove { node, .. }
+            | Self::Reshard { node, .. }
+            | Self::AddReplica { node, .. }
             | Self::Client { node, .. } => Some(*node),
             Self::Cut { .. }
             | Self::Reconnect { .. }
@@ -275,6 +321,7 @@ impl Action {
             | Self::Link { .. }
             | Self::Lose { .. }
             | Self::Delay { .. }
+            | Self::CausalShare(_)
             | Self::Workload(_) => None,
         }
     }
@@ -286,6 +333,11 @@ impl ClientOperation {
     pub fn key(&self) -> &Bytes {
         match self {
             Self::Get { key } | Self::Put { key, .. } | Self::Delete { key } => key,
+            Self::Causal(
+                CausalOperation::Get { key }
+                | CausalOperation::Put { key, .. }
+                | CausalOperation::Delete { key },
+            ) => key,
             Self::Strong(
                 StrongOperation::Get { key }
                 | StrongOperation::Put { key, .. }
@@ -301,6 +353,7 @@ impl ClientOperation {
     pub fn value(&self) -> Option<&Bytes> {
         match self {
             Self::Put { value, .. }
+            | Self::Causal(CausalOperation::Put { value, .. })
             | Self::Strong(
                 StrongOperation::Put { value, .. }
                 | StrongOperation::PutFor { value, .. }
@@ -308,6 +361,27 @@ impl ClientOperation {
             ) => Some(value),
             _ => None,
         }
+    }
+
+    /// The keyspace that the operation uses.
+    #[must_use]
+    pub fn keyspace(&self) -> Keyspace {
+        match self {
+            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Keyspace::Eventual,
+            Self::Strong(_) => Keyspace::Strong,
+            Self::Causal(_) => Keyspace::Causal,
+        }
+    }
+
+    /// The same operation in the `causal` keyspace, instead of the `eventual` one.
+    #[must_use]
+    pub fn in_causal(self) -> Self {
+        Self::Causal(match self {
+            Self::Get { key } => CausalOperation::Get { key },
+            Self::Put { key, value } => CausalOperation::Put { key, value },
+            Self::Delete { key } => CausalOperation::Delete { key },
+            Self::Strong(_) | Self::Causal(_) => return self,
+        })
     }
 
     /// Whether the operation uses the `strong` keyspace.
@@ -336,6 +410,7 @@ impl ClientOperation {
             Self::Put { key, value } => StrongOperation::Put { key, value },
             Self::Delete { key } => StrongOperation::Delete { key },
             Self::Strong(operation) => operation,
+            Self::Causal(_) => return self,
         })
     }
 }

@@ -7,13 +7,15 @@
 //! | checker | what it checks |
 //! | --- | --- |
 //! | [`linearizability`] | a single order of all operations on a key explains every answer |
+//! | [`causal`] | no client sees an effect without its cause, and all agree on the order of writes |
 //! | [`sessions`] | no client sees less than it wrote or saw before |
 //! | [`versions`] | dots are unique, failed writes have no effect, no update is lost, no replaced value reappears |
 //!
 //! Simulated runs and the page choose checkers by [`Property`], so a new checker also needs one.
 //!
-//! Left out: the order of operations on different keys. Each key is checked separately.
+//! Only [`causal`] checks the order of operations on different keys. The others check each key separately.
 
+pub mod causal;
 pub mod linearizability;
 pub mod sessions;
 pub mod versions;

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
+use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{RequestId, ShardId};
 use kv_core::model::request::strong::{
@@ -23,6 +24,7 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::Context;
 
 use crate::action::{ClientOperation, StrongOperation};
+use crate::causal::CausalClient;
 use crate::queue::Ticket;
 use crate::recent_log::RecentLog;
 
@@ -55,7 +57,7 @@ pub(crate) enum Purpose {
     Operation { number: u64, client: Option<u16> },
     /// A generated client opens a session in a shard.
     Session { client: u16, shard: ShardId },
-    /// An action changes settings.
+    /// An action changes settings or shards.
     Settings,
     /// The initial settings of the run are applied.
     FirstSettings,
@@ -71,6 +73,9 @@ pub(crate) struct Clients {
     requests: u64,
     /// The key and the context of each client's last write in the `eventual` keyspace.
     contexts: Map<u16, (Bytes, Context)>,
+    pub(crate) causal: Map<u16, CausalClient>,
+    /// Whether any operation has used the `causal` keyspace.
+    pub(crate) uses_causal: bool,
 }
 
 /// A request that has not been answered yet.
@@ -88,7 +93,14 @@ const RECORDS: u64 = 1_000;
 impl Clients {
     pub(crate) fn new() -> Self {
         let records = RecentLog::keeping(RECORDS);
-        Self { records, open: Map::new(), requests: 0, contexts: Map::new() }
+        Self {
+            records,
+            open: Map::new(),
+            requests: 0,
+            contexts: Map::new(),
+            causal: Map::new(),
+            uses_causal: false,
+        }
     }
 
     /// The operations from this number on, as far as they are still kept.
@@ -105,6 +117,7 @@ impl Clients {
         operation: ClientOperation,
         by_context: bool,
     ) -> u64 {
+        self.uses_causal |= matches!(operation, ClientOperation::Causal(_));
         let (number, outcome) = (self.records.end(), None);
         let record =
             OperationRecord { number, client, node, operation, by_context, called, outcome };
@@ -162,6 +175,9 @@ impl Clients {
             let key = record.operation.key().clone();
             self.contexts.insert(client, (key, context.clone()));
         }
+        if let (Ok(Reply::Causal(reply)), Some(client)) = (&outcome, record.client) {
+            self.causal.entry(client).or_default().learn(record.operation.key(), reply);
+        }
         record.outcome = Some((now, outcome));
     }
 }
@@ -172,12 +188,14 @@ pub(crate) fn unknown(reason: &str) -> Outcome {
 }
 
 /// Builds the request for an operation. Without a `quorum`, the settings of the cluster apply. A write in
-/// `eventual` may have a context, and a write in `strong` may belong to a session.
+/// `eventual` may have a context, and a write in `strong` may belong to a session. Operations in `causal`
+/// send what their client has `seen`.
 pub(crate) fn request(
     operation: &ClientOperation,
     quorum: Option<u32>,
     context: Option<Context>,
     session: Option<SessionSeq>,
+    seen: Option<&CausalContext>,
 ) -> Request {
     let options =
         QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() };
@@ -187,6 +205,10 @@ pub(crate) fn request(
         ClientOperation::Put { key, value } => Request::Put { key, value, basis, options },
         ClientOperation::Delete { key } => Request::Delete { key, basis, options },
         ClientOperation::Strong(operation) => strong_request(operation, session),
+        ClientOperation::Causal(operation) => {
+            let request = operation.request(seen.cloned().unwrap_or_default());
+            Request::Causal { request, timeout: None }
+        }
     }
 }
 

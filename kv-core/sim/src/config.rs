@@ -105,6 +105,8 @@ pub(crate) enum RandomSource {
     Client(u16),
     /// The faults that the nemesis chooses.
     Nemesis,
+    /// The changes of shards that the nemesis chooses.
+    Sharding,
 }
 
 impl RandomSource {
@@ -116,6 +118,7 @@ impl RandomSource {
             Self::Link(from, to) => (3, from, to),
             Self::Client(client) => (4, client, 0),
             Self::Nemesis => (5, 0, 0),
+            Self::Sharding => (6, 0, 0),
         };
         Rng::stream(seed, kind << 32 | u64::from(first) << 16 | u64::from(second))
     }
@@ -313,7 +316,7 @@ pub(crate) fn check_delay(by: Micros) -> Result<(), ActionRefused> {
     Ok(())
 }
 
-fn check_ratio(what: &str, ratio: Ratio) -> Result<(), ActionRefused> {
+pub(crate) fn check_ratio(what: &str, ratio: Ratio) -> Result<(), ActionRefused> {
     if ratio.denominator == 0 || ratio.numerator > ratio.denominator {
         return refuse(format!(
             "{what} must be a share from 0 to 1, not {} of {}",

@@ -14,6 +14,7 @@
 //!
 //! Left out:
 //! - answers about the `strong` keyspace, which contain only committed data, already confirmed by a quorum
+//! - the `causal` keyspace, whose trials check instead that crashes lose no write that a client has seen
 //! - parts of snapshots, because snapshots in the simulation have one part, and storing it also confirms
 //!   entries
 //! - damaged disks, where missing data would prove nothing
@@ -38,7 +39,7 @@ use kv_core::raft::GroupView;
 
 use crate::checker::{Guarantee, Violation};
 use crate::machine::Machine;
-use durable_disk::Image;
+pub(crate) use durable_disk::Image;
 use raft::Sent;
 
 /// Checks the messages of one world.

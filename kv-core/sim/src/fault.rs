@@ -82,7 +82,9 @@ impl Fault {
             | Action::Misread { .. } => Some(Self::Disk),
             Action::Drift { .. } | Action::Jump { .. } => Some(Self::Drift),
             Action::Set { .. } => Some(Self::Settings),
-            Action::Remove { .. } => Some(Self::Members),
+            Action::Remove { .. } | Action::Reshard { .. } | Action::AddReplica { .. } => {
+                Some(Self::Members)
+            }
             Action::Restart { .. }
             | Action::Resume { .. }
             | Action::Reconnect { .. }
@@ -90,6 +92,7 @@ impl Fault {
             | Action::Link { own: None, .. }
             | Action::Free { .. }
             | Action::Workload(_)
+            | Action::CausalShare(_)
             | Action::Client { .. } => None,
         }
     }

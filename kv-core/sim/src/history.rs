@@ -2,17 +2,22 @@
 //!
 //! A world keeps only the latest operations. A [`History`] that follows the world keeps all of them.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::{Map, Set};
+use kv_core::hash;
 use kv_core::model::error::RequestError;
+use kv_core::model::id::{Epoch, Incarnation};
 use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
-use kv_core::model::version::Dot;
+use kv_core::model::version::{Context, Dot};
 
-use crate::action::{ClientOperation, StrongOperation};
+use crate::action::{CausalOperation, ClientOperation, StrongOperation};
+use crate::causal::{self, DiskLoss};
 use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
 use crate::clients::OperationRecord;
 use crate::clock::Clocks;
@@ -24,11 +29,13 @@ pub struct History {
     records: Map<u64, OperationRecord>,
     /// The number of the first operation that has not ended yet.
     open: u64,
+    disk_losses: Vec<Arc<DiskLoss>>,
 }
 
 impl History {
     /// Adds new operations, and the outcomes of those that were still open.
     pub fn follow(&mut self, world: &World) {
+        self.disk_losses.clone_from(&world.disk_losses);
         for record in world.operations_since(self.open) {
             self.records.insert(record.number, record.clone());
         }
@@ -65,8 +72,16 @@ impl History {
     /// The operations that this property applies to: those of its keyspace.
     #[must_use]
     pub fn operations(&self, property: Property) -> Vec<Operation> {
-        let records = self.records.values().filter(|record| applies_to(property, record));
-        limit_contexts(records.flat_map(operations_of).collect())
+        limit_contexts(self.covered_by(property).flat_map(operations_of).collect())
+    }
+
+    /// The records of a property's keyspace, except those of causal writes that were lost with a disk.
+    pub(crate) fn covered_by(&self, property: Property) -> impl Iterator<Item = &OperationRecord> {
+        let records = || self.records().filter(move |record| applies_to(property, record));
+        let lost = causal::lost_writes(records(), &self.disk_losses);
+        records().filter(move |it| {
+            it.causal_version().is_none_or(|(write, _)| !lost.contains(&write.dot))
+        })
     }
 
     /// Whether the history contains every operation, because it followed the world often enough.
@@ -109,7 +124,7 @@ fn versions_of(operation: &mut Operation) -> Option<&mut Versions> {
 
 /// Whether a property applies to an operation.
 pub(crate) fn applies_to(property: Property, record: &OperationRecord) -> bool {
-    record.operation.is_strong() == property.is_for_strong()
+    record.operation.keyspace() == property.keyspace()
 }
 
 /// An operation without a generated client counts as that of a separate client, whose number is this plus the
@@ -139,10 +154,11 @@ pub(crate) fn operations_of(record: &OperationRecord) -> impl Iterator<Item = Op
 impl From<&OperationRecord> for Operation {
     fn from(record: &OperationRecord) -> Self {
         let kind = match &record.operation {
-            ClientOperation::Get { .. } | ClientOperation::Strong(StrongOperation::Get { .. }) => {
+            ClientOperation::Get { .. } | ClientOperation::Causal(CausalOperation::Get { .. }) | ClientOperation::Strong(StrongOperation::Get { .. }) => {
                 Kind::Read
             }
             ClientOperation::Put { value, .. }
+            | ClientOperation::Causal(CausalOperation::Put { value, .. })
             | ClientOperation::Strong(
                 StrongOperation::Put { value, .. }
                 | StrongOperation::PutFor { value, .. }
@@ -153,11 +169,13 @@ impl From<&OperationRecord> for Operation {
                 Kind::CompareAndSet { old: None, new: Some(value.clone()) }
             }
             ClientOperation::Delete { .. }
+            | ClientOperation::Causal(CausalOperation::Delete { .. })
             | ClientOperation::Strong(StrongOperation::Delete { .. }) => Kind::Delete,
         };
         let end = record.outcome.as_ref().map(|(at, outcome)| {
             let outcome = match outcome {
                 Ok(Reply::Strong(StrongReply::Unmet { .. })) => Outcome::Failed,
+                Ok(Reply::Causal(reply)) => Outcome::Done(causal_answer(reply, kind == Kind::Read)),
                 Ok(reply) => Outcome::Done(answer(reply, !record.by_context)),
                 Err(RequestError::Unknown(_)) => Outcome::Unknown,
                 Err(RequestError::Invalid(_)) => Outcome::Refused,
@@ -174,6 +192,17 @@ impl From<&OperationRecord> for Operation {
             end,
         }
     }
+}
+
+/// The checker needs the dot only to tell deletes apart.
+fn causal_answer(reply: &CausalReply, is_read: bool) -> Answer {
+    let dots = reply.version.iter().map(|version| Dot {
+        actor: Incarnation(hash::of_value(&version.dot.actor)),
+        counter: version.dot.counter,
+    });
+    let (context, epoch) = (Context::default(), Epoch(0));
+    let versions = Some(Versions { dots: dots.collect(), context, epoch, is_latest: false });
+    Answer { values: reply.value().filter(|_| is_read).cloned().into_iter().collect(), versions }
 }
 
 fn answer(reply: &Reply, is_latest: bool) -> Answer {
@@ -198,6 +227,8 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         }
         Reply::Page { .. }
         | Reply::Changed(_)
+        | Reply::Causal(_)
+        | Reply::CausalPage(_)
         | Reply::Strong(_)
         | Reply::Done
         | Reply::InProgress => Answer::default(),
@@ -264,7 +295,7 @@ mod tests {
         answer.values.clear();
         let versions = answer.versions.as_mut().unwrap();
         versions.dots.clear();
-        versions.context = kv_core::model::version::Context::default();
+        versions.context = Context::default();
         let verdict = versions::check_overlapping(&operations);
         let violation = verdict.violation().unwrap();
         assert_eq!(violation.guarantee, Guarantee::NoLostUpdate);

@@ -25,6 +25,7 @@ pub mod trial;
 pub mod twin;
 pub mod why;
 
+mod causal;
 mod clients;
 mod durability;
 mod history;
@@ -37,7 +38,7 @@ mod scheduled;
 mod verdicts;
 mod world;
 
-pub use action::{Action, ClientOperation, StrongOperation, TimedAction};
+pub use action::{Action, CausalOperation, ClientOperation, StrongOperation, TimedAction};
 pub use clients::{OperationRecord, Outcome};
 pub use config::{ActionRefused, LinkConfig, NetworkConfig, Run, SimConfig, Workload};
 pub use history::History;

@@ -12,6 +12,8 @@
 //! Left out: what the protocol is not meant to survive, which is damage to a second disk before the first one
 //! is restored.
 
+mod sharding;
+
 use alloc::vec::Vec;
 
 use kv_core::collections::Map;
@@ -57,6 +59,8 @@ pub struct Nemesis {
     damaged_node: Option<u16>,
     /// The incarnation that each node had when it was last wiped.
     wiped: Map<u16, Incarnation>,
+    /// Draws the changes of shards, if the run uses the `causal` keyspace.
+    sharding: Option<Rng>,
 }
 
 impl Nemesis {
@@ -75,6 +79,7 @@ impl Nemesis {
             disk_damage,
             damaged_node: None,
             wiped: Map::new(),
+            sharding: None,
         }
     }
 
@@ -87,6 +92,12 @@ impl Nemesis {
             nemesis.disk_damage = DiskDamage::Loss;
         }
         Self { replicas_max: replicas_max.max(REPLICAS), ..nemesis }
+    }
+
+    /// Lets clients use the `causal` keyspace, too, and changes its shards.
+    #[must_use]
+    pub fn with_causal(self, seed: u64) -> Self {
+        Self { sharding: Some(RandomSource::Sharding.generator(seed)), ..self }
     }
 
     /// Restricts the nemesis to some kinds of faults.
@@ -152,6 +163,10 @@ impl Nemesis {
 
     /// Injects or repairs a fault now.
     pub(crate) fn act_now(&mut self, world: &mut World) {
+        let change = self.sharding.as_mut().and_then(|rng| sharding::draw(rng, world));
+        if let Some(action) = change.filter(|action| self.faults.allow(action)) {
+            drop(world.act(action));
+        }
         for _ in 0..DRAWS {
             let drawn = self.draw(world);
             let allowed = drawn.iter().filter(|action| self.faults.allow(action)).cloned();
@@ -463,7 +478,7 @@ pub const ROUNDS: u32 = 40;
 /// Plays the run of a seed: this many rounds, then a second without faults.
 #[must_use]
 pub fn run(seed: u64, rounds: u32) -> Option<World> {
-    let mut nemesis = Nemesis::new(seed);
+    let mut nemesis = Nemesis::new(seed).with_causal(seed);
     let mut world = World::new(nemesis.config(seed)).ok()?;
     for _ in 0..rounds {
         nemesis.play_round(&mut world);

@@ -4,6 +4,8 @@ use alloc::format;
 
 use kv_core::model::id::FileId;
 use kv_core::model::request::Request;
+use kv_core::model::request::causal::CausalRequest;
+use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::settings::Setting;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
@@ -11,7 +13,9 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use crate::action::Action;
 use crate::clients::Purpose;
 use crate::clock::Clocks;
-use crate::config::{ActionRefused, LinkConfig, check_delay, check_disk_delay, refuse};
+use crate::config::{
+    ActionRefused, LinkConfig, check_delay, check_disk_delay, check_ratio, refuse,
+};
 use crate::world::World;
 
 /// The most actions in a run.
@@ -65,7 +69,9 @@ impl World {
             Action::Drift { node, ppm } => self.check_drift(*node, *ppm),
             Action::Jump { node, by } => self.check_jump(*node, *by),
             Action::Workload(workload) => workload.check(),
-            Action::Remove { node, by, .. } => {
+            Action::CausalShare(share) => check_ratio("causal", *share),
+            Action::Reshard { node, .. } => self.check_up(*node, "is down; ask a running node"),
+            Action::Remove { node, by, .. } | Action::AddReplica { node, by, .. } => {
                 self.name(*node)?;
                 self.check_up(*by, "is down; ask a running node")
             }
@@ -247,14 +253,31 @@ impl World {
                 }
             }
             Action::Workload(workload) => self.generate(workload),
-            Action::Remove { node, by, force } => {
-                let request = Request::RemoveMember { node: self.node_id(node), force };
-                self.ask(by, Purpose::Removal { node, force }, request);
+            Action::CausalShare(share) => self.generators.causal = share,
+            Action::Reshard { node, shards } => {
+                self.ask_causal(node, CausalRequest::Reshard(shards))
             }
+            Action::AddReplica { node, by, shard } => {
+                let change = ShardingChange::AddReplica { shard, node: self.node_id(node) };
+                self.ask_causal(by, CausalRequest::Change(change));
+            }
+            Action::Remove { node, by, force } => self.remove(node, by, force),
             Action::Client { client, node, operation } => {
                 self.operate(client, false, node, operation);
             }
         }
+    }
+
+    fn remove(&mut self, node: u16, by: u16, force: bool) {
+        if force {
+            self.note_disk_loss(node);
+        }
+        let request = Request::RemoveMember { node: self.node_id(node), force };
+        self.ask(by, Purpose::Removal { node, force }, request);
+    }
+
+    fn ask_causal(&mut self, node: u16, request: CausalRequest) {
+        self.ask(node, Purpose::Settings, Request::Causal { request, timeout: None });
     }
 
     fn change_disk(&mut self, node: u16, change: impl FnOnce(&mut MemoryDisk)) {

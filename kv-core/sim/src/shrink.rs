@@ -201,7 +201,9 @@ const AFTERMATH: Micros = Micros::from_millis(1_000);
 fn scripted(report: &Report) -> Schedule {
     let mut schedule = report.schedule.clone();
     schedule.config.workload.per_second = 0;
-    schedule.actions.retain(|timed| !matches!(timed.action, Action::Workload(_)));
+    schedule
+        .actions
+        .retain(|timed| !matches!(timed.action, Action::Workload(_) | Action::CausalShare(_)));
     let asked = report.generated.iter().cloned();
     schedule.actions.extend(asked.filter(|timed| timed.at <= report.schedule.until));
     // The sort is stable, so actions of the same time keep their order and operations follow them.

@@ -14,6 +14,7 @@ use kv_core::model::request::{Receipt, Reply};
 use kv_core::model::version::{Dot, Object};
 use kv_core::text;
 
+use crate::action::{CausalOperation, ClientOperation};
 use crate::clients::{OperationRecord, Outcome};
 use crate::world::World;
 
@@ -56,6 +57,16 @@ impl Names {
 #[must_use]
 pub fn operation(names: &Names, record: &OperationRecord) -> String {
     let outcome = match &record.outcome {
+        Some((_, Ok(Reply::Causal(reply)))) => {
+            let replica = names.list([&reply.replica]);
+            match (&record.operation, reply.value()) {
+                (ClientOperation::Causal(CausalOperation::Get { .. }), value) => format!(
+                    "{} (from {replica})",
+                    value.map_or_else(|| "absent".into(), |it| one_line(it))
+                ),
+                _ => format!("written on {replica} in shard {}", reply.shard),
+            }
+        }
         Some((_, outcome)) => outcome_text(names, outcome),
         None => "no answer yet".into(),
     };
@@ -93,13 +104,7 @@ fn outcome_text(names: &Names, outcome: &Outcome) -> String {
             Some(revision) => format!("not written: the key has revision {}", revision.0),
             None => "not written: there is no such key".to_owned(),
         },
-        Ok(
-            Reply::Page { .. }
-            | Reply::Changed(_)
-            | Reply::Strong(_)
-            | Reply::Done
-            | Reply::InProgress,
-        ) => "done".into(),
+        Ok(_) => "done".into(),
         Err(error) => error.to_string(),
     }
 }

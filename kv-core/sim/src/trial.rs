@@ -9,6 +9,7 @@
 //! The first phase is described by a [`Schedule`]. A schedule is plain data, so a failing one can be shrunk
 //! ([`crate::shrink`]), shared as a link and kept as a regression test.
 
+mod causal;
 mod end_state;
 mod expiry;
 mod full_disk;
@@ -21,6 +22,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::{Map, Set};
+use kv_core::model::auth::Keyspace;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::storage::disk::memory::MemoryDisk;
@@ -155,6 +157,9 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
         None => plan.faults,
     };
     nemesis = nemesis.with_faults(faults);
+    if plan.requirements.properties.contains(&Property::Causal) {
+        nemesis = nemesis.with_causal(seed);
+    }
     let mut config = nemesis.config(seed);
     config.nodes = plan.nodes.unwrap_or(config.nodes);
     config.workload.per_second = plan.per_second.unwrap_or(config.workload.per_second);
@@ -280,6 +285,8 @@ impl Trial {
         let mut records = self.history.records();
         let key = records.find(|record| Some(&record.number) == first);
         let key = key.map(|record| record.operation.key().clone());
+        let attacked = self.history.records().filter(|record| record.called <= schedule.until);
+        let generated = shrink::as_actions(attacked);
         Report {
             schedule,
             run,
@@ -288,7 +295,7 @@ impl Trial {
             undecided: self.undecided,
             key,
             operations: self.history.end(),
-            generated: shrink::as_actions(self.history.records()),
+            generated,
             faults,
         }
     }
@@ -315,6 +322,7 @@ impl Trial {
             }
         }
         let (healthy_since, final_reads) = (self.world.now(), self.history.end());
+        self.read_with_contexts();
         let keys = self.read_all();
         self.check_answers(final_reads);
         let expired = expiry::check(&self.history, healthy_since);
@@ -326,6 +334,9 @@ impl Trial {
             self.violation.get_or_insert(violation);
         }
         self.check_history();
+        if let Err((guarantee, problem)) = self.check_causal_replicas() {
+            self.report_violation(guarantee, problem);
+        }
         let equal = end_state::equal(&self.world, &keys);
         let shards = equal.and_then(|()| end_state::equal_shards(&self.world));
         if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
@@ -351,7 +362,7 @@ impl Trial {
     /// Waits until all owners of each key hold the same values, although nobody reads the keys.
     fn converge(&mut self) {
         const TIMES: u64 = 40;
-        let keys = self.keys(false);
+        let keys = self.keys(Keyspace::Eventual);
         if end_state::is_damaged(&self.world) {
             return; // Partitions with unreadable keys are compared when these have been restored.
         }
@@ -368,19 +379,21 @@ impl Trial {
     }
 
     /// The keys that were read or written in one of the keyspaces.
-    fn keys(&self, strong: bool) -> Vec<Bytes> {
+    fn keys(&self, keyspace: Keyspace) -> Vec<Bytes> {
         let records = self.history.records().map(|record| &record.operation);
-        let some = records.filter(|operation| operation.is_strong() == strong);
+        let some = records.filter(|operation| operation.keyspace() == keyspace);
         let keys: Set<Bytes> = some.map(|operation| operation.key().clone()).collect();
         keys.into_iter().collect()
     }
 
     /// Reads every key twice, each time on another node. Returns the keys of the `eventual` keyspace.
     fn read_all(&mut self) -> Vec<Bytes> {
-        let (keys, strong) = (self.keys(false), self.keys(true));
+        let (keys, strong) = (self.keys(Keyspace::Eventual), self.keys(Keyspace::Strong));
         let reads = keys.iter().map(|key| ClientOperation::Get { key: key.clone() });
         let strong = strong.into_iter().map(|key| ClientOperation::Get { key }.in_strong());
-        let reads: Vec<ClientOperation> = reads.chain(strong).collect();
+        let causal = self.keys(Keyspace::Causal).into_iter();
+        let causal = causal.map(|key| ClientOperation::Get { key }.in_causal());
+        let reads: Vec<ClientOperation> = reads.chain(strong).chain(causal).collect();
         for round in 0..2 {
             for (number, operation) in (0..).zip(&reads) {
                 let node = (number + round) % self.world.nodes();

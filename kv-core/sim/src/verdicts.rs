@@ -115,14 +115,11 @@ impl BranchHistory {
             return self.history.operations(property);
         }
         let now = world.now();
-        let called = self.history.records().filter(|record| record.called <= now);
-        let operations = called
-            .filter(|record| applies_to(property, record))
-            .flat_map(operations_of)
-            .map(|mut operation| {
-                operation.end = operation.end.filter(|end| end.at <= now);
-                operation
-            });
+        let called = self.history.covered_by(property).filter(|record| record.called <= now);
+        let operations = called.flat_map(operations_of).map(|mut operation| {
+            operation.end = operation.end.filter(|end| end.at <= now);
+            operation
+        });
         limit_contexts(operations.collect())
     }
 

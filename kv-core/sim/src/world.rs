@@ -25,6 +25,7 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use serde::Serialize;
 
 use crate::action::{Action, TimedAction};
+use crate::causal::DiskLoss;
 use crate::checker::Violation;
 use crate::clients::sessions::Sessions;
 use crate::clients::workload::Generators;
@@ -70,6 +71,7 @@ pub struct World {
     first_settings: FirstSettings,
     /// Nodes whose removal was confirmed and which have not been wiped since.
     pub(crate) removed: Set<u16>,
+    pub(crate) disk_losses: Vec<Arc<DiskLoss>>,
     /// Checks what the nodes send, if [`Self::check_durability`] was called.
     durability: Option<DurabilityChecker>,
 }
@@ -125,6 +127,7 @@ impl World {
             actions: Vec::new(),
             first_settings,
             removed: Set::new(),
+            disk_losses: Vec::new(),
             durability: None,
             config,
         };
@@ -499,6 +502,9 @@ impl World {
     }
 
     fn record(&mut self, node: u16, event: Event) {
+        if matches!(event.kind, EventKind::CausalDamaged) {
+            self.note_disk_loss(node);
+        }
         let joined = matches!(event.kind, EventKind::Founded(_) | EventKind::Joined(_));
         if node == 0 && joined && self.first_settings == FirstSettings::Waiting {
             self.first_settings = FirstSettings::Asked;

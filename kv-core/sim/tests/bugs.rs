@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kv_core::injected_bugs::{Bug, inject};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
-use kv_sim::checker::Guarantee;
+use kv_sim::checker::{Guarantee, Property};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};
 use kv_sim::{Action, ClientOperation, SimConfig, TimedAction, scenario, share_link};
@@ -194,7 +194,7 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         let faults = faults.parse().expect("these kinds of faults exist");
         Plan { faults, per_second: Some(120), ..Plan::default() }
     };
-    match bug {
+    let mut plans = match bug {
         Bug::HandOffUnsynced => vec![Plan { moves: true, ..Plan::default() }],
         Bug::HintRemovedEarly => vec![sloppy(2)],
         Bug::StandInCountsTwice => vec![sloppy(3)],
@@ -202,7 +202,11 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         Bug::EmptyStandInCounts => vec![Plan { per_second: Some(10), ..sloppy(2) }],
         Bug::SettingsReadTwice => vec![with_faults("settings,loss")],
         _ => vec![Plan::default(), with_faults("loss,cut,pause")],
+    };
+    for plan in plans.iter_mut().filter(|_| !Bug::CAUSAL.contains(&bug)) {
+        plan.requirements.properties.retain(|property| *property != Property::Causal);
     }
+    plans
 }
 
 #[test]
@@ -214,7 +218,7 @@ fn every_injected_bug_is_found_and_shrunk() {
     );
     let chosen = std::env::var("BUG").ok();
     let is_chosen = |bug: &Bug| chosen.as_ref().is_none_or(|name| format!("{bug:?}") == *name);
-    let all = Bug::ALL.into_iter().chain(Bug::STRONG).chain(PROMISED_TOO_EARLY);
+    let all = Bug::ALL.into_iter().chain(Bug::STRONG).chain(Bug::CAUSAL).chain(PROMISED_TOO_EARLY);
     for bug in all.filter(is_chosen) {
         if let Some(schedule) = handwritten(bug) {
             inject(None);

@@ -12,6 +12,9 @@
 //! | `strong_put n1 KEY VALUE`, `strong_get n1 KEY`, `strong_delete n1 KEY` | the same in the `strong` keyspace |
 //! | `strong_put n1 KEY VALUE ttl=2s` | writes a value that expires |
 //! | `strong_put n1 KEY VALUE if=absent`, `strong_put n1 KEY VALUE if=7` | writes only if there is no such key, or if its revision is 7 |
+//! | `causal_put n1 KEY VALUE as=1`, `causal_get …`, `causal_delete …` | in the `causal` keyspace, with all that client 1 has seen |
+//! | `reshard n1 2`, `add_replica n5 n1 shard=0` | changes the causal shards through n1 |
+//! | `causal share=0.3` | lets the generated clients use the `causal` keyspace |
 //! | `answers` | prints the answers to the requests with the tag `[later]`, or to all requests if there are none |
 //! | `0.250000s: crash n2` | carries out a command at this time, without waiting for an answer |
 //! | `run 500ms`, `run until=1.5s` | lets time pass |
@@ -65,6 +68,11 @@ fn recovery() {
 #[test]
 fn strong() {
     run_all("strong");
+}
+
+#[test]
+fn causal() {
+    run_all("causal");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::ClusterCommand;
 use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
+use crate::model::ring::sharding::{Sharding, ShardingChange};
 use crate::model::settings::Setting;
 
 /// The maximum number of members of a cluster.
@@ -49,6 +50,7 @@ pub fn found(
         moving: None,
         shards: vec![shard; shards.min(*SHARDS.end()) as usize],
         auth: Arc::default(),
+        causal: Sharding::default(),
     }
 }
 
@@ -84,6 +86,7 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
             Ok(differs)
         }
         ClusterCommand::ChangeAuth(change) => Ok(*layout.auth != layout.auth.after(change)?),
+        ClusterCommand::Sharding(change) => Ok(layout.causal != layout.sharding_after(change)?),
         ClusterCommand::MoveDone { node, since } => {
             let is_known = |moving: &Move| moving.done.contains(node) && !is_done(layout, moving);
             let moving = layout.moving.as_ref().filter(|moving| moving.since == *since);
@@ -117,8 +120,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 placement: placement.clone(),
             };
             layout.members.insert(node, member);
-            move_partitions(&mut layout, next);
-            place_shards(&mut layout, before);
+            member_changed(&mut layout, before, node, next);
         }
         ClusterCommand::UpdateMember { node, address, placement } => {
             if let Some(member) = layout.members.get_mut(node) {
@@ -134,8 +136,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 Some(member) => member.leaving = true,
                 None => drop(layout.members.remove(node)),
             }
-            move_partitions(&mut layout, next);
-            place_shards(&mut layout, before);
+            member_changed(&mut layout, before, *node, next);
         }
         ClusterCommand::MemberDrained { node } => drop(layout.members.remove(node)),
         ClusterCommand::SetReplicas(replicas) => {
@@ -143,8 +144,12 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             layout.replicas = *replicas;
             place_shards(&mut layout, before);
         }
-        ClusterCommand::ChangeAuth(change) => {
-            layout.auth = Arc::new(layout.auth.after(change)?);
+        ClusterCommand::ChangeAuth(change) => layout.auth = Arc::new(layout.auth.after(change)?),
+        ClusterCommand::Sharding(change) => {
+            layout.causal = before.sharding_after(change)?;
+            if let ShardingChange::Report(..) = change {
+                return Ok(Some(layout));
+            }
         }
         ClusterCommand::MoveDone { node, .. } => {
             if !note_done(&mut layout, *node) {
@@ -161,6 +166,14 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
     }
     layout.epoch = next;
     Ok(Some(layout))
+}
+
+/// Places the data of all keyspaces anew, after a node was admitted or removed.
+fn member_changed(layout: &mut Layout, before: &Layout, node: NodeId, next: Epoch) {
+    move_partitions(layout, next);
+    place_shards(layout, before);
+    let members = layout.staying().collect();
+    layout.causal.member_changed(node, &members);
 }
 
 fn check_newcomer(

@@ -60,8 +60,8 @@ impl Joining {
 const HAS_USERS: &str = "the node that would have to join has users, which would be lost: remove \
      them, or start it with an empty data folder";
 
-/// Why a node with keys in the strong keyspace does not join another cluster.
-const HOLDS_KEYS: &str = "the node that would have to join holds keys of the strong keyspace, \
+/// Why a node with strong or causal keys does not join another cluster.
+const HOLDS_KEYS: &str = "the node that would have to join holds strong or causal keys, \
      which it would lose: delete them, or start it with an empty data folder";
 
 impl Cluster {

@@ -66,6 +66,8 @@ pub enum Keyspace {
     Eventual,
     /// The linearizable keyspace.
     Strong,
+    /// The causally consistent keyspace.
+    Causal,
 }
 
 /// What a role allows for a range of keys.

@@ -72,6 +72,7 @@ pub enum Operation {
     Watch,
     OpenSession,
     Leader,
+    Reshard,
 }
 
 /// Why a message was dropped.
@@ -305,6 +306,8 @@ pub enum EventKind {
     },
     /// Part of a shard's state cannot be read here. The node requests a snapshot from the shard's leader.
     ShardDamaged(ShardId),
+    /// The node cannot read all of its causal keys, and will copy them from the others.
+    CausalDamaged,
 }
 
 /// How much attention an event deserves.
@@ -359,6 +362,7 @@ impl EventKind {
             | Self::Waiting { .. }
             | Self::Dropped { .. }
             | Self::ShardDamaged(_)
+            | Self::CausalDamaged
             | Self::DiskFull => Severity::Warning,
             Self::Unreadable { .. } | Self::FileDamaged { .. } | Self::Halted { .. } => Severity::Error,
         }
@@ -373,6 +377,7 @@ impl EventKind {
             Self::LogCut { .. } => "log_cut",
             Self::ShardLeft(_) => "shard_left",
             Self::ShardDamaged(_) => "shard_damaged",
+            Self::CausalDamaged => "causal_damaged",
             Self::LinkUp(_) => "link_up",
             Self::LinkDown(_) => "link_down",
             Self::Suspected { .. } => "suspected",

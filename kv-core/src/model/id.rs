@@ -49,6 +49,13 @@ identifiers! {
     Term(u64);
     /// The position of an entry in a Raft log, counted from 1. Zero stands before the first entry.
     Index(u64);
+    /// The version of the sharding of the causal keyspace. Zero stands for the time before its first use.
+    Generation(u64);
+}
+
+impl Generation {
+    /// The first generation. No write precedes it.
+    pub const FIRST: Self = Self(1);
 }
 
 impl Term {

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! strong     any member ── Strong ──▶ a member that has the shard, and back
+//! causal     any member ── Causal ──▶ a replica of the shard, and back
 //! eventual   coordinator ── Store ──▶ replica ── Stored ──▶ coordinator        write, read repair
 //!            coordinator ── Fetch ──▶ replica ── Fetched ─▶ coordinator        read
 //!            any member ── Forward ─▶ owner ──── Forwarded ─▶ any member       write through an owner
@@ -23,6 +24,7 @@
 //! in.
 
 pub mod anti_entropy;
+pub mod causal;
 pub mod raft;
 pub mod scan;
 pub mod strong;
@@ -40,6 +42,7 @@ use crate::model::id::{BootCount, ClusterId, Epoch, Incarnation, MessageId, Node
 use crate::model::request::{Reply, Request};
 use crate::model::ring::Placement;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::SettingsDocument;
 use crate::model::time::Micros;
 use crate::model::version::{Clock, Object};
@@ -256,6 +259,8 @@ pub enum Message {
     AntiEntropy(anti_entropy::AntiEntropy),
     /// Member to member: questions and answers for scans of the `eventual` keyspace.
     Scanning(scan::Scanning),
+    /// Member to member: about the `causal` keyspace.
+    Causal(causal::CausalMessage),
 }
 
 /// What two clusters compare before one joins the other.
@@ -352,6 +357,8 @@ pub enum ClusterCommand {
         /// The epoch in which the shard was assigned to them.
         since: Epoch,
     },
+    /// Change the sharding of the `causal` keyspace.
+    Sharding(ShardingChange),
 }
 
 impl Message {
@@ -371,6 +378,7 @@ impl Message {
             | Self::HandedOff { .. }
             | Self::AntiEntropy(_)
             | Self::Scanning(_)
+            | Self::Causal(_)
             | Self::Strong(_) => Lane::Bulk,
             Self::Join { .. }
             | Self::JoinRefused { .. }
@@ -424,6 +432,7 @@ impl Message {
             Self::Heartbeats { .. } => "heartbeats",
             Self::SettingsAre { .. } => "settings_are",
             Self::AntiEntropy(message) => message.name(),
+            Self::Causal(message) => message.name(),
             Self::Scanning(scan::Scanning::Scan { .. }) => "scan",
             Self::Scanning(scan::Scanning::Scanned { .. }) => "scanned",
             Self::Strong(messages) => match messages.first() {

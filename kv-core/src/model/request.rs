@@ -3,21 +3,25 @@
 //! HTTP, the command line and the page all translate to these types and add no logic of their own. A node
 //! that cannot serve a request passes it unchanged to one that can.
 
+pub mod causal;
 mod permission;
 pub mod strong;
 pub mod watch;
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::auth::AuthChange;
+use crate::model::error::RequestError;
 use crate::model::id::{Epoch, NodeId};
-use crate::model::settings::Setting;
+use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Stamp};
 use crate::model::version::{Context, Dot};
+use causal::{CausalPage, CausalReply, CausalRequest};
 use strong::{StrongReply, StrongRequest};
 use watch::{ChangedKeys, WatchRequest};
 
@@ -89,6 +93,13 @@ pub enum Request {
     Strong {
         /// The request.
         request: StrongRequest,
+        /// How long to wait. `None` takes the timeout from the settings.
+        timeout: Option<Micros>,
+    },
+    /// A request for the causal keyspace.
+    Causal {
+        /// The request.
+        request: CausalRequest,
         /// How long to wait. `None` takes the timeout from the settings.
         timeout: Option<Micros>,
     },
@@ -197,6 +208,10 @@ pub enum Reply {
     /// Answers a change of the cluster that has begun and will complete by itself. Repeat the request to
     /// wait for the end.
     InProgress,
+    /// Answers a read or write in the causal keyspace.
+    Causal(Box<CausalReply>),
+    /// Answers a scan of the causal keyspace.
+    CausalPage(CausalPage),
 }
 
 /// A key with its values.
@@ -240,4 +255,23 @@ pub struct Receipt {
     pub epoch: Epoch,
     /// The latest stamp in the settings that were used.
     pub settings: Stamp,
+}
+
+/// Checks the sizes of a key and a value, in bytes.
+pub fn check_sizes(key: usize, value: usize, settings: &Settings) -> Result<(), RequestError> {
+    if !KEY_BYTES.contains(&key) {
+        return Err(RequestError::Invalid(format!(
+            "a key must have {} to {} bytes, not {key}; nothing was changed",
+            KEY_BYTES.start(),
+            KEY_BYTES.end()
+        )));
+    }
+    let max = settings.get(Setting::ValueBytesMax);
+    if value as u64 > max {
+        return Err(RequestError::Invalid(format!(
+            "the value has {value} bytes, but the limit is {max}; nothing was changed. Split the \
+             value or raise value_bytes_max"
+        )));
+    }
+    Ok(())
 }

@@ -11,6 +11,7 @@
 mod claims;
 pub mod layout;
 mod placement;
+pub mod sharding;
 
 use alloc::string::String;
 use alloc::vec::Vec;

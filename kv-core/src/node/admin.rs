@@ -4,12 +4,14 @@ use alloc::format;
 use alloc::string::String;
 
 use super::Node;
+use crate::causal;
 use crate::cluster::{PendingChange, change};
 use crate::codec;
 use crate::model::error::RequestError;
 use crate::model::event::{EventKind, Operation};
 use crate::model::id::{LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::ClusterCommand;
+use crate::model::request::causal::{Access, CausalRequest};
 use crate::model::request::strong::StrongRequest;
 use crate::model::request::{Reply, Request};
 use crate::model::ring::layout::Shard;
@@ -110,7 +112,9 @@ impl Node {
     /// Tells the cluster machine whether this node would lose keys by joining another cluster.
     pub(super) fn update_holds_keys(&mut self, disk: &impl Disk) {
         // If the store cannot be read, it may contain a key.
-        let holds_keys = self.strong.has_keys(&self.store, disk).unwrap_or(true);
+        let uses_causal = self.cluster.layout().is_some_and(|it| !it.causal.shards.is_empty());
+        let holds_keys = self.strong.has_keys(&self.store, disk).unwrap_or(true)
+            || (uses_causal && causal::stored::has_keys(&self.store, disk));
         self.cluster.set_holds_keys(holds_keys);
     }
 
@@ -197,6 +201,13 @@ pub(super) fn operation_of(request: &Request) -> Operation {
         Request::AddPeer { .. } => Operation::AddPeer,
         Request::RemoveMember { .. } => Operation::RemoveMember,
         Request::ChangeAuth(_) => Operation::ChangeAuth,
+        Request::Causal { request, .. } => match request {
+            CausalRequest::Key { access: Access::Get, .. } => Operation::Get,
+            CausalRequest::Key { access: Access::Put(_), .. } => Operation::Put,
+            CausalRequest::Key { access: Access::Delete, .. } => Operation::Delete,
+            CausalRequest::Scan(_) => Operation::Scan,
+            CausalRequest::Reshard(_) | CausalRequest::Change(_) => Operation::Reshard,
+        },
         Request::Strong { request, .. } => match request {
             StrongRequest::Get { .. } => Operation::Get,
             StrongRequest::Write { .. } => Operation::Write,

@@ -7,8 +7,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use crate::causal;
 use crate::codec;
 use crate::eventual::{parse_clock_key, parse_lease, parse_lease_key, parse_object_key};
+use crate::model::causality::Version;
 use crate::model::version::Object;
 use crate::raft;
 use crate::strong;
@@ -21,6 +23,9 @@ const SHOWN: usize = 64;
 pub fn describe_key(key: &[u8]) -> String {
     if let Some((partition, key)) = parse_object_key(key) {
         return format!("{} (partition {})", text(key), partition.0);
+    }
+    if let Some((partition, key)) = causal::stored::parse_key(key) {
+        return format!("{} (causal partition {partition})", text(key));
     }
     if let Some(group) = raft::group_of_key(key) {
         return raft::describe_key(key).unwrap_or_else(|| format!("group {}", group.0));
@@ -53,6 +58,11 @@ pub fn describe_value(key: &[u8], value: &[u8]) -> String {
         && let Ok(object) = codec::decode::<Object>(value)
     {
         return describe_object(&object);
+    }
+    if causal::stored::parse_key(key).is_some()
+        && let Ok(Version { value, .. }) = codec::decode(value)
+    {
+        return value.as_deref().map_or_else(|| "deleted".into(), describe_bytes);
     }
     if let Some(value) = strong::value_of(key, value) {
         return describe_bytes(&value);

@@ -129,6 +129,7 @@ impl Node {
         let written = self.store.apply_always(&batch, disk);
         if let Ok(at) = written {
             self.cluster.layout_updated(adoption.layout, at, &mut self.out);
+            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
         }
         written.is_ok()
     }

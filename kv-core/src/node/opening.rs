@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
+use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
 use crate::codec;
@@ -149,6 +150,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         cluster: Cluster::new(now, hello, sizes, (&boot.founding, rng.any()), layout),
         eventual: Eventual::new(me, incarnation, count, leases, clocks),
         strong: Strong::new(me, count, now.mono),
+        causal: Causal::new(me, count),
         groups: Groups::default(),
         metadata_snapshot: None,
         voters_due: false,
@@ -184,6 +186,7 @@ impl Node {
         if let Some(layout) = self.cluster.membership().cloned() {
             self.gossip.adopt(now, &layout, &self.settings);
             self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
+            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
             self.with_strong(now, disk, |strong, env| strong.follow_layout(env));
         } else {
             let entropy = self.rng.any();

@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::raft::Group;
-use crate::{eventual, storage, strong};
+use crate::{causal, eventual, storage, strong};
 
 /// A queue in a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,12 +30,13 @@ impl Node {
 
     /// All queues of the node.
     #[must_use]
-    pub fn queues(&self) -> [Queue; 6] {
+    pub fn queues(&self) -> [Queue; 7] {
         let queue = |name, length, limit, drains| Queue { name, length, limit, drains };
         let [frozen, level_0] = self.store.waiting_for_jobs();
         [
             queue("operations", self.eventual.operations(), eventual::OPERATIONS_MAX, true),
             queue("strong operations", self.strong.operations(), strong::OPERATIONS_MAX, true),
+            queue("causal operations", self.causal.operations(), causal::OPERATIONS_MAX, true),
             queue("watches", self.strong.watches(), strong::WATCHES_MAX, true),
             queue("outputs that wait for a sync", self.out.held() as usize, HELD_MAX, true),
             queue("memtables to be flushed", frozen, storage::MEMTABLES_HARD_LIMIT + 1, false),

@@ -128,6 +128,9 @@ impl Node {
             Message::Propose { epoch, command } => {
                 self.on_propose(from, epoch, command);
             }
+            Message::Causal(message) => {
+                self.with_causal(now, disk, |causal, env| causal.on_message(env, from, message));
+            }
             Message::Strong(messages) => {
                 self.with_strong(now, disk, |strong, env| {
                     strong.on_messages(env, from, messages);

@@ -8,14 +8,17 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
+use crate::causal;
 use crate::collections::Map;
 use crate::eventual::RepairView;
+use crate::model::causality::Version;
 use crate::model::id::{BootCount, Incarnation, NodeId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Settings, SettingsDocument};
 use crate::model::time::{Micros, Mono};
 use crate::raft::{Group, GroupView};
 use crate::storage::StoreView;
+use crate::storage::disk::Disk;
 
 /// The current state of a node.
 #[derive(Clone, Debug)]
@@ -94,12 +97,26 @@ impl Node {
                 .membership()
                 .map(|layout| self.eventual.repairs(layout, self.gossip.reachable(), now))
                 .unwrap_or_default(),
-            requests_open: self.eventual.open_requests() + self.strong.open_requests(),
+            requests_open: self.eventual.open_requests()
+                + self.strong.open_requests()
+                + self.causal.operations() as u64,
             outputs_held: self.out.held(),
             counters: self.out.counters(),
             groups: self.groups.iter().map(Group::view).collect(),
             waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
             halted: self.halted.clone(),
         }
+    }
+
+    /// The write that this node stores under a key of the causal keyspace.
+    #[must_use]
+    pub fn causal_version(&self, key: &[u8], disk: &impl Disk) -> Option<Version> {
+        causal::stored::peek(&self.store, disk, key)
+    }
+
+    /// The number of causal writes that this node holds back until it has what they depend on.
+    #[must_use]
+    pub fn causal_held(&self) -> usize {
+        self.causal.held()
     }
 }

@@ -3,6 +3,7 @@
 use kv_core::model::auth::{AuthChange, Rights};
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Request;
+use kv_core::model::request::causal::CausalRequest;
 use tracing::info;
 
 use super::Handle;
@@ -114,7 +115,14 @@ fn describe_change(request: &Request) -> Option<String> {
             AuthChange::Enabled(true) => "require tokens".into(),
             AuthChange::Enabled(false) => "stop requiring tokens".into(),
         }),
+        Request::Causal { request: CausalRequest::Reshard(count), .. } => {
+            Some(format!("divide the causal keyspace into {count} shards"))
+        }
+        Request::Causal { request: CausalRequest::Change(_), .. } => {
+            Some("change the view or the replicas of a causal shard".into())
+        }
         Request::Get { .. }
+        | Request::Causal { .. }
         | Request::Put { .. }
         | Request::Delete { .. }
         | Request::Scan(_)

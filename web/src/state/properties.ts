@@ -27,6 +27,12 @@ export const PROPERTIES: Readonly<Record<string, { label: string; meaning: strin
       'In the strong keyspace, a single order of all operations explains every answer, '
       + 'and each operation takes effect between its request and its answer.',
   },
+  causal: {
+    label: 'Causes come before effects',
+    meaning:
+      'In the causal keyspace, a client that has seen a write also sees everything that its writer had seen, '
+      + 'and all clients agree on the order of writes.',
+  },
 };
 
 /** A property that only a search can check, because all faults must have ended. */

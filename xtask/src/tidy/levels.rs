@@ -26,13 +26,23 @@ const LEVELS: [Level; 8] = [
     Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
     // The modules in `model`.
     Ordered(&[
-        "time", "id", "error", "settings", "version", "auth", "ring", "event", "request", "message",
+        "time",
+        "id",
+        "error",
+        "settings",
+        "version",
+        "causality",
+        "auth",
+        "ring",
+        "event",
+        "request",
+        "message",
     ]),
     Ordered(&["timers", "replay_window"]),
     Ordered(&["storage"]),
     Ordered(&["io", "outbox"]),
     Ordered(&["raft"]),
-    Independent(&["gossip", "cluster", "eventual", "strong"]),
+    Independent(&["gossip", "cluster", "eventual", "strong", "causal"]),
     Ordered(&["node"]),
 ];
 

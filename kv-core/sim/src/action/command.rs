@@ -4,6 +4,8 @@
 //! from n1. When a command is read, settings without a pair keep their current values. When it is written, it
 //! contains all of them.
 
+mod operation;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -11,20 +13,17 @@ use core::fmt;
 use core::iter::Peekable;
 use core::str::Chars;
 
-use bytes::Bytes;
 use kv_core::collections;
-use kv_core::model::id::{FileId, Index};
+use kv_core::model::id::FileId;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::rng::Ratio;
-use kv_core::text::is_printable;
+pub use operation::is_operation;
+use operation::operation_of;
 
-use super::{Action, ClientOperation, StrongOperation};
+use super::Action;
 use crate::World;
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, SimConfig, Workload, refuse};
-
-/// How many bytes of a key or value a command contains at most.
-const SHOWN: usize = 200;
 
 /// The `name=value` pairs of a command.
 pub type Pairs<'a> = [(&'a str, &'a str)];
@@ -72,6 +71,11 @@ impl fmt::Display for Action {
             Self::Remove { node, by, force } => {
                 let force = if *force { " force" } else { "" };
                 format!("remove {} {}{force}", name(*node), name(*by))
+            }
+            Self::CausalShare(ratio) => format!("causal share={}", share(*ratio)),
+            Self::Reshard { node, shards } => format!("reshard {} {shards}", name(*node)),
+            Self::AddReplica { node, by, shard } => {
+                format!("add_replica {} {} shard={shard}", name(*node), name(*by))
             }
             Self::Workload(workload) => format!("workload {}", workload_pairs(workload).join(" ")),
             Self::Client { client, node, operation } => {
@@ -163,11 +167,14 @@ impl Action {
                 each(pairs, |name, value| change_workload(&mut workload, name, value))?;
                 Self::Workload(workload)
             }
-            (
-                "put" | "get" | "delete" | "strong_put" | "strong_get" | "strong_delete",
-                arguments,
-                pairs,
-            ) => operation_of(name, arguments, pairs)?,
+            ("causal", [], [("share", share)]) => Self::CausalShare(share_of(share)?),
+            ("reshard", [node, shards], []) => {
+                Self::Reshard { node: node_of(node)?, shards: number(shards)? }
+            }
+            ("add_replica", [node, by], [("shard", shard)]) => {
+                Self::AddReplica { node: node_of(node)?, by: node_of(by)?, shard: number(shard)? }
+            }
+            _ if is_operation(name) => operation_of(name, arguments, pairs)?,
             _ => return disk_or_clock(name, arguments, pairs),
         })
     }
@@ -349,107 +356,6 @@ pub fn settings_of(pairs: &Pairs<'_>) -> Result<Vec<(Setting, u64)>, ActionRefus
     pairs.iter().map(change).collect()
 }
 
-/// The operation as a command without its node.
-impl fmt::Display for ClientOperation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.name(), self.arguments())
-    }
-}
-
-impl ClientOperation {
-    fn name(&self) -> &'static str {
-        match self {
-            Self::Get { .. } => "get",
-            Self::Put { .. } => "put",
-            Self::Delete { .. } => "delete",
-            Self::Strong(StrongOperation::Get { .. }) => "strong_get",
-            Self::Strong(StrongOperation::Delete { .. }) => "strong_delete",
-            Self::Strong(_) => "strong_put",
-        }
-    }
-
-    /// The key, the value and the options.
-    fn arguments(&self) -> String {
-        let key = quoted(self.key());
-        match (self.value(), self) {
-            (Some(value), Self::Strong(StrongOperation::PutFor { ttl, .. })) => {
-                format!("{key} {} ttl={ttl}", quoted(value))
-            }
-            (Some(value), Self::Strong(StrongOperation::PutIf { revision, .. })) => {
-                let condition =
-                    revision.map_or_else(|| "absent".into(), |Index(at)| at.to_string());
-                format!("{key} {} if={condition}", quoted(value))
-            }
-            (Some(value), _) => format!("{key} {}", quoted(value)),
-            (None, _) => key,
-        }
-    }
-
-    fn fits_in_command(&self) -> bool {
-        let fits = |bytes: &Bytes| bytes.len() <= SHOWN && core::str::from_utf8(bytes).is_ok();
-        fits(self.key()) && self.value().is_none_or(fits)
-    }
-}
-
-fn operation_of(
-    name: &str,
-    arguments: &[&str],
-    pairs: &Pairs<'_>,
-) -> Result<Action, ActionRefused> {
-    let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
-    let (name, strong) = match name.strip_prefix("strong_") {
-        Some(name) => (name, true),
-        None => (name, false),
-    };
-    let (node, operation) = match (name, arguments) {
-        ("get", [node, key]) => (node, ClientOperation::Get { key: bytes(key) }),
-        ("delete", [node, key]) => (node, ClientOperation::Delete { key: bytes(key) }),
-        ("put", [node, key, value]) => {
-            (node, ClientOperation::Put { key: bytes(key), value: bytes(value) })
-        }
-        _ => return refuse(format!("the arguments of {name} are wrong")),
-    };
-    let mut operation = if strong { operation.in_strong() } else { operation };
-    let mut client = None;
-    each(pairs, |pair, value| {
-        operation = match (pair, operation.clone()) {
-            ("as", operation) => {
-                client = Some(number(value)?);
-                operation
-            }
-            ("ttl", ClientOperation::Strong(StrongOperation::Put { key, value: new })) => {
-                let ttl = duration(value)?;
-                ClientOperation::Strong(StrongOperation::PutFor { key, value: new, ttl })
-            }
-            ("if", ClientOperation::Strong(StrongOperation::Put { key, value: new })) => {
-                let revision = if value == "absent" { None } else { Some(Index(number(value)?)) };
-                ClientOperation::Strong(StrongOperation::PutIf { key, value: new, revision })
-            }
-            _ => return refuse(format!("the arguments of {name} are wrong")),
-        };
-        Ok(())
-    })?;
-    Ok(Action::Client { client, node: node_of(node)?, operation })
-}
-
-/// Formats bytes as one argument of a command, in quotes if necessary. Shows at most the first [`SHOWN`] bytes.
-fn quoted(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN)]);
-    let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let more = if bytes.len() > SHOWN { "…" } else { "" };
-    if text.starts_with(plain) && text.chars().all(|c| plain(c) || "-./@".contains(c)) {
-        return format!("{text}{more}");
-    }
-    let mut quoted = String::from("\"");
-    for char in text.chars() {
-        match is_printable(char) && !matches!(char, '"' | '\\') {
-            true => quoted.push(char),
-            false => quoted.extend(char.escape_default()),
-        }
-    }
-    quoted + "\"" + more
-}
-
 /// Splits a line at its spaces, and each word at its first equals sign. Neither applies within quotes.
 fn words(line: &str) -> Result<Vec<(Option<String>, String)>, ActionRefused> {
     let mut words = Vec::new();
@@ -571,14 +477,18 @@ fn share_of(text: &str) -> Result<Ratio, ActionRefused> {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use kv_core::model::id::Index;
+
     use super::*;
     use crate::nemesis::Nemesis;
+    use crate::{ClientOperation, StrongOperation};
 
     #[test]
     fn actions_of_the_nemesis_are_the_same_after_conversion_to_commands_and_back() {
         let mut kinds = alloc::collections::BTreeSet::new();
         for seed in 0..100 {
-            let mut nemesis = Nemesis::moving_partitions(seed, 5);
+            let mut nemesis = Nemesis::moving_partitions(seed, 5).with_causal(seed);
             let config = nemesis.config(seed);
             let pairs = config.pairs();
             let pairs: Vec<_> = pairs.iter().filter_map(|pair| pair.split_once('=')).collect();

@@ -4,7 +4,9 @@
 //! With some settings, the store does not guarantee every property ([`Property::is_guaranteed`]). Only the
 //! strong keyspace can be linearizable, because the eventual one returns concurrent writes as siblings.
 
-use super::{Operation, Verdict, linearizability, sessions, versions};
+use kv_core::model::auth::Keyspace;
+
+use super::{Operation, Verdict, causal, linearizability, sessions, versions};
 
 /// A property of histories that can be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,14 +17,16 @@ pub enum Property {
     Sessions,
     /// Dots are unique, failed writes have no effect, and valid requests are accepted ([`versions::check`]).
     Sound,
-    /// A single order of all operations on a key explains every answer ([`linearizability::check`]). This
-    /// property applies to the strong keyspace, and the others to the eventual one.
+    /// A single order of all operations on a key explains every answer ([`linearizability::check`]).
     Linearizable,
+    /// No client sees an effect without its cause ([`causal::check`]).
+    Causal,
 }
 
 impl Property {
     /// All properties.
-    pub const ALL: [Self; 4] = [Self::Latest, Self::Sessions, Self::Sound, Self::Linearizable];
+    pub const ALL: [Self; 5] =
+        [Self::Latest, Self::Sessions, Self::Sound, Self::Linearizable, Self::Causal];
 
     /// The name of the property in all user interfaces.
     #[must_use]
@@ -32,6 +36,7 @@ impl Property {
             Self::Sessions => "sessions",
             Self::Sound => "sound",
             Self::Linearizable => "linearizable",
+            Self::Causal => "causal",
         }
     }
 
@@ -46,7 +51,7 @@ impl Property {
     pub fn is_guaranteed(self, quorums_overlap: bool) -> bool {
         match self {
             Self::Latest | Self::Sessions => quorums_overlap,
-            Self::Sound | Self::Linearizable => true,
+            Self::Sound | Self::Linearizable | Self::Causal => true,
         }
     }
 
@@ -57,10 +62,14 @@ impl Property {
         matches!(self, Self::Latest | Self::Sessions)
     }
 
-    /// Whether it applies to the strong keyspace instead of the eventual one.
+    /// The keyspace that it applies to.
     #[must_use]
-    pub fn is_for_strong(self) -> bool {
-        self == Self::Linearizable
+    pub fn keyspace(self) -> Keyspace {
+        match self {
+            Self::Latest | Self::Sessions | Self::Sound => Keyspace::Eventual,
+            Self::Linearizable => Keyspace::Strong,
+            Self::Causal => Keyspace::Causal,
+        }
     }
 
     /// Checks whether a history has this property.
@@ -70,6 +79,7 @@ impl Property {
             Self::Latest => versions::check_overlapping(history),
             Self::Sessions => sessions::check(history),
             Self::Sound => versions::check(history),
+            Self::Causal => causal::check(history),
             Self::Linearizable => {
                 linearizability::check(history, linearizability::Bounds::default())
             }

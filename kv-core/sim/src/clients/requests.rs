@@ -34,7 +34,8 @@ impl World {
             .and_then(|client| self.next_in_session(node, client));
         let context = self.clients.context(client, &operation);
         let by_context = context.is_some();
-        let request = clients::request(&operation, quorum, context, session);
+        let seen = client.and_then(|client| Some(&self.clients.causal.get(&client)?.context));
+        let request = clients::request(&operation, quorum, context, session, seen);
         let number = self.clients.call(self.now(), client, node, operation, by_context);
         let purpose = Purpose::Operation { number, client: client.filter(|_| waits) };
         if self.is_up(node) {

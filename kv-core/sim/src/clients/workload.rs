@@ -28,6 +28,8 @@ const TTLS: [Micros; 3] =
 pub(crate) struct Generators {
     seed: u64,
     workload: Workload,
+    /// The share of operations that use the `causal` keyspace. The workload divides the others.
+    pub(crate) causal: Ratio,
     /// All clients that ever existed. Those beyond the number in the workload are idle.
     clients: Vec<Generator>,
 }
@@ -45,7 +47,7 @@ struct Generator {
 
 impl Generators {
     pub(crate) fn new(seed: u64, workload: Workload) -> Self {
-        Self { seed, workload, clients: Vec::new() }
+        Self { seed, workload, causal: Ratio::ZERO, clients: Vec::new() }
     }
 
     pub(crate) fn workload(&self) -> Workload {
@@ -85,7 +87,7 @@ impl Generators {
         generator.waits = true;
         generator.operations += 1;
         generator.next = now + generator.pause(mean);
-        Some(generator.draw(client, nodes, workload))
+        Some(generator.draw(client, nodes, workload, self.causal))
     }
 
     /// Ends the operation of a client. Returns when its next one begins, if there is one.
@@ -102,7 +104,13 @@ impl Generator {
         Micros(self.rng.between(1, (2 * mean).saturating_sub(1).max(1)))
     }
 
-    fn draw(&mut self, client: u16, nodes: u16, workload: Workload) -> (u16, ClientOperation) {
+    fn draw(
+        &mut self,
+        client: u16,
+        nodes: u16,
+        workload: Workload,
+        causal: Ratio,
+    ) -> (u16, ClientOperation) {
         let node = self.rng.below(u64::from(nodes)) as u16;
         let key = self.rng.between(1, u64::from(workload.keys));
         let writes = self.rng.chance(workload.writes);
@@ -117,6 +125,9 @@ impl Generator {
                 ClientOperation::Put { key, value: Bytes::from(value) }
             }
         };
+        if causal.numerator > 0 && self.rng.chance(causal) {
+            return (node, operation.in_causal());
+        }
         let turn = (self.operations / 4) as usize % TTLS.len();
         let ttl = self.operations.is_multiple_of(4).then_some(TTLS[turn]);
         (node, if strong { operation.in_strong_for(ttl) } else { operation })

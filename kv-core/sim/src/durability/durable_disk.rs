@@ -1,7 +1,9 @@
 //! What a node's disk would contain after a power failure. The store on it is opened once, and used until the
 //! disk changes.
 
+use kv_core::causal;
 use kv_core::eventual::Eventual;
+use kv_core::model::causality::Seen;
 use kv_core::model::id::{GroupId, PartitionId};
 use kv_core::model::ring::partition_of;
 use kv_core::model::version::Dot;
@@ -11,7 +13,7 @@ use kv_core::storage::{Store, StoreOptions};
 
 /// The durable part of a disk, with the store on it.
 #[derive(Clone, Debug)]
-pub(super) struct Image {
+pub(crate) struct Image {
     version: u64,
     disk: MemoryDisk,
     /// The opened store; `None` if it cannot be opened.
@@ -20,7 +22,7 @@ pub(super) struct Image {
 
 impl Image {
     /// Takes the durable part of a disk as it is now.
-    pub(super) fn of(disk: &MemoryDisk) -> Self {
+    pub(crate) fn of(disk: &MemoryDisk) -> Self {
         let version = disk.durable_version();
         let mut disk = disk.durable();
         let store = Store::open(StoreOptions::SIMULATED, &mut disk).ok().map(|(store, _)| store);
@@ -37,6 +39,11 @@ impl Image {
         let place = (PartitionId(partition_of(key, partitions)), key);
         let store = self.store.as_ref();
         store.is_some_and(|store| Eventual::has_seen(store, &self.disk, place, dot))
+    }
+
+    /// The writes of the `causal` keyspace that are stored, or were replaced.
+    pub(crate) fn causal_writes(&self) -> Option<Seen> {
+        causal::stored::peek_seen(self.store.as_ref()?, &self.disk)
     }
 
     /// The stored state of a Raft group; `None` if the store cannot be opened.

@@ -40,11 +40,12 @@ pub enum Kind {
     ClockJump,
     Settings,
     RemovedMember,
+    Resharding,
 }
 
 impl Kind {
     /// All kinds, in the order of reports.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::Crash,
         Self::TornWrite,
         Self::LostWrite,
@@ -72,6 +73,7 @@ impl Kind {
         Self::ClockJump,
         Self::Settings,
         Self::RemovedMember,
+        Self::Resharding,
     ];
 
     /// The name of this kind in reports.
@@ -105,6 +107,7 @@ impl Kind {
             Self::ClockJump => "clock jump",
             Self::Settings => "changed settings",
             Self::RemovedMember => "removed member",
+            Self::Resharding => "change of causal shards",
         }
     }
 }
@@ -177,6 +180,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         Action::Jump { .. } => Kind::ClockJump,
         Action::Set { .. } => Kind::Settings,
         Action::Remove { .. } => Kind::RemovedMember,
+        Action::Reshard { .. } | Action::AddReplica { .. } => Kind::Resharding,
         Action::Resume { .. }
         | Action::Cut { .. }
         | Action::Reconnect { .. }
@@ -185,6 +189,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::Link { .. }
         | Action::Free { .. }
         | Action::Workload(_)
+        | Action::CausalShare(_)
         | Action::Client { .. } => return,
     };
     count(kind, 1);

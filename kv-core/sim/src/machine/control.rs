@@ -112,7 +112,9 @@ impl World {
             self.crash(node);
         }
         self.mark(&(self.now(), node, "wipe"));
-        self.removed.remove(&node);
+        if !self.removed.remove(&node) {
+            self.note_disk_loss(node);
+        }
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {
             machine.wipe();
         }

@@ -8,7 +8,7 @@ use kv_core::model::event::{EventKind, Severity};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::PeerView;
-use kv_sim::action::command::settings_of;
+use kv_sim::action::command::{is_operation, settings_of};
 use kv_sim::transcript::{self, Names};
 use kv_sim::{Action, NetworkConfig, OperationRecord, SimConfig, World, scenario};
 
@@ -61,11 +61,7 @@ impl Runner for ScriptRunner {
                 self.begin(count, pairs)?;
                 Ok(String::new())
             }
-            (
-                "put" | "get" | "delete" | "strong_put" | "strong_get" | "strong_delete",
-                arguments,
-                pairs,
-            ) => {
+            (name, arguments, pairs) if is_operation(name) => {
                 let action = Action::of_command(self.world()?, &command.name, arguments, pairs)?;
                 self.ask(action, context)
             }

@@ -6,9 +6,10 @@
 //! | write or delete | write the key, and read it if the result depends on its current value |
 //! | open a session | write at least one key of the keyspace |
 //! | ask for the leader of a shard | view the state of the cluster |
-//! | change settings, members, users or roles | administer the cluster |
+//! | change settings, members, shards, users or roles | administer the cluster |
 
 use super::Request;
+use super::causal::{Access, CausalRequest};
 use super::strong::{Action, Condition, StrongRequest, WriteOperation};
 use crate::model::auth::{KeyRange, Keyspace, Rights};
 
@@ -32,7 +33,20 @@ impl Request {
             | Self::RemoveMember { .. }
             | Self::ChangeAuth(_) => rights.administers(),
             Self::Strong { request, .. } => is_strong_allowed(request, rights),
+            Self::Causal { request, .. } => is_causal_allowed(request, rights),
         }
+    }
+}
+
+fn is_causal_allowed(request: &CausalRequest, rights: &Rights<'_>) -> bool {
+    let causal = Keyspace::Causal;
+    match request {
+        CausalRequest::Key { key, access: Access::Get, .. } => {
+            rights.reads(causal, &KeyRange::of_key(key))
+        }
+        CausalRequest::Key { key, .. } => rights.writes(causal, &KeyRange::of_key(key)),
+        CausalRequest::Scan(scan) => rights.reads(causal, &KeyRange::of_prefix(&scan.prefix)),
+        CausalRequest::Reshard(_) | CausalRequest::Change(_) => rights.administers(),
     }
 }
 

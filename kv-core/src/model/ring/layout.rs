@@ -18,10 +18,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::sharding::{Sharding, ShardingChange};
 use super::{PARTITIONS, Placement, Ring};
-use crate::collections::{Map, Set};
+use crate::collections::{self, Map, Set};
 use crate::hash;
 use crate::model::auth::Auth;
+use crate::model::error::RequestError;
 use crate::model::id::{
     ClusterId, Epoch, GroupId, Incarnation, Index, NodeId, PartitionId, Replica, ShardId,
 };
@@ -100,6 +102,8 @@ pub struct Layout {
     pub shards: Vec<Shard>,
     /// The users and roles of the cluster.
     pub auth: Arc<Auth>,
+    /// The shards of the causal keyspace.
+    pub causal: Sharding,
 }
 
 /// A shard of the strong keyspace: an equal part of the hash space, replicated by its own Raft group.
@@ -237,7 +241,7 @@ impl Layout {
     }
 
     /// What would be lost if a member vanished now and only these nodes could be reached: the number of
-    /// partitions that nobody could read, and the number of shards without a majority of their replicas.
+    /// partitions that nobody could read, and the number of shards with too few replicas to serve.
     #[must_use]
     pub fn lost_without(&self, node: NodeId, reachable: &Set<NodeId>) -> (u64, u64) {
         let is_available = |other: &NodeId| *other != node && reachable.contains(other);
@@ -249,14 +253,38 @@ impl Layout {
             let up = shard.replicas.iter().filter(|other| is_available(other)).count();
             shard.replicas.contains(&node) && up <= shard.replicas.len() / 2
         });
-        (partitions.count() as u64, shards.count() as u64)
+        let causal = self.causal.shards.iter();
+        let causal =
+            causal.filter(|shard| shard.contains(&node) && !shard.iter().any(is_available));
+        (partitions.count() as u64, (shards.count() + causal.count()) as u64)
     }
 
     /// Whether all partitions and shards have reached their place, so that every key has its full number
     /// of copies on members that stay.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.moving.is_none() && self.unsettled().is_none()
+        self.moving.is_none() && self.unsettled().is_none() && self.causal.is_settled()
+    }
+
+    /// The sharding of the causal keyspace after a change.
+    pub fn sharding_after(&self, change: &ShardingChange) -> Result<Sharding, RequestError> {
+        self.causal.after(change, &self.staying().collect())
+    }
+
+    /// The view: the members that stay, are up, and were not deleted from it. Those that were listed come
+    /// first, then the others in the order of their admission.
+    #[must_use]
+    pub fn view(&self, is_up: &dyn Fn(NodeId) -> bool) -> Vec<NodeId> {
+        let listed = &self.causal.view;
+        let mut view = Vec::new();
+        for (&node, member) in &self.members {
+            let place = listed.iter().position(|(address, _)| *address == member.address);
+            if is_up(node) && !member.leaving && place.is_none_or(|place| listed[place].1) {
+                view.push((place.unwrap_or(listed.len()), member.since, node));
+            }
+        }
+        collections::sort(&mut view);
+        view.into_iter().map(|(.., node)| node).collect()
     }
 
     /// The shard of a key in the strong keyspace, or `None` if there are no shards.

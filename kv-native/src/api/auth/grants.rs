@@ -27,6 +27,7 @@ pub(super) struct Body {
 enum Name {
     Eventual,
     Strong,
+    Causal,
 }
 
 impl Body {
@@ -55,6 +56,7 @@ impl Body {
         let keyspace = match self.keyspace {
             Name::Eventual => Keyspace::Eventual,
             Name::Strong => Keyspace::Strong,
+            Name::Causal => Keyspace::Causal,
         };
         Ok(Grant { keyspace, keys, read: self.read, write: self.write })
     }
@@ -74,6 +76,7 @@ pub(super) fn grant_json(grant: &Grant) -> Value {
     json["keyspace"] = match grant.keyspace {
         Keyspace::Eventual => "eventual",
         Keyspace::Strong => "strong",
+        Keyspace::Causal => "causal",
     }
     .into();
     json["read"] = grant.read.into();

@@ -1,0 +1,67 @@
+//! Checks the `causal` keyspace after an attack: no write is lost, replicas agree, and no client still waits.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Map;
+use kv_core::model::auth::Keyspace;
+use kv_core::model::causality::{Version, partition_of};
+
+use super::Trial;
+use crate::checker::{Guarantee, Property};
+use crate::{Action, ClientOperation};
+
+impl Trial {
+    /// Lets every client read once more with its context, which no replica may keep waiting now.
+    pub(super) fn read_with_contexts(&mut self) {
+        let records = self.history.covered_by(Property::Causal);
+        let last: Map<u16, Bytes> =
+            records.filter_map(|it| Some((it.client?, it.operation.key().clone()))).collect();
+        for (client, key) in last {
+            let (node, operation) =
+                (client % self.world.nodes(), ClientOperation::Get { key }.in_causal());
+            self.act(Action::Client { client: Some(client), node, operation });
+        }
+    }
+
+    /// Checks that exactly the replicas of each key store it, that they agree, and that no write which a client
+    /// has seen outranks theirs.
+    pub(super) fn check_causal_replicas(&self) -> Result<(), (Guarantee, String)> {
+        let world = &self.world;
+        let Some(layout) = world.view(0).and_then(|view| view.layout) else { return Ok(()) };
+        if !layout.causal.is_settled() {
+            return Err((Guarantee::Recovery, "the causal shards have not settled".into()));
+        }
+        let mut winners = Map::new();
+        for key in self.keys(Keyspace::Causal) {
+            let replicas: Vec<_> = layout.causal.replicas(partition_of(&key)).collect();
+            let is_replica = |node: u16| replicas.contains(&world.node_id(node));
+            let stored = |node| world.causal_version(node, &key).as_ref().map(Version::rank);
+            let winner = (0..world.nodes()).filter_map(stored).max();
+            let is_wrong = |node: &u16| {
+                // Damage that no read has met yet is found only later, in the background.
+                let is_damaged = world.disk(*node).is_some_and(|disk| disk.is_damaged());
+                let found = stored(*node);
+                found != winner.filter(|_| is_replica(*node)) && !(is_damaged && found.is_none())
+            };
+            if let Some(node) = (0..world.nodes()).find(is_wrong) {
+                let what =
+                    if is_replica(node) { "lacks the last write of" } else { "still stores" };
+                let problem = format!("n{} {what} causal key {}", node + 1, key.escape_ascii());
+                return Err((Guarantee::Convergence, problem));
+            }
+            winners.insert(key, winner);
+        }
+        for record in self.history.covered_by(Property::Causal) {
+            let winner = winners.get(record.operation.key()).copied().flatten();
+            if record.causal_version().map(|(version, _)| version.rank()) > winner {
+                let problem =
+                    format!("the write of #{} ({}) is gone", record.number, record.operation);
+                return Err((Guarantee::NoLostWrite, problem));
+            }
+        }
+        Ok(())
+    }
+}

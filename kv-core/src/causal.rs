@@ -1,0 +1,265 @@
+//! The causally consistent keyspace: no client sees an effect without its cause.
+//!
+//! One rule gives this guarantee, whatever the shards are and whoever knows them: a replica serves a request
+//! only if it has everything in the request's context that concerns the key's partition ([`serve`]). Until
+//! then, the request waits ([`routing`]). All else only makes sure that the wait ends:
+//!
+//! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
+//!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).
+//! - A replica that is far behind, or begins a new generation, copies its partitions ([`copy`]).
+//! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
+//!
+//! Shards change through the metadata group ([`changes`]). Until somebody uses the keyspace, it has no shards,
+//! no timers and no messages.
+//!
+//! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
+//! Settle for Eventual" (2011). Left out: removing tombstones.
+
+mod broadcast;
+mod changes;
+mod copy;
+mod routing;
+mod serve;
+mod state;
+pub mod stored;
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::collections::{Map, Set};
+use crate::model::causality::{Actor, Span};
+use crate::model::id::{BootCount, LogPosition, NodeId, RequestId};
+use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::message::{Message, Token};
+use crate::model::request::causal::CausalRequest;
+use crate::model::ring::layout::Layout;
+use crate::model::ring::sharding::ShardingChange;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{HybridClock, Micros, Mono, Now};
+use crate::outbox::Outbox;
+use crate::replay_window::ReplayWindow;
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::timers::TimerTable;
+use routing::{Operation, Origin};
+use state::State;
+
+/// The maximum number of requests that wait on a node.
+pub const OPERATIONS_MAX: usize = 10_000;
+
+/// How often a node repeats its questions and checks deadlines while anything waits.
+const BUSY_TICK: Micros = Micros::from_millis(100);
+
+/// How often a replica otherwise asks another one what it has missed.
+const IDLE_TICK: Micros = Micros::from_millis(500);
+
+/// The slot of the timer for both ticks.
+const TICK_TIMER: usize = 0;
+
+/// The slot of the timer that ends a turn of the shell. The writes of one turn are broadcast together.
+const TURN_TIMER: usize = 1;
+
+/// The size after which a list of writes continues in another message, in bytes.
+const MESSAGE_BYTES: u64 = 512 << 10;
+
+/// The parts of the node that the causal keyspace uses during a call.
+pub struct Env<'a, D> {
+    /// The time of the input.
+    pub now: Now,
+    /// The current layout. This node is a member of it.
+    pub layout: &'a Layout,
+    /// The settings in force.
+    pub settings: &'a Settings,
+    /// The members that are linked and not suspected, including this node.
+    pub reachable: &'a Set<NodeId>,
+    /// The node's store.
+    pub store: &'a mut Store,
+    /// The disk that the store writes to.
+    pub disk: &'a mut D,
+    /// The source of stamps for new writes.
+    pub clock: &'a mut HybridClock,
+    /// Takes messages, replies and events.
+    pub out: &'a mut Outbox,
+}
+
+/// The machine of the causal keyspace on one node.
+#[derive(Clone, Debug, Default)]
+pub struct Causal {
+    me: NodeId,
+    /// What this node writes as. `None` if it is in no shard, or not ready.
+    actor: Option<Actor>,
+    /// Whether the state has been read, is intact, and belongs to the current generation.
+    ready: bool,
+    state: State,
+    /// The log position of the state. Nothing that depends on it leaves before it is durable.
+    state_at: LogPosition,
+    /// The log position from which on the progress of this replica may be reported.
+    progress_at: LogPosition,
+    operations: Map<Token, Operation>,
+    changes: Map<RequestId, changes::Pending>,
+    proposals: Vec<ShardingChange>,
+    /// The latest writes of each replica of the shard.
+    backlogs: Map<Actor, broadcast::Backlog>,
+    /// The writes of this turn.
+    unsent: Vec<Arc<Update>>,
+    /// The replica that was last asked what this one has missed.
+    asked: NodeId,
+    /// The members from which this node is copying.
+    copies: Map<NodeId, copy::Copying>,
+    last_token: Token,
+    replay_window: ReplayWindow,
+    timers: TimerTable<2>,
+}
+
+impl Causal {
+    /// Creates the machine of a node that has just been opened.
+    #[must_use]
+    pub fn new(me: NodeId, boot: BootCount) -> Self {
+        // Each boot has tokens of its own, so that late answers to an earlier boot match nothing.
+        Self { me, last_token: boot.0 << 40, ..Self::default() }
+    }
+
+    /// Starts a client's request.
+    pub fn on_request<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        id: RequestId,
+        request: CausalRequest,
+        timeout: Option<Micros>,
+    ) {
+        let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
+        match request {
+            CausalRequest::Reshard(count) => self.reshard(env, id, count, timeout),
+            CausalRequest::Change(change) => self.request_change(env, id, change, timeout),
+            request => self.start(env, Origin::Client(id), request, timeout),
+        }
+    }
+
+    /// Handles a message from a member.
+    pub fn on_message<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        message: CausalMessage,
+    ) {
+        let current = Some(self.state.generation).filter(|_| self.ready);
+        match message {
+            CausalMessage::Forward { token, request, timeout } => {
+                let folder = env.layout.members.get(&from).map(|member| member.incarnation);
+                if folder.is_some_and(|folder| self.replay_window.note(from, folder, token)) {
+                    self.start(env, Origin::Member(from, token), *request, timeout);
+                }
+            }
+            CausalMessage::Answer { token, result } => self.on_answer(env, from, token, result),
+            CausalMessage::Updates(updates) => self.on_updates(env, updates),
+            CausalMessage::Have(generation, seen) if Some(generation) == current => {
+                self.on_have(env, from, *seen);
+            }
+            CausalMessage::Behind => self.copy_from(env, from),
+            CausalMessage::Copy { token, generation, start, seen }
+                if Some(generation) == current =>
+            {
+                self.on_copy(env, from, token, &start, &seen);
+            }
+            CausalMessage::Page { token, updates, next, seen } => {
+                self.on_page(env, (from, token), &updates, next, *seen);
+            }
+            // The sender asks again, and by then both may be in the same generation.
+            CausalMessage::Have(..) | CausalMessage::Copy { .. } => {}
+        }
+    }
+
+    /// Continues under a new layout, or one with new reports.
+    pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.follow_layout(env);
+        self.answer_changes(env);
+        self.resume(env);
+        if !env.layout.causal.shards.is_empty() {
+            self.tick_soon(env.now);
+        }
+    }
+
+    /// When [`Self::on_timer`] is due.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.timers.next()
+    }
+
+    /// Broadcasts the writes of this turn, and repeats what has not succeeded yet.
+    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        if self.timers.take_due(TURN_TIMER, env.now.mono) {
+            self.broadcast(env);
+            self.salvage(env);
+        }
+        if !self.timers.take_due(TICK_TIMER, env.now.mono) {
+            return;
+        }
+        self.maintain(env);
+        self.continue_copies(env);
+        self.apply_held(env);
+        self.ask_for_missing(env);
+        self.expire(env);
+        self.resume(env);
+        self.answer_changes(env);
+        self.repeat_proposals(env);
+        if self.operations() > 0 || self.held() > 0 || !env.layout.causal.is_settled() {
+            self.tick_soon(env.now);
+        } else if !env.layout.causal.shards.is_empty() {
+            self.timers.set_by(TICK_TIMER, env.now.mono + IDLE_TICK);
+        }
+    }
+
+    /// Takes the changes that the node should propose to the metadata group. They are repeated if they fail.
+    pub fn take_proposals(&mut self) -> Vec<ShardingChange> {
+        core::mem::take(&mut self.proposals)
+    }
+
+    /// Forgets a client that no longer waits.
+    pub fn cancel(&mut self, id: RequestId) {
+        self.operations.retain(|_, operation| operation.origin != Origin::Client(id));
+        self.changes.remove(&id);
+    }
+
+    /// Ends all requests, because this node is no longer a member.
+    pub fn leave(&mut self, out: &mut Outbox) {
+        for operation in core::mem::take(&mut self.operations).into_values() {
+            operation.give_up(out);
+        }
+        for id in core::mem::take(&mut self.changes).into_keys() {
+            out.reply(id, LogPosition::START, Err(changes::unconfirmed()));
+        }
+        self.stop();
+        self.timers = TimerTable::default();
+    }
+
+    /// The number of requests that wait.
+    #[must_use]
+    pub fn operations(&self) -> usize {
+        self.operations.len() + self.changes.len()
+    }
+
+    /// The partitions of this node's shard.
+    fn span(&self) -> Span {
+        self.actor.map(|actor| actor.span).unwrap_or_default()
+    }
+
+    /// The other replicas of a partition that can be reached.
+    fn peers<D>(&self, env: &Env<'_, D>, partition: u16) -> Vec<NodeId> {
+        let replicas = env.layout.causal.replicas(partition);
+        replicas.filter(|node| *node != self.me && env.reachable.contains(node)).collect()
+    }
+
+    fn tick_soon(&mut self, now: Now) {
+        self.timers.set_by(TICK_TIMER, now.mono + BUSY_TICK);
+    }
+
+    fn new_token(&mut self) -> Token {
+        self.last_token += 1;
+        self.last_token
+    }
+}
+
+/// Sends a message once the log is durable up to `after`.
+fn send(out: &mut Outbox, to: NodeId, after: LogPosition, message: CausalMessage) {
+    out.send_unordered(to, after, Message::Causal(message));
+}

@@ -1,0 +1,238 @@
+//! The way of a request: it is served here, waits here, or is forwarded to a replica of its shard.
+//!
+//! Only the node that is connected to the client forwards a request. It tries again if the other node was not a
+//! replica after all, but never repeats a write that may have taken effect.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Causal, Env, OPERATIONS_MAX, send};
+use crate::model::causality::partition_of;
+use crate::model::error::RequestError;
+use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
+use crate::model::message::Token;
+use crate::model::message::causal::CausalMessage;
+use crate::model::request::causal::{Access, CausalFailure, CausalRequest};
+use crate::model::request::{Reply, check_sizes};
+use crate::model::ring::sharding::ShardingChange;
+use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
+use crate::storage::disk::Disk;
+
+/// A request that has not been answered yet.
+#[derive(Clone, Debug)]
+pub(super) struct Operation {
+    pub(super) origin: Origin,
+    request: CausalRequest,
+    partition: u16,
+    deadline: Mono,
+    awaits: Awaited,
+}
+
+/// Who waits for the answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Client(RequestId),
+    Member(NodeId, Token),
+}
+
+/// What an operation waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    /// The first shards, or agreement on the current ones.
+    Shards,
+    /// Writes that this replica lacks.
+    Writes,
+    /// The answer of this replica.
+    Answer(NodeId),
+}
+
+impl Causal {
+    pub(super) fn start<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        origin: Origin,
+        request: CausalRequest,
+        timeout: Micros,
+    ) {
+        let partition = match &request {
+            CausalRequest::Key { key, access, .. } => {
+                let value = if let Access::Put(value) = access { value.len() } else { 0 };
+                check_sizes(key.len(), value, env.settings).map(|()| partition_of(key))
+            }
+            CausalRequest::Scan(scan) => Ok(scan.start.partition),
+            // No member forwards these.
+            CausalRequest::Reshard(_) | CausalRequest::Change(_) => return,
+        };
+        let partition = match partition {
+            Ok(partition) if self.operations() < OPERATIONS_MAX => partition,
+            Ok(_) => return origin.fail(env.out, RequestError::Busy),
+            Err(error) => return origin.fail(env.out, error),
+        };
+        if env.layout.causal.shards.is_empty() && self.operations.is_empty() {
+            self.proposals.push(ShardingChange::EndGeneration(Generation(0)));
+        }
+        let deadline = env.now.mono + timeout;
+        self.route(
+            env,
+            Operation { origin, request, partition, deadline, awaits: Awaited::Shards },
+        );
+    }
+
+    /// Tries again with the operations that wait on this node.
+    pub(super) fn resume<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let is_local = |operation: &Operation| !matches!(operation.awaits, Awaited::Answer(_));
+        for operation in self.extract(&is_local) {
+            self.route(env, operation);
+        }
+    }
+
+    fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, mut operation: Operation) {
+        let Operation { origin, partition, .. } = operation;
+        let token = self.new_token();
+        let sharding = &env.layout.causal;
+        let is_replica = sharding.replicas(partition).any(|node| node == self.me);
+        operation.awaits = if self.ready && self.state.serving.contains(partition) {
+            match self.serve(env, &operation.request, partition) {
+                Ok(Some((reply, after))) => return origin.answer(env.out, after, Ok(reply)),
+                Ok(None) => Awaited::Writes,
+                Err(error) => return origin.fail(env.out, error),
+            }
+        } else if sharding.shards.is_empty() {
+            Awaited::Shards
+        } else {
+            match (origin, self.choose_replica(env, partition, is_replica)) {
+                (Origin::Client(_), Some(replica)) => operation.forward(env, replica, token),
+                _ if is_replica => Awaited::Writes,
+                (Origin::Client(_), None) => {
+                    return origin.fail(env.out, CausalFailure::ShardDown.into());
+                }
+                (Origin::Member(node, token), _) => {
+                    let answer = CausalMessage::Answer { token, result: None };
+                    return send(env.out, node, LogPosition::START, answer);
+                }
+            }
+        };
+        self.operations.insert(token, operation);
+        self.tick_soon(env.now);
+    }
+
+    /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
+    fn choose_replica<D>(
+        &self,
+        env: &Env<'_, D>,
+        partition: u16,
+        is_replica: bool,
+    ) -> Option<NodeId> {
+        let mut peers = self.peers(env, partition);
+        let serves = |node: &NodeId| env.layout.causal.progress.contains_key(node);
+        if is_replica || peers.iter().any(serves) {
+            peers.retain(serves);
+        }
+        peers.get(usize::from(partition).checked_rem(peers.len())?).copied()
+    }
+
+    pub(super) fn on_answer<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        token: Token,
+        result: Option<Box<Result<Reply, RequestError>>>,
+    ) {
+        let operation = self.operations.get_mut(&token);
+        let Some(operation) = operation.filter(|it| it.awaits == Awaited::Answer(from)) else {
+            return;
+        };
+        operation.awaits = Awaited::Shards;
+        if let Some(result) = result {
+            operation.origin.answer(env.out, LogPosition::START, *result);
+            self.operations.remove(&token);
+        }
+    }
+
+    /// Stops waiting for the answers of a replica, because the link to it was lost.
+    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+        for operation in self.extract(&|operation| operation.awaits == Awaited::Answer(peer)) {
+            self.retry(env, operation);
+        }
+    }
+
+    /// Ends the waits that took too long, and those for replicas that have fallen silent.
+    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let is_over = |operation: &Operation| {
+            operation.deadline <= env.now.mono
+                || matches!(operation.awaits, Awaited::Answer(node) if !env.reachable.contains(&node))
+        };
+        for operation in self.extract(&is_over) {
+            self.retry(env, operation);
+        }
+    }
+
+    fn retry<D: Disk>(&mut self, env: &mut Env<'_, D>, operation: Operation) {
+        if operation.is_write() || operation.deadline <= env.now.mono {
+            operation.give_up(env.out);
+        } else {
+            self.route(env, operation);
+        }
+    }
+
+    fn extract(&mut self, chosen: &dyn Fn(&Operation) -> bool) -> Vec<Operation> {
+        let operations = self.operations.extract(|_, operation| chosen(operation));
+        operations.into_iter().map(|(_, operation)| operation).collect()
+    }
+}
+
+impl Operation {
+    fn forward<D>(&self, env: &mut Env<'_, D>, replica: NodeId, token: Token) -> Awaited {
+        // The replica gives up a little earlier, so that the client learns that nothing was changed.
+        let timeout = Micros((self.deadline - env.now.mono).0 / 8 * 7);
+        let request = Box::new(self.request.clone());
+        send(
+            env.out,
+            replica,
+            LogPosition::START,
+            CausalMessage::Forward { token, request, timeout },
+        );
+        Awaited::Answer(replica)
+    }
+
+    pub(super) fn give_up(self, out: &mut Outbox) {
+        let error = match self.awaits {
+            Awaited::Shards => RequestError::Unavailable(String::from(
+                "the members have not agreed on the shards yet; nothing was changed. Make sure \
+                 that most of them are running, and try again",
+            )),
+            Awaited::Writes => CausalFailure::DependenciesMissing.into(),
+            Awaited::Answer(_) if self.is_write() => {
+                RequestError::Unknown(String::from("the replica of the key did not answer"))
+            }
+            Awaited::Answer(_) => CausalFailure::ShardDown.into(),
+        };
+        self.origin.fail(out, error);
+    }
+
+    fn is_write(&self) -> bool {
+        matches!(&self.request, CausalRequest::Key { access, .. } if *access != Access::Get)
+    }
+}
+
+impl Origin {
+    fn answer(self, out: &mut Outbox, after: LogPosition, result: Result<Reply, RequestError>) {
+        match self {
+            Self::Client(id) => out.reply(id, after, result),
+            Self::Member(node, token) => {
+                send(
+                    out,
+                    node,
+                    after,
+                    CausalMessage::Answer { token, result: Some(Box::new(result)) },
+                );
+            }
+        }
+    }
+
+    fn fail(self, out: &mut Outbox, error: RequestError) {
+        self.answer(out, LogPosition::START, Err(error));
+    }
+}

@@ -1,0 +1,127 @@
+//! Reads, writes and scans on a replica.
+//!
+//! The counter of a write is stored in the same batch as the write, and nobody learns of either before it is
+//! durable. So a crash leaves no gap in the counters, and no dot is ever known for two writes.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Causal, Env, MESSAGE_BYTES, stored};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
+use crate::model::error::RequestError;
+use crate::model::id::LogPosition;
+use crate::model::message::causal::Update;
+use crate::model::request::Reply;
+use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, CausalScan};
+use crate::model::time::Stamp;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+
+impl Causal {
+    /// Carries out a request. Returns the reply and the log position that it depends on, or `None` if the
+    /// request must wait.
+    pub(super) fn serve<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        request: &CausalRequest,
+        partition: u16,
+    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
+        let (key, access, mut context, actor) = match (request, self.actor) {
+            (CausalRequest::Key { key, access, context }, Some(actor)) => {
+                (key, access, context.clone(), actor)
+            }
+            (CausalRequest::Scan(scan), _) => return self.scan(env, scan).map(Some),
+            _ => return Ok(None),
+        };
+        let is_old = |dot: CausalDot| dot.actor.generation < actor.generation;
+        if is_injected(Bug::ContextResetOnViewChange) && context.writes.latest().any(is_old) {
+            context = CausalContext::default();
+        }
+        context.writes.raise(env.layout.causal.settled);
+        if !self.state.seen.at(partition).includes(&context.writes, partition) {
+            return Ok(None);
+        }
+        let (found, found_at) = match self.load(env, key) {
+            Ok(found) => found,
+            Err(_) if !self.ready => return Ok(None), // Another replica takes over.
+            Err(error) => return Err(error),
+        };
+        let existed = found.as_ref().is_some_and(|found| found.value.is_some());
+        let (version, after) = if *access == Access::Get {
+            // A copy arrives in the order of the keys, so its writes stay hidden until it is complete.
+            if found.as_ref().is_some_and(|found| !self.state.seen.at(partition).covers(found.dot))
+            {
+                return Ok(None);
+            }
+            (found, found_at)
+        } else {
+            let replaced = found.map(|found| found.context.stamp).unwrap_or_default();
+            let version = self.new_version(env, actor, access, context.clone(), replaced);
+            self.write(env, Update { key: key.clone(), version: version.clone() })?;
+            (Some(version), self.state_at)
+        };
+        if let Some(version) = &version {
+            context.merge(&version.context);
+        }
+        let shard = env.layout.causal.shard_at(partition) as u32;
+        let reply = CausalReply { version, context, existed, shard, replica: self.me };
+        Ok(Some((Reply::Causal(Box::new(reply)), after)))
+    }
+
+    /// Names a write. It outranks what it depends on and what it replaces, whatever the wall clock shows.
+    fn new_version<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        actor: Actor,
+        access: &Access,
+        mut context: CausalContext,
+        replaced: Stamp,
+    ) -> Version {
+        let dot = self.state.next(actor);
+        context.writes.add(dot);
+        context.stamp = env.clock.tick(env.now.wall).max(context.stamp.max(replaced).next());
+        // The backlog keeps the value for a while, and must not keep a whole network buffer with it.
+        let value = match access {
+            Access::Put(value) => Some(Bytes::copy_from_slice(value)),
+            Access::Get | Access::Delete => None,
+        };
+        Version { dot, context, value }
+    }
+
+    fn write<D: Disk>(&mut self, env: &mut Env<'_, D>, update: Update) -> Result<(), RequestError> {
+        let (mut batch, mut state) = (Batch::default(), self.state.clone());
+        stored::put(&update, &mut batch);
+        state.seen.add(update.version.dot);
+        self.commit(env, batch, state)?;
+        self.send_after_turn(env.now, Arc::new(update));
+        Ok(())
+    }
+
+    fn scan<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        scan: &CausalScan,
+    ) -> Result<(Reply, LogPosition), RequestError> {
+        let end = self.state.serving.end;
+        let page = self.read(env, |env| {
+            let (mut records, mut bytes) = (Vec::new(), 0);
+            let next =
+                stored::walk(env, &scan.start, end, false, &mut |Update { key, version }| {
+                    let Some(value) = version.value.filter(|_| key.starts_with(&scan.prefix))
+                    else {
+                        return true;
+                    };
+                    let value = if scan.values { value } else { Bytes::new() };
+                    bytes += (key.len() + value.len()) as u64;
+                    records.push((key, value));
+                    records.len() < scan.limit as usize && bytes < MESSAGE_BYTES
+                })?;
+            Ok(CausalPage { records, next })
+        })?;
+        Ok((Reply::CausalPage(page), self.state_at))
+    }
+}

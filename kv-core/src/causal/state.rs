@@ -1,0 +1,258 @@
+//! What a node claims to have, and how that stays true: across restarts, generations and damaged tables.
+//!
+//! The state is written in the same batch as the writes that it describes. A node that cannot read a table no
+//! longer knows what it has. It gives up all claims, rewrites what it can still read, and takes no further part
+//! in the generation. In the next one, it copies its partitions like a new replica.
+
+use alloc::format;
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::stored::{self, STATE};
+use super::{Causal, Env, TURN_TIMER, copy};
+use crate::codec;
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{Actor, CausalDot, PARTITIONS, Seen, Span, Version};
+use crate::model::error::RequestError;
+use crate::model::event::EventKind;
+use crate::model::id::{ClusterId, Epoch, FileId, Generation, LogPosition};
+use crate::model::message::causal::Update;
+use crate::model::request::causal::Cursor;
+use crate::storage::disk::{Disk, DiskError};
+use crate::storage::{Batch, StoreError, Unreadable};
+
+/// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
+const UNSYNCED_MAX: u64 = 128 << 20;
+
+/// The durable state of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct State {
+    /// The cluster, and the epoch in which it admitted this node. `None` until the state has been read.
+    admission: Option<(ClusterId, Epoch)>,
+    pub(super) generation: Generation,
+    pub(super) seen: Seen,
+    /// The partitions of its shard that the node has kept from the last generation, or has copied.
+    pub(super) serving: Span,
+    /// The last generation in which the node has removed the partitions of other shards.
+    cleaned: Generation,
+    /// The last generation in which the node has found damage.
+    pub(super) damaged: Generation,
+    /// From where on the readable writes must still be rewritten after that.
+    salvage: Option<Cursor>,
+}
+
+impl State {
+    /// The first write of a replica of the node's shard that the node lacks.
+    pub(super) fn next(&self, actor: Actor) -> CausalDot {
+        self.seen.at(actor.span.start).next(actor)
+    }
+}
+
+impl Causal {
+    /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
+    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let layout = env.layout;
+        let generation = layout.causal.generation;
+        let admission = layout.members.get(&self.me).map(|me| (layout.cluster, me.since));
+        if self.ready && (self.state.admission, self.state.generation) == (admission, generation) {
+            return;
+        }
+        self.stop();
+        if layout.causal.shards.is_empty() || !self.open(env, admission) {
+            return;
+        }
+        if generation <= self.state.damaged || self.state.salvage.is_some() {
+            return;
+        }
+        (self.ready, self.actor) = (true, layout.causal.actor(self.me));
+        let span = self.span();
+        self.state.generation = generation;
+        self.state.serving = self.state.serving.intersection(span);
+        if generation != Generation::FIRST && self.state.seen.floor(span) < generation {
+            for &member in layout.members.keys() {
+                if member != self.me {
+                    self.copy_from(env, member);
+                }
+            }
+        }
+        self.continue_copies(env);
+    }
+
+    /// Stops taking part in the current generation.
+    pub(super) fn stop(&mut self) {
+        (self.ready, self.actor) = (false, None);
+        self.backlogs.clear();
+        self.unsent.clear();
+        self.copies.clear();
+    }
+
+    /// Makes sure that the state has been read, and belongs to this admission. Returns whether it does.
+    fn open<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        admission: Option<(ClusterId, Epoch)>,
+    ) -> bool {
+        let empty = State { admission, cleaned: Generation::FIRST, ..State::default() };
+        if self.state.admission.is_none() {
+            (self.state_at, self.progress_at) = (env.store.end(), env.store.end());
+            let mut read = || env.store.get_with(STATE, &*env.disk, codec::decode);
+            match read().or_else(|_| read()) {
+                Ok(Some((Ok(state), _))) => self.state = state,
+                Ok(None) => self.state = empty.clone(),
+                Err(fault) if is_passing(&fault) => return false,
+                Ok(Some((Err(_), _))) | Err(_) => {
+                    self.state = empty.clone();
+                    self.give_up_claims(env);
+                }
+            }
+        }
+        // While this node was no member, the others have raised their floors without its writes.
+        self.state.admission == admission
+            || self.commit(env, remove_all_but(Span::default()), empty).is_ok()
+    }
+
+    /// Looks after the stored data, once in each tick.
+    pub(super) fn maintain<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let (start, end) = stored::range();
+        if self.ready && env.store.has_suspects(&start, &end) {
+            self.on_damage(env);
+        }
+        self.salvage(env);
+        self.follow_layout(env);
+        let generation = self.state.generation;
+        if self.ready && env.layout.causal.is_settled() && self.state.cleaned < generation {
+            let mut state = State { cleaned: generation, ..self.state.clone() };
+            state.seen.keep_only(self.span());
+            // If this fails, the next tick tries again.
+            let _ = self.commit(env, remove_all_but(self.span()), state);
+        }
+    }
+
+    /// Stores those writes that outrank what their keys hold, together with a new state.
+    pub(super) fn merge<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        updates: &[Arc<Update>],
+        state: State,
+    ) -> Result<(), RequestError> {
+        let (mut batch, mut ranks) = (Batch::default(), Map::new());
+        for update in updates {
+            let held = match ranks.get(&update.key) {
+                Some(rank) => Some(*rank),
+                None => self.load(env, &update.key)?.0.map(|version| version.rank()),
+            };
+            if held < Some(update.version.rank()) || is_injected(Bug::ArbitrationByArrival) {
+                ranks.insert(&update.key, update.version.rank());
+                stored::put(update, &mut batch);
+            }
+        }
+        self.commit(env, batch, state)
+    }
+
+    /// Writes a batch together with a new state. After an error, nothing has changed.
+    pub(super) fn commit<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        mut batch: Batch,
+        state: State,
+    ) -> Result<(), RequestError> {
+        if batch.is_empty() && state == self.state {
+            return Ok(());
+        }
+        if env.store.unsynced_bytes() > UNSYNCED_MAX {
+            return Err(RequestError::Busy);
+        }
+        batch.put(STATE, codec::encode(&state));
+        self.state_at = env.store.apply(&batch, env.disk).map_err(|error| match error {
+            StoreError::Busy => RequestError::Busy,
+            // After a failed write the node halts, so this answer never leaves.
+            StoreError::Full | StoreError::Failed(_) => RequestError::Full,
+        })?;
+        self.state = state;
+        Ok(())
+    }
+
+    /// The write that is stored under a key, and the log position that it depends on.
+    pub(super) fn load<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        key: &[u8],
+    ) -> Result<(Option<Version>, LogPosition), RequestError> {
+        let key = stored::version_key(key);
+        let decode = |bytes: &[u8]| codec::decode(bytes).ok();
+        Ok(self.read(env, |env| env.store.get_with(&key, &*env.disk, decode))?.unwrap_or_default())
+    }
+
+    /// Reads from the store. Only what fails twice counts as damage.
+    pub(super) fn read<D, T>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        read: impl Fn(&mut Env<'_, D>) -> Result<T, Unreadable>,
+    ) -> Result<T, RequestError> {
+        read(env).or_else(|_| read(env)).map_err(|fault| {
+            env.out.event(EventKind::Unreadable { file: fault.file, offset: fault.offset });
+            if !is_passing(&fault) {
+                self.on_damage(env);
+            }
+            RequestError::Unavailable(format!("{fault}; nothing was changed. Use another node"))
+        })
+    }
+
+    /// Handles damage that a check in the background has found in a table.
+    pub fn on_damaged_file<D>(&mut self, env: &mut Env<'_, D>, file: FileId) {
+        let (start, end) = stored::range();
+        if self.ready && env.store.uses_file(file, &start, &end) {
+            self.on_damage(env);
+        }
+    }
+
+    /// The only replica of a shard keeps reporting its damage, because nobody could replace what it would drop.
+    fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
+        if self.actor.is_none_or(|actor| env.layout.causal.replicas(actor.span.start).count() > 1) {
+            self.give_up_claims(env);
+        }
+    }
+
+    fn give_up_claims<D>(&mut self, env: &mut Env<'_, D>) {
+        self.stop();
+        self.state = State {
+            admission: self.state.admission,
+            damaged: env.layout.causal.generation,
+            salvage: Some(Cursor::default()),
+            ..State::default()
+        };
+        env.out.event(EventKind::CausalDamaged);
+        self.tick_soon(env.now);
+    }
+
+    /// After damage, replaces the next page by what can be read of it.
+    pub(super) fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let Some(start) = &self.state.salvage else { return };
+        let Ok((updates, next)) = copy::page(env, start, PARTITIONS, true, &|_| true) else {
+            return;
+        };
+        let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));
+        let mut batch = Batch::default();
+        batch.remove_range(&first, &end);
+        updates.iter().for_each(|update| stored::put(update, &mut batch));
+        let salvage = Some(next).filter(|next| next.partition < PARTITIONS);
+        if self.commit(env, batch, State { salvage, ..self.state.clone() }).is_ok() {
+            env.store.mark_repaired(&first, &end);
+            self.timers.set_by(TURN_TIMER, env.now.mono);
+        }
+    }
+}
+
+fn remove_all_but(span: Span) -> Batch {
+    let ((start, end), mut batch) = (stored::range(), Batch::default());
+    batch.remove_range(start, stored::key_at(span.start, &[]));
+    batch.remove_range(stored::key_at(span.end, &[]), end);
+    batch
+}
+
+/// Whether a read failed only for lack of resources, such as file descriptors.
+fn is_passing(fault: &Unreadable) -> bool {
+    matches!(fault.error, Some(DiskError::Exhausted(_)))
+}

@@ -1,0 +1,98 @@
+//! The entries of the `causal` keyspace in the store: the winning write of each key, and the node's state.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Env, State};
+use crate::codec;
+use crate::model::causality::{PARTITIONS, Seen, Version, partition_of};
+use crate::model::message::causal::Update;
+use crate::model::request::causal::Cursor;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Direction, Store, Unreadable};
+
+/// The key of the state.
+pub(super) const STATE: &[u8] = b"m/causal";
+
+/// The first byte of the keys of all writes. The partition and the client's key follow.
+const VERSIONS: u8 = b'v';
+
+/// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
+const WALK_KEYS: u32 = 4_000;
+
+/// The write that a node stores under a key, for an observer.
+#[must_use]
+pub fn peek(store: &Store, disk: &impl Disk, key: &[u8]) -> Option<Version> {
+    codec::decode(&store.peek(&version_key(key), disk).ok()??).ok()
+}
+
+/// The writes that a node claims to have, for an observer.
+#[must_use]
+pub fn peek_seen(store: &Store, disk: &impl Disk) -> Option<Seen> {
+    codec::decode::<State>(&store.peek(STATE, disk).ok()??).ok().map(|state| state.seen)
+}
+
+/// Whether the store holds any write, or may do so.
+#[must_use]
+pub fn has_keys(store: &Store, disk: &impl Disk) -> bool {
+    !matches!(store.scan_prefix(&[VERSIONS], &[]).next(disk), Ok(None))
+}
+
+/// Splits the key of a write in the store into its partition and the client's key.
+#[must_use]
+pub fn parse_key(bytes: &[u8]) -> Option<(u16, &[u8])> {
+    match bytes {
+        [VERSIONS, high, low, key @ ..] => Some((u16::from_be_bytes([*high, *low]), key)),
+        _ => None,
+    }
+}
+
+pub(super) fn version_key(key: &[u8]) -> Vec<u8> {
+    key_at(partition_of(key), key)
+}
+
+pub(super) fn key_at(partition: u16, key: &[u8]) -> Vec<u8> {
+    [&[VERSIONS][..], &partition.to_be_bytes(), key].concat()
+}
+
+/// The range of the keys of all writes.
+pub(super) fn range() -> (Vec<u8>, Vec<u8>) {
+    (key_at(0, &[]), key_at(PARTITIONS, &[]))
+}
+
+pub(super) fn put(update: &Update, batch: &mut Batch) {
+    batch.put(version_key(&update.key), codec::encode(&update.version));
+}
+
+/// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to
+/// continue. That position reveals no key, except the one for which `visit` returned false.
+pub(super) fn walk<D: Disk>(
+    env: &Env<'_, D>,
+    start: &Cursor,
+    end: u16,
+    skips_damage: bool,
+    visit: &mut dyn FnMut(Update) -> bool,
+) -> Result<Cursor, Unreadable> {
+    let (first, last) = (key_at(start.partition, &start.key), key_at(end, &[]));
+    let mut scan = env.store.scan(&first, Some(&last), Direction::Forward);
+    if skips_damage {
+        scan = scan.skipping_damage();
+    }
+    let (mut visited, mut previous) = (0, start.partition);
+    while let Some(item) = scan.next(&*env.disk)? {
+        let (Some((partition, key)), Ok(version)) =
+            (parse_key(item.key), codec::decode(item.value))
+        else {
+            continue;
+        };
+        if visited >= WALK_KEYS && partition != previous {
+            return Ok(Cursor::at(partition));
+        }
+        (visited, previous) = (visited + 1, partition);
+        if !visit(Update { key: Bytes::copy_from_slice(key), version }) {
+            return Ok(Cursor { partition, key: [key, &[0]].concat().into() });
+        }
+    }
+    Ok(Cursor::at(end))
+}

@@ -1,0 +1,293 @@
+//! What the `causal` keyspace knows about writes: their names, their order, and who has seen which.
+//!
+//! Keys belong to fixed partitions. An [`Actor`] writes to one fixed [`Span`] of them, and numbers its writes
+//! without gaps. So a [`Vector`] needs one counter for each actor, and anybody can tell from a vector alone
+//! which of its entries concern a partition. Nothing in it names a shard, so it survives resharding.
+//!
+//! Each generation of the sharding has new actors. Once all replicas have all writes of earlier generations,
+//! a single number replaces their entries: the *floor*.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::collections::Map;
+use crate::collections::pairs::Pairs;
+use crate::hash;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::Generation;
+use crate::model::time::Stamp;
+
+/// The number of partitions. Even the 100 shards of the largest cluster get almost equal shares.
+pub const PARTITIONS: u16 = 4_096;
+
+/// The partition of a key.
+#[must_use]
+pub fn partition_of(key: &[u8]) -> u16 {
+    (hash::of(key) >> (64 - PARTITIONS.ilog2())) as u16
+}
+
+/// A write, as replicas store it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    /// The name of the write.
+    pub dot: CausalDot,
+    /// The write itself, and everything that it depends on.
+    pub context: CausalContext,
+    /// The value, or `None` for a delete.
+    pub value: Option<Bytes>,
+}
+
+impl Version {
+    /// Of two writes of a key, the one with the higher rank wins. A write outranks all that it depends on.
+    #[must_use]
+    pub fn rank(&self) -> (Stamp, CausalDot) {
+        (self.context.stamp, self.dot)
+    }
+}
+
+/// What a client has seen, of all keys. The client sends it with each request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CausalContext {
+    /// The writes.
+    pub writes: Vector,
+    /// The latest stamp among them.
+    pub stamp: Stamp,
+}
+
+impl CausalContext {
+    /// Adds everything in another context.
+    pub fn merge(&mut self, other: &Self) {
+        self.writes.merge(&other.writes);
+        self.stamp = self.stamp.max(other.stamp);
+    }
+}
+
+/// The unique name of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CausalDot {
+    /// The replica that took the write.
+    pub actor: Actor,
+    /// The number of the write among those of the actor, counted from 1.
+    pub counter: u64,
+}
+
+/// One replica of one shard, during one generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Actor {
+    /// The generation.
+    pub generation: Generation,
+    /// The partitions of the shard.
+    pub span: Span,
+    /// The position of the replica among those of the shard.
+    pub replica: u16,
+}
+
+/// Consecutive partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Span {
+    /// The first partition.
+    pub start: u16,
+    /// The partition after the last one.
+    pub end: u16,
+}
+
+impl Span {
+    /// All partitions.
+    pub const ALL: Self = Self { start: 0, end: PARTITIONS };
+
+    /// Whether the span contains a partition.
+    #[must_use]
+    pub fn contains(self, partition: u16) -> bool {
+        self.start <= partition && partition < self.end
+    }
+
+    /// The partitions that are in both spans.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Self {
+        let (start, end) = (self.start.max(other.start), self.end.min(other.end));
+        if start < end { Self { start, end } } else { Self::default() }
+    }
+}
+
+/// A set of writes: all from the generations before its floor, and those of each actor up to a counter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vector {
+    floor: Generation,
+    counters: Pairs<Actor, u64>,
+}
+
+impl Vector {
+    /// Whether the set contains a write.
+    #[must_use]
+    pub fn covers(&self, dot: CausalDot) -> bool {
+        dot.actor.generation < self.floor || dot.counter < self.next(dot.actor).counter
+    }
+
+    /// Whether the set contains all writes of another one that may concern a partition. Other writes never
+    /// reach the replicas of that partition, so nobody may wait for them there.
+    #[must_use]
+    pub fn includes(&self, other: &Self, partition: u16) -> bool {
+        let concerns = |dot: &CausalDot| {
+            dot.actor.span.contains(partition) || is_injected(Bug::OtherShardAwaited)
+        };
+        let has = |dot: CausalDot| match is_injected(Bug::ClocksComparedForEquality) {
+            true => self.counters.get(dot.actor) == Some(&dot.counter),
+            false => self.covers(dot),
+        };
+        other.floor <= self.floor && other.latest().filter(concerns).all(has)
+    }
+
+    /// The write of an actor that follows those in the set.
+    #[must_use]
+    pub fn next(&self, actor: Actor) -> CausalDot {
+        let counter = self.counters.get(actor).map_or(1, |counter| counter.saturating_add(1));
+        CausalDot { actor, counter }
+    }
+
+    /// The last write of each actor that the floor does not cover.
+    pub fn latest(&self) -> impl Iterator<Item = CausalDot> + '_ {
+        self.counters.iter().map(|(actor, &counter)| CausalDot { actor, counter })
+    }
+
+    /// Adds a write and, with it, all earlier ones of its actor.
+    pub fn add(&mut self, dot: CausalDot) {
+        if !self.covers(dot) {
+            self.counters.insert(dot.actor, dot.counter);
+        }
+    }
+
+    /// Adds all writes of the generations before `floor`, and drops their entries.
+    pub fn raise(&mut self, floor: Generation) {
+        if self.floor < floor {
+            self.floor = floor;
+            self.counters.retain(|actor, _| floor <= actor.generation);
+        }
+    }
+
+    /// Adds all writes of another set.
+    pub fn merge(&mut self, other: &Self) {
+        self.raise(other.floor);
+        other.latest().for_each(|dot| self.add(dot));
+    }
+}
+
+/// The writes that a node has in each partition, or has replaced by writes of a higher rank.
+///
+/// Neighbouring partitions almost always agree, so a vector applies from its partition up to that of the next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seen {
+    first: Vector,
+    later: Map<u16, Vector>,
+}
+
+impl Seen {
+    /// The writes in one partition.
+    #[must_use]
+    pub fn at(&self, partition: u16) -> &Vector {
+        self.later.range(..=partition).next_back().map_or(&self.first, |(_, vector)| vector)
+    }
+
+    /// Whether the node has a write of a key.
+    #[must_use]
+    pub fn covers(&self, key: &[u8], dot: CausalDot) -> bool {
+        self.at(partition_of(key)).covers(dot)
+    }
+
+    /// The lowest floor in a span.
+    #[must_use]
+    pub fn floor(&self, span: Span) -> Generation {
+        self.starts(span).map(|start| self.at(start).floor).min().unwrap_or_default()
+    }
+
+    /// Whether the node has everything in a span that another one has.
+    #[must_use]
+    pub fn includes(&self, other: &Self, span: Span) -> bool {
+        let mut starts = self.starts(span).chain(other.starts(span));
+        starts.all(|start| self.at(start).includes(other.at(start), start))
+    }
+
+    /// Adds a write and all earlier ones of its actor.
+    pub fn add(&mut self, dot: CausalDot) {
+        self.change(dot.actor.span, &|_, vector| vector.add(dot));
+    }
+
+    /// Adds all writes in a span from the generations before `floor`.
+    pub fn raise(&mut self, floor: Generation, span: Span) {
+        self.change(span, &|_, vector| vector.raise(floor));
+    }
+
+    /// Adds what another node has in a span.
+    pub fn merge(&mut self, other: &Self, span: Span) {
+        other.starts(span).for_each(|start| self.split(start));
+        self.change(span, &|start, vector| vector.merge(other.at(start)));
+    }
+
+    /// Forgets everything outside a span, and joins neighbours that agree.
+    pub fn keep_only(&mut self, span: Span) {
+        let before = core::mem::take(self);
+        for start in before.starts(span).filter(|start| span.contains(*start)) {
+            if self.at(start) != before.at(start) {
+                self.later.insert(start, before.at(start).clone());
+            }
+        }
+        self.later.insert(span.end, Vector::default());
+    }
+
+    fn change(&mut self, span: Span, change: &dyn Fn(u16, &mut Vector)) {
+        self.split(span.start);
+        self.split(span.end);
+        for (start, vector) in self.later.iter_mut().filter(|(start, _)| span.contains(**start)) {
+            change(*start, vector);
+        }
+    }
+
+    fn split(&mut self, partition: u16) {
+        if !self.later.contains_key(&partition) {
+            self.later.insert(partition, self.at(partition).clone());
+        }
+    }
+
+    /// The first partition of a span, and those in it at which another vector begins.
+    fn starts(&self, span: Span) -> impl Iterator<Item = u16> + '_ {
+        let inner = self.later.keys().copied().filter(move |start| span.contains(*start));
+        [span.start].into_iter().chain(inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    fn dot(generation: u64, (start, end): (u16, u16), counter: u64) -> CausalDot {
+        let span = Span { start, end };
+        CausalDot { actor: Actor { generation: Generation(generation), span, replica: 0 }, counter }
+    }
+
+    #[test]
+    fn a_floor_replaces_the_entries_of_earlier_generations() {
+        let (old, new) = (dot(1, (0, 8), 5), dot(2, (0, 8), 1));
+        let mut vector = Vector::default();
+        vector.add(old);
+        vector.add(new);
+        let before = vector.clone();
+        vector.raise(Generation(2));
+        assert_eq!(vector.latest().collect::<Vec<_>>(), [new]);
+        assert!(vector.includes(&before, 0) && !before.includes(&vector, 0));
+    }
+
+    #[test]
+    fn a_node_claims_writes_only_in_the_partitions_that_it_has_copied() {
+        let write = dot(1, (0, 8), 5);
+        let (mut source, mut target) = (Seen::default(), Seen::default());
+        source.add(write);
+        let claims =
+            |seen: &Seen| (0..16).filter(|at| seen.at(*at).covers(write)).collect::<Vec<_>>();
+        target.merge(&source, Span { start: 5, end: 12 });
+        assert_eq!(claims(&target), [5, 6, 7]);
+        assert!(!target.includes(&source, Span::ALL));
+        target.keep_only(Span { start: 0, end: 7 });
+        assert_eq!(claims(&target), [5, 6]);
+    }
+}

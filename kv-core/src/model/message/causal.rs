@@ -1,0 +1,107 @@
+//! The messages of the `causal` keyspace. Any of them may be lost, repeated or overtaken.
+//!
+//! ```text
+//! any member ── Forward ─▶ replica ── Answer ─▶ any member     request of a client
+//! replica ───── Updates ─▶ replicas of its shard               broadcast
+//! replica ───── Have ────▶ replica ── Updates | Behind ─▶ back repair
+//! replica ───── Copy ────▶ any member ── Page ─▶ replica       new generation, or after Behind
+//! ```
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Token;
+use crate::model::causality::{Seen, Version};
+use crate::model::error::RequestError;
+use crate::model::id::Generation;
+use crate::model::request::Reply;
+use crate::model::request::causal::{CausalRequest, Cursor};
+use crate::model::time::Micros;
+
+/// A message about the `causal` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CausalMessage {
+    /// Carry out this request for my client. It is never forwarded again.
+    Forward {
+        /// Returned in the answer.
+        token: Token,
+        /// The request.
+        request: Box<CausalRequest>,
+        /// How long it may wait.
+        timeout: Micros,
+    },
+    /// The result of a forwarded request.
+    Answer {
+        /// The token of the question.
+        token: Token,
+        /// `None` if the node did nothing, because it is not a replica of the key.
+        result: Option<Box<Result<Reply, RequestError>>>,
+    },
+    /// Recent writes of our shard.
+    Updates(Vec<Arc<Update>>),
+    /// This is what I have in this generation. Send me what I lack.
+    Have(Generation, Box<Seen>),
+    /// You lack more than my recent writes. Copy your partitions from me.
+    Behind,
+    /// Return the next writes in my partitions that I lack.
+    Copy {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's generation. A node in another one does not answer.
+        generation: Generation,
+        /// Where the page begins.
+        start: Cursor,
+        /// What the sender has.
+        seen: Box<Seen>,
+    },
+    /// The writes that a replica has asked for.
+    Page {
+        /// The token of the question.
+        token: Token,
+        /// The writes, in the order of their keys.
+        updates: Vec<Arc<Update>>,
+        /// Where the next page begins.
+        next: Cursor,
+        /// What the sender has.
+        seen: Box<Seen>,
+    },
+}
+
+/// A write with its key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Update {
+    /// The key.
+    pub key: Bytes,
+    /// The write.
+    pub version: Version,
+}
+
+impl Update {
+    /// Roughly how much memory it needs, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let Version { context, value, .. } = &self.version;
+        let data = self.key.len() + value.as_ref().map_or(0, Bytes::len);
+        (data + 24 * context.writes.latest().count() + 128) as u64
+    }
+}
+
+impl CausalMessage {
+    /// The kind of message, for metrics and the page.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Forward { .. } => "causal_forward",
+            Self::Answer { .. } => "causal_answer",
+            Self::Updates(_) => "causal_updates",
+            Self::Have(..) => "causal_have",
+            Self::Behind => "causal_behind",
+            Self::Copy { .. } => "causal_copy",
+            Self::Page { .. } => "causal_page",
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The requests and replies of the `causal` keyspace.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::causality::{CausalContext, Version};
+use crate::model::error::RequestError;
+use crate::model::id::NodeId;
+use crate::model::ring::sharding::ShardingChange;
+
+/// A request for the `causal` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CausalRequest {
+    /// Reads or writes a key, on a replica that has everything in the context.
+    Key {
+        /// The key.
+        key: Bytes,
+        /// What to do with it.
+        access: Access,
+        /// What the client has seen.
+        context: CausalContext,
+    },
+    /// Lists some keys as one replica has them, regardless of any context.
+    Scan(CausalScan),
+    /// Divides the nodes of the view among this many shards. It is answered when they serve their partitions.
+    Reshard(u32),
+    /// Changes the sharding in another way.
+    Change(ShardingChange),
+}
+
+/// What a request does with a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Access {
+    /// Reads it.
+    Get,
+    /// Writes this value.
+    Put(Bytes),
+    /// Deletes it.
+    Delete,
+}
+
+/// Asks for a page of keys, ordered by partition and then by key. A page ends with its shard at the latest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CausalScan {
+    /// Only keys with this prefix are listed.
+    pub prefix: Bytes,
+    /// Where the page begins.
+    pub start: Cursor,
+    /// The maximum number of keys. A page may have fewer, or none.
+    pub limit: u32,
+    /// Whether the values are wanted. Otherwise, they are empty.
+    pub values: bool,
+}
+
+/// A position among the keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    /// The partition.
+    pub partition: u16,
+    /// The first key in it that counts.
+    pub key: Bytes,
+}
+
+impl Cursor {
+    /// The beginning of a partition.
+    #[must_use]
+    pub fn at(partition: u16) -> Self {
+        Self { partition, key: Bytes::new() }
+    }
+}
+
+/// The answer to a read or write of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CausalReply {
+    /// The write that was read or made. `None` if the key was never written.
+    pub version: Option<Version>,
+    /// The context of the request together with that of the version, for the client's next request.
+    pub context: CausalContext,
+    /// Whether the key had a value before.
+    pub existed: bool,
+    /// The number of the key's shard.
+    pub shard: u32,
+    /// The replica that answered.
+    pub replica: NodeId,
+}
+
+impl CausalReply {
+    /// The value that was read or written.
+    #[must_use]
+    pub fn value(&self) -> Option<&Bytes> {
+        self.version.as_ref()?.value.as_ref()
+    }
+}
+
+/// The answer to a scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CausalPage {
+    /// The keys with their values.
+    pub records: Vec<(Bytes, Bytes)>,
+    /// Where the next page begins. After the last page, its partition is beyond all others.
+    pub next: Cursor,
+}
+
+/// The failures that interfaces tell apart from others of their kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CausalFailure {
+    /// The replica did not receive in time what the request depends on.
+    DependenciesMissing,
+    /// No replica of the shard can be reached.
+    ShardDown,
+    /// The view is too small for the number of shards.
+    TooFewNodes,
+}
+
+impl From<CausalFailure> for RequestError {
+    fn from(failure: CausalFailure) -> Self {
+        match failure {
+            CausalFailure::DependenciesMissing => Self::Unavailable(String::from(
+                "writes that the request depends on have not reached this replica; nothing was \
+                 changed. Try again later",
+            )),
+            CausalFailure::ShardDown => Self::Unavailable(String::from(
+                "no replica of the key's shard can be reached; nothing was changed. Try again later",
+            )),
+            CausalFailure::TooFewNodes => Self::Invalid(String::from(
+                "there must be at least one shard, and two running nodes for each; nothing was changed",
+            )),
+        }
+    }
+}

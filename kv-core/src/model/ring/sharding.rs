@@ -1,0 +1,266 @@
+//! The sharding of the `causal` keyspace: which nodes replicate which partitions, and how that changes.
+//!
+//! The sharding is part of the layout. Every change of shards or members begins a new *generation*. Each replica
+//! then copies its partitions from all members, and reports its [`Progress`]. When all are complete, the
+//! generation is *settled*: contexts drop the writes before it, and nodes drop the partitions they have lost.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::collections::{self, Map, Set};
+use crate::model::causality::{Actor, PARTITIONS, Span};
+use crate::model::error::RequestError;
+use crate::model::id::{Generation, NodeId};
+
+/// The fewest nodes that resharding gives a shard.
+pub const SHARD_NODES_MIN: usize = 2;
+
+/// The most addresses that the view remembers.
+const VIEW_MAX: usize = 1_000;
+
+/// The shards of the `causal` keyspace. There are none until somebody uses it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharding {
+    /// The current generation.
+    pub generation: Generation,
+    /// The latest generation that has settled.
+    pub settled: Generation,
+    /// The replicas of each shard. A node is in one shard at most. The first shards may name nodes that have
+    /// not joined yet.
+    pub shards: Vec<Set<NodeId>>,
+    /// Whether somebody has chosen the shards. Until then, all members form one shard.
+    pub chosen: bool,
+    /// What the replicas have reported in this generation.
+    pub progress: Map<NodeId, Progress>,
+    /// The addresses that somebody has added to the view (true) or deleted from it (false), in order.
+    pub view: Vec<(String, bool)>,
+}
+
+/// How far a replica has copied its partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Progress {
+    /// It serves all of them. Members that it cannot reach may have further writes.
+    Serving,
+    /// It has all writes of earlier generations that still exist.
+    Complete,
+}
+
+/// A change of the sharding. Repeating one has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ShardingChange {
+    /// Ends this generation. Ending generation 0 starts the keyspace.
+    EndGeneration(Generation),
+    /// Chooses the first shards and the order of the view, unless shards have been chosen before.
+    Begin {
+        /// The replicas of each shard.
+        shards: Vec<Set<NodeId>>,
+        /// The addresses of these nodes.
+        view: Vec<String>,
+    },
+    /// Replaces the shards.
+    Assign(Vec<Set<NodeId>>),
+    /// Moves a member into a shard.
+    AddReplica {
+        /// The number of the shard.
+        shard: u32,
+        /// The member.
+        node: NodeId,
+    },
+    /// Adds an address to the view, or deletes it.
+    View {
+        /// The address, as `HOST:PORT`.
+        address: String,
+        /// Whether it belongs to the view from now on.
+        listed: bool,
+    },
+    /// Notes the progress of a replica in a generation.
+    Report(NodeId, Generation, Progress),
+}
+
+impl Sharding {
+    /// The sharding after a change. `members` are those that are not being removed.
+    pub fn after(
+        &self,
+        change: &ShardingChange,
+        members: &Set<NodeId>,
+    ) -> Result<Self, RequestError> {
+        let mut next = self.clone();
+        match change {
+            ShardingChange::EndGeneration(generation) if *generation == self.generation => {
+                next.begin_generation(members);
+            }
+            ShardingChange::Begin { shards, view } if !self.chosen => {
+                next.view = view.iter().map(|address| (address.clone(), true)).collect();
+                next.assign(shards.clone(), members)?;
+            }
+            ShardingChange::Assign(shards) => {
+                require(shards.iter().all(|shard| shard.is_subset(members)), NO_MEMBER)?;
+                next.assign(shards.clone(), members)?;
+            }
+            &ShardingChange::AddReplica { shard, node } => {
+                require(members.contains(&node), NO_MEMBER)?;
+                require((shard as usize) < self.shards.len(), "there is no such shard")?;
+                let mut shards = self.shards.clone();
+                for (number, replicas) in (0..).zip(&mut shards) {
+                    if number == shard {
+                        replicas.insert(node);
+                    } else if replicas.remove(&node) {
+                        require(
+                            replicas.len() >= SHARD_NODES_MIN,
+                            "the node's own shard needs it",
+                        )?;
+                    }
+                }
+                next.assign(shards, members)?;
+            }
+            ShardingChange::View { address, listed } => {
+                let entry = (address.clone(), *listed);
+                if !self.view.contains(&entry) {
+                    next.view.retain(|(known, _)| known != address);
+                    next.view.push(entry);
+                    require(next.view.len() <= VIEW_MAX, "the view has too many addresses")?;
+                }
+            }
+            &ShardingChange::Report(node, generation, progress)
+                if generation == self.generation =>
+            {
+                next.note(node, progress);
+            }
+            _ => {}
+        }
+        Ok(next)
+    }
+
+    /// Follows the admission or removal of a node. `members` are those that stay.
+    pub fn member_changed(&mut self, node: NodeId, members: &Set<NodeId>) {
+        if self.shards.is_empty() {
+            return;
+        }
+        if !members.contains(&node) {
+            // If that was the last replica of a shard, the other shards divide its partitions.
+            self.shards.retain_mut(|shard| !shard.remove(&node) || !shard.is_empty());
+            self.chosen &= !self.shards.is_empty();
+        }
+        self.begin_generation(members);
+    }
+
+    /// Divides nodes evenly among `count` shards. Nodes stay close to the partitions that they already have.
+    #[must_use]
+    pub fn divide(&self, nodes: &[NodeId], count: usize) -> Vec<Set<NodeId>> {
+        let shard = |node| self.shard_of(node).unwrap_or(usize::MAX);
+        let mut order: Vec<(usize, usize)> = nodes.iter().copied().map(shard).zip(0..).collect();
+        collections::sort(&mut order);
+        let bound = |shard: usize| (shard * nodes.len()).div_ceil(count);
+        let part = |shard| order[bound(shard)..bound(shard + 1)].iter().map(|(_, at)| nodes[*at]);
+        (0..count).map(|shard| part(shard).collect()).collect()
+    }
+
+    /// The number of the shard that a node is in.
+    #[must_use]
+    pub fn shard_of(&self, node: NodeId) -> Option<usize> {
+        self.shards.iter().position(|shard| shard.contains(&node))
+    }
+
+    /// The number of the shard that a partition is in.
+    #[must_use]
+    pub fn shard_at(&self, partition: u16) -> usize {
+        usize::from(partition) * self.shards.len() / usize::from(PARTITIONS)
+    }
+
+    /// The partitions of a shard.
+    #[must_use]
+    pub fn span(&self, shard: usize) -> Span {
+        let count = self.shards.len().max(1);
+        let bound = |shard: usize| (shard * usize::from(PARTITIONS)).div_ceil(count) as u16;
+        Span { start: bound(shard), end: bound(shard + 1) }
+    }
+
+    /// The replicas of a partition.
+    pub fn replicas(&self, partition: u16) -> impl Iterator<Item = NodeId> + '_ {
+        self.shards.get(self.shard_at(partition)).into_iter().flatten().copied()
+    }
+
+    /// The actor as which a node writes, if it is in a shard.
+    #[must_use]
+    pub fn actor(&self, node: NodeId) -> Option<Actor> {
+        let span = self.span(self.shard_of(node)?);
+        let replica = self.replicas(span.start).position(|replica| replica == node)? as u16;
+        Some(Actor { generation: self.generation, span, replica })
+    }
+
+    /// Whether all replicas have all writes of earlier generations.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.settled == self.generation
+    }
+
+    fn assign(
+        &mut self,
+        shards: Vec<Set<NodeId>>,
+        members: &Set<NodeId>,
+    ) -> Result<(), RequestError> {
+        let nodes: Set<NodeId> = shards.iter().flatten().copied().collect();
+        let is_valid = (1..=usize::from(PARTITIONS)).contains(&shards.len())
+            && shards.iter().all(|shard| !shard.is_empty())
+            && shards.iter().flatten().count() == nodes.len();
+        require(is_valid, "each shard needs nodes of its own")?;
+        self.chosen = true;
+        if self.shards != shards {
+            self.shards = shards;
+            self.begin_generation(members);
+        }
+        Ok(())
+    }
+
+    fn begin_generation(&mut self, members: &Set<NodeId>) {
+        if !self.chosen {
+            self.shards = [members.clone()].into();
+        }
+        self.generation.0 = self.generation.0.saturating_add(1);
+        self.settled = self.settled.max(Generation::FIRST);
+        self.progress.clear();
+    }
+
+    fn note(&mut self, node: NodeId, progress: Progress) {
+        if self.shard_of(node).is_some() && self.progress.get(&node) < Some(&progress) {
+            self.progress.insert(node, progress);
+        }
+        let is_complete = |node| self.progress.get(node) == Some(&Progress::Complete);
+        if self.shards.iter().flatten().all(is_complete) {
+            self.settled = self.generation;
+        }
+    }
+}
+
+const NO_MEMBER: &str = "a node is not a member, or is being removed";
+
+fn require(condition: bool, problem: &str) -> Result<(), RequestError> {
+    let message = || alloc::format!("{problem}; nothing was changed. Check the members and shards");
+    if condition { Ok(()) } else { Err(RequestError::Conflict(message())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_partition_is_in_one_shard_and_shares_are_even() {
+        let nodes: Vec<NodeId> = (0..200).map(NodeId).collect();
+        let mut sharding = Sharding::default();
+        for count in 1..=100 {
+            sharding.shards = sharding.divide(&nodes, count);
+            assert_eq!(sharding.divide(&nodes, count), sharding.shards);
+            let mut end = 0;
+            for (shard, replicas) in sharding.shards.iter().enumerate() {
+                let span = sharding.span(shard);
+                assert!(replicas.len() >= SHARD_NODES_MIN && span.start == end);
+                assert!((span.end - span.start).abs_diff(PARTITIONS / count as u16) <= 1);
+                assert!((span.start..span.end).all(|at| sharding.shard_at(at) == shard));
+                end = span.end;
+            }
+            assert_eq!(end, PARTITIONS);
+        }
+    }
+}
