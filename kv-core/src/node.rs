@@ -185,6 +185,12 @@ impl Node {
         Eventual::peek(&self.store, disk, partition, key)
     }
 
+    /// The revision and the value that this node itself has applied under a key of the strong keyspace.
+    #[must_use]
+    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Index, Vec<u8>)> {
+        Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
+    }
+
     /// Whether this node is an owner of a key of the eventual keyspace.
     #[must_use]
     pub fn owns(&self, key: &[u8]) -> bool {

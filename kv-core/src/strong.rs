@@ -43,6 +43,7 @@ mod watching;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+pub use self::command::writes_in;
 use self::operation::{Operation, Origin};
 pub use self::placement::{NewShard, limits};
 use self::shard::ShardReplica;
@@ -241,6 +242,17 @@ impl Strong {
             }
         }
         Ok(false)
+    }
+
+    /// The revision and the value under a key in the local state of a shard, which may be behind.
+    pub fn peek(
+        shard: ShardId,
+        key: &[u8],
+        store: &Store,
+        disk: &impl Disk,
+    ) -> Option<(Index, Vec<u8>)> {
+        let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
+        store_key::Stored::decode(&bytes).map(|stored| (stored.revision, stored.value.to_vec()))
     }
 
     /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It

@@ -21,6 +21,7 @@ pub mod config;
 mod elections;
 pub mod frame;
 pub mod inspect;
+pub mod lesson;
 pub mod lines;
 pub mod owners;
 pub mod repairs;

@@ -15,6 +15,7 @@ pub mod clock;
 pub mod config;
 pub mod fault;
 pub mod journal;
+pub mod lesson;
 pub mod nemesis;
 pub mod scenario;
 pub mod share_link;

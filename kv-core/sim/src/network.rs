@@ -205,6 +205,11 @@ impl Network {
         self.flights.iter().map(|flight| &flight.info)
     }
 
+    /// Like [`Self::in_flight`], with the contents of each message.
+    pub(crate) fn contents(&self) -> impl Iterator<Item = (&InFlight, &Envelope)> {
+        self.flights.iter().map(|flight| (&flight.info, &*flight.envelope))
+    }
+
     pub(crate) fn is_cut(&self, from: u16, to: u16) -> bool {
         self.cuts.contains(&(from, to)) || self.is_partitioned(from, to)
     }

@@ -46,6 +46,15 @@ pub(super) struct WriteName {
     pub(super) acknowledged: u64,
 }
 
+/// The writes in an encoded command, for tools that show a log.
+#[must_use]
+pub fn writes_in(command: &[u8]) -> Vec<WriteOperation> {
+    match Command::decode(command) {
+        Some(Command { change: Change::Write { operations, .. }, .. }) => operations,
+        _ => Vec::new(),
+    }
+}
+
 impl Command {
     pub(super) fn encode(&self) -> Bytes {
         Bytes::from(codec::encode(self))

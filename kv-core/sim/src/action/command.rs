@@ -443,11 +443,11 @@ fn groups(nodes: u16, sides: &[&str]) -> Result<Vec<u8>, ActionRefused> {
     Ok(groups)
 }
 
-fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
+pub(crate) fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
     text.parse().or_else(|_| refuse(format!("{text} is not a number, or out of range")))
 }
 
-fn duration(text: &str) -> Result<Micros, ActionRefused> {
+pub(crate) fn duration(text: &str) -> Result<Micros, ActionRefused> {
     text.parse().or_else(|error| refuse(format!("{text}: {error}")))
 }
 

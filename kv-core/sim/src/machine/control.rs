@@ -62,6 +62,12 @@ impl World {
         self.network.own(from, to)
     }
 
+    /// The revision and the value that a running node has applied under a key of the `strong` keyspace.
+    #[must_use]
+    pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Index, Vec<u8>)> {
+        self.node(index)?.strong_value(key, self.disk(index)?)
+    }
+
     pub(crate) fn pause(&mut self, node: u16) {
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {
             machine.paused = true;

@@ -23,7 +23,7 @@ impl fmt::Display for ClientOperation {
 }
 
 impl ClientOperation {
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Get { .. } => "get",
             Self::Put { .. } => "put",

@@ -1,0 +1,59 @@
+/** The worker that plays lessons. It answers each call with its result or an error, in the order of the calls. */
+import init, { draft_lesson, LessonTape } from 'kv-wasm';
+import wasm from '../../../kv-wasm/pkg/kv_wasm_bg.wasm?url';
+import type { Scene } from './scene';
+
+/** A scene, and the last frame to which the reader can go. */
+export interface View {
+  scene: Scene;
+  length: number;
+}
+
+export type Calls = typeof calls;
+export type Answer = { value: unknown } | { error: string };
+
+const loaded = init({ module_or_path: wasm });
+let opened: { source: string; tape: LessonTape } | null = null;
+
+const calls = {
+  open(source: string, step: number): View {
+    if (opened?.source !== source) {
+      const tape = new LessonTape(source);
+      opened?.tape.free();
+      opened = { source, tape };
+    }
+    return after((tape) => tape.open(step));
+  },
+  go: () => after((tape) => tape.go()),
+  act: (command: string) => after((tape) => tape.act(command)),
+  play: (frames: number) => after((tape) => tape.play(frames)),
+  seek: (frame: number) => after((tape) => tape.seek(frame)),
+  link: () => current().link(),
+  draft: (run: string) => draft_lesson(run),
+  /** Plays all steps of a lesson, and fails at its first mistake. */
+  check(source: string): void {
+    calls.open(source, calls.open(source, 0).scene.text.steps - 1);
+    let view = calls.go();
+    while (view.scene.text.phase !== 'done') view = calls.play(1_000);
+  },
+};
+
+function current(): LessonTape {
+  if (opened === null) throw new Error('no lesson is open');
+  return opened.tape;
+}
+
+function after(change: (tape: LessonTape) => void): View {
+  const tape = current();
+  change(tape);
+  return { scene: tape.scene(), length: tape.length() };
+}
+
+self.onmessage = async ({ data: [name, parameters] }: MessageEvent<[keyof Calls, unknown[]]>) => {
+  try {
+    await loaded;
+    self.postMessage({ value: Reflect.apply(calls[name], null, parameters) } satisfies Answer);
+  } catch (error) {
+    self.postMessage({ error: error instanceof Error ? error.message : String(error) } satisfies Answer);
+  }
+};
