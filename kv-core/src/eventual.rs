@@ -429,7 +429,7 @@ impl Eventual {
     fn may_coordinate<D>(&self, env: &Env<'_, D>, operation: &Operation) -> bool {
         let partition = operation.partition;
         env.layout.writers(partition).contains(&self.me)
-            || operation.sloppy
+            || operation.allows_stand_in_as_coordinator()
                 && self.other_reachable_owner(env, partition).is_none()
                 && StandIns::choose(env, partition).contains(self.me)
     }
@@ -456,7 +456,7 @@ impl Eventual {
         }
         let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
             let stand_in = StandIns::choose(env, operation.partition).nodes().next();
-            stand_in.filter(|_| operation.sloppy)
+            stand_in.filter(|_| operation.allows_stand_in_as_coordinator())
         });
         let Some(operation) = self.operations.get_mut(&token) else { return };
         let Some(to) = target else {

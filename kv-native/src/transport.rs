@@ -388,10 +388,9 @@ async fn write(
     }
 }
 
-/// The next frame of the bulk lane. Large messages wait while there are others.
+/// The next frame of the bulk lane. Its two queues take turns at random.
 async fn next_bulk([ordered, large]: &mut [Splitter; 2]) -> Option<(Bytes, usize)> {
     tokio::select! {
-        biased;
         frame = ordered.next() => frame,
         frame = large.next() => frame,
     }

@@ -329,7 +329,7 @@ impl Trial {
         let violation = expired
             .or_else(|| last_write::check(&self.history, final_reads))
             .or_else(|| receipts::check_quorums(&self.history))
-            .or_else(|| receipts::check_repairs_end(&self.history, final_reads));
+            .or_else(|| self.check_repairs_end(final_reads));
         if let Some(violation) = violation {
             self.violation.get_or_insert(violation);
         }
@@ -342,6 +342,15 @@ impl Trial {
         if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
             self.report_violation(Guarantee::Convergence, problem);
         }
+    }
+
+    /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
+    /// so a repair by the second one counts only if two more reads show the same.
+    fn check_repairs_end(&mut self, final_reads: u64) -> Option<Violation> {
+        receipts::check_repairs_end(&self.history, final_reads)?;
+        let more_reads = self.history.end();
+        self.read_all();
+        receipts::check_repairs_end(&self.history, more_reads)
     }
 
     /// Waits until the queues of all nodes are empty. No client is active, so anything that stays is a leak.

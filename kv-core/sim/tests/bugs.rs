@@ -40,10 +40,13 @@ fn trial_of(schedule: &Schedule) -> Report {
 }
 
 /// The schedule for a bug that random attacks rarely show.
-fn handwritten(bug: Bug) -> Option<Schedule> {
+fn handwritten(bug: Bug) -> Option<(Schedule, Requirements)> {
     match bug {
-        Bug::IndexReuseAcknowledged => Some(overwritten_entries()),
-        Bug::RepairPrunesClock => Some(long_clock()),
+        Bug::IndexReuseAcknowledged => Some((overwritten_entries(), Requirements::default())),
+        // A pruned clock no longer shows what a write has seen, so only the final state counts.
+        Bug::RepairPrunesClock => {
+            Some((long_clock(), Requirements { properties: Vec::new(), recovers: true }))
+        }
         _ => None,
     }
 }
@@ -220,7 +223,10 @@ fn every_injected_bug_is_found_and_shrunk() {
     let is_chosen = |bug: &Bug| chosen.as_ref().is_none_or(|name| format!("{bug:?}") == *name);
     let all = Bug::ALL.into_iter().chain(Bug::STRONG).chain(Bug::CAUSAL).chain(PROMISED_TOO_EARLY);
     for bug in all.filter(is_chosen) {
-        if let Some(schedule) = handwritten(bug) {
+        if let Some((schedule, requirements)) = handwritten(bug) {
+            let trial_of = |schedule| {
+                trial::of_schedule(schedule, &requirements).expect("the schedule is valid")
+            };
             inject(None);
             assert_eq!(trial_of(&schedule).violation, None);
             inject(Some(bug));

@@ -588,6 +588,9 @@ impl Eventual {
         let mut left = TOMBSTONES_MAX;
         let with_tombstones = self.trees.iter().filter(|(_, tree)| !tree.tombstones().is_empty());
         for partition in with_tombstones.map(|(partition, _)| partition).collect::<Vec<_>>() {
+            if !env.layout.writers(partition).contains(&self.me) {
+                continue; // These tombstones have yet to reach the owners.
+            }
             let Some(tree) = self.trees.get(partition) else { continue };
             let keys: Vec<Bytes> = tree.tombstones().iter().take(left).cloned().collect();
             left -= keys.len();

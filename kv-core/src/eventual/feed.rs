@@ -111,6 +111,12 @@ impl Feed {
         self.due = self.due.map(|due| due.min(now + DELAY));
     }
 
+    /// Begins a new feed, because keys have changed without being recorded. Watches will find a gap.
+    pub(super) fn interrupt(&mut self) {
+        self.end.feed = self.end.feed.wrapping_add(1);
+        self.keys.clear();
+    }
+
     pub(super) fn next_deadline(&self) -> Option<Mono> {
         self.due
     }

@@ -43,7 +43,7 @@ const BATCH_BYTES: u64 = 256 << 10;
 /// The maximum number of objects to look at for one batch, so that other work is not held up.
 const BATCH_OBJECTS: usize = 512;
 
-/// How long a batch may stay unconfirmed before it is sent again.
+/// How long a batch may stay unconfirmed before it is sent again. Large batches get more time.
 const RESEND: Micros = Micros::from_millis(1_000);
 
 /// This node's part of one stage of a move.
@@ -57,6 +57,8 @@ pub(super) struct HandOff {
     token: Token,
     /// What each new owner has not confirmed.
     awaited: Map<NodeId, Message>,
+    /// The size of the objects in the current batch, in bytes.
+    bytes: u64,
     throttle: Throttle,
     after: LogPosition,
     /// When to send the next batch, or the current one again.
@@ -106,6 +108,7 @@ impl Eventual {
             clocks.map(|partition| (partition, self.seen(partition), Bytes::new())).collect();
         self.handoff = Some(HandOff {
             clocks,
+            bytes: 0,
             throttle: Throttle::default(),
             since: moving.since,
             cursor: is_copying.then(|| OBJECTS.to_vec()),
@@ -129,6 +132,7 @@ impl Eventual {
                 if handoff.awaited.is_empty() {
                     handoff.token = self.new_token();
                     handoff.read_failed = false;
+                    handoff.bytes = 0;
                     match handoff.cursor.take() {
                         Some(cursor) => self.next_objects(env, &mut handoff, cursor),
                         None => self.next_clock(env, &mut handoff),
@@ -192,7 +196,12 @@ impl Eventual {
             let mut changes = Changes::default();
             for (key, object) in &mine {
                 // A value that a later write has replaced stays until that write arrives.
-                let is_listed = |dot| theirs.get(key).is_some_and(|theirs| theirs.knows(dot));
+                let is_listed = |dot| {
+                    theirs.get(key).is_some_and(|theirs| {
+                        theirs.knows(dot)
+                            && theirs.siblings().any(|(held, _)| held == dot || !object.knows(held))
+                    })
+                };
                 if let Cow::Owned(rest) =
                     object.without(|dot| their_seen.covers(dot) && !is_listed(dot))
                 {
@@ -267,6 +276,7 @@ impl Eventual {
             }
         }
         handoff.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
+        handoff.bytes = bytes;
         let (token, epoch) = (handoff.token, handoff.since);
         for (owner, objects) in batches {
             handoff.awaited.insert(owner, Message::HandOff { token, epoch, objects });
@@ -307,7 +317,11 @@ impl Eventual {
     fn send_batch<D: Disk>(&mut self, env: &mut Env<'_, D>, handoff: &mut HandOff) {
         // If nobody has to confirm anything, continue at once, unless the objects cannot be read now.
         let is_immediate = handoff.awaited.is_empty() && !handoff.read_failed;
-        let pause = if is_immediate { Micros(0) } else { RESEND };
+        let pause = if is_immediate {
+            Micros(0)
+        } else {
+            Micros(RESEND.0 * (1 + handoff.bytes / BATCH_BYTES).min(60))
+        };
         handoff.next_send_at = env.now.mono + pause;
         for (&node, message) in &handoff.awaited {
             if !handoff.sent.contains_key(&node) {

@@ -65,7 +65,7 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Whether the key has other values than before, and not just other metadata.
+    /// Whether the key has different values, and not just different metadata.
     pub(super) fn affects_values(&self) -> bool {
         self.before.hash != self.after.hash
     }

@@ -359,6 +359,13 @@ impl Operation {
         }
     }
 
+    /// Whether a stand-in may coordinate this write. It cannot find out what a delete without a context must remove.
+    pub(super) fn allows_stand_in_as_coordinator(&self) -> bool {
+        let needs_owner =
+            |write: &KeyWrite| write.value.is_none() && write.basis == Basis::ReadFirst;
+        self.sloppy && !self.intent.writes().iter().any(needs_owner)
+    }
+
     /// Whether the operation reads only to find out what a write replaces.
     pub(super) fn prepares_write(&self) -> bool {
         matches!(self.intent, Intent::Write(_)) || matches!(self.origin, Origin::Batch { .. })

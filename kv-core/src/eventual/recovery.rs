@@ -233,6 +233,7 @@ impl Eventual {
         if let Some(seen) = seen {
             self.clocks.confirm(partition, seen, at);
         }
+        self.feed.interrupt();
         env.store.mark_repaired(start, end);
         self.trees.rebuild(partition);
         env.out.event(EventKind::Recovered { partition, objects: objects.len() as u64 });

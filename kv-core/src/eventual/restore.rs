@@ -127,6 +127,7 @@ impl Eventual {
         self.leases.renew(partition, &mut changes.batch);
         env.out.event(EventKind::Repaired { replica: self.me, key: hash::of(key) });
         let at = self.write_objects(env, &changes)?;
+        self.feed.push(key, env.now.mono);
         self.clocks.forget(partition);
         self.leases.confirm_renewal(partition);
         self.trees.rebuild(partition);

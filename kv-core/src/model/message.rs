@@ -403,7 +403,6 @@ impl Message {
             Self::Store { .. }
                 | Self::StoreBatch { .. }
                 | Self::Fetched { .. }
-                | Self::Forward { .. }
                 | Self::HandOff { .. }
                 | Self::Scanning(_)
         )

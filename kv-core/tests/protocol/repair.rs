@@ -247,6 +247,7 @@ fn stand_ins_accept_writes_while_all_owners_are_down() {
         (0..7).partition(|index| net.node(*index).owns(b"k"));
     owners.iter().for_each(|index| net.crash(*index));
     assert!(net.ask(others[0], get("k")).is_err(), "stand-ins cannot tell that a key is absent");
+    assert!(net.ask(others[0], delete("k")).is_err(), "nor what a delete must remove");
     for index in &others {
         let Ok(Reply::Written { receipt, .. }) = net.ask(*index, put("k", "v")) else {
             panic!("no write through {index}")

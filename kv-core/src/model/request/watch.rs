@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::collections::Map;
+use crate::collections::{Map, Set};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
@@ -52,7 +52,7 @@ pub struct FeedPosition {
     pub changes: u64,
 }
 
-/// How far a client has followed the feed of each member, and whether it has met a gap there.
+/// How far a client has followed the feed of each member, and whether it has found a gap there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor(Map<NodeId, (FeedPosition, bool)>);
 
@@ -70,12 +70,17 @@ impl Cursor {
         *gap |= answer.gap;
     }
 
-    /// Whether no change can have been missed: each partition has an owner without a gap.
+    /// Whether no change can have been missed: each partition has an owner without a gap. An owner that does
+    /// not answer cannot make up for the gaps of others.
     #[must_use]
-    pub fn is_complete(&self, layout: &Layout) -> bool {
+    pub fn is_complete(&self, layout: &Layout, silent: &Set<NodeId>) -> bool {
         let has_no_gap = |owner: &NodeId| self.0.get(owner).is_some_and(|(_, gap)| !gap);
         let mut partitions = (0..layout.ring.partitions()).map(PartitionId);
-        partitions.all(|partition| layout.owners(partition).iter().any(has_no_gap))
+        partitions.all(|partition| {
+            let owners = layout.owners(partition);
+            owners.iter().all(has_no_gap)
+                || owners.iter().any(|owner| has_no_gap(owner) && !silent.contains(owner))
+        })
     }
 
     /// Encodes the cursor as text for clients.

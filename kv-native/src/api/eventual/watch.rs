@@ -4,7 +4,7 @@
 //! are then read, so an event shows what any client would read at that moment. Changes that follow each other
 //! closely may appear as one event. An event may also be repeated, for example after the client has reconnected.
 //!
-//! A member is asked again only when its events were taken, so a slow client costs one answer per member.
+//! A member is asked again only once its events have been sent, so a slow client costs one answer per member.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, stream};
+use kv_core::collections::Set;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
@@ -80,6 +81,7 @@ async fn watch(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failu
         prefix,
         cursor: Cursor::default(),
         asked: BTreeSet::new(),
+        silent: Set::new(),
         requests: FuturesUnordered::new(),
         current: None,
         sent: BTreeMap::new(),
@@ -114,6 +116,8 @@ struct Watch {
     cursor: Cursor,
     /// The members with an open request.
     asked: BTreeSet<NodeId>,
+    /// The members whose last request has failed.
+    silent: Set<NodeId>,
     /// The open requests. Dropping them cancels them.
     requests: FuturesUnordered<BoxFuture<'static, Answered>>,
     /// The answer whose keys are being read.
@@ -133,7 +137,9 @@ impl Watch {
         for (member, answer) in join_all(self.members().into_iter().map(ask)).await {
             match answer {
                 Ok(Reply::Changed(changed)) => self.cursor.advance(member, &changed),
-                Ok(_) | Err(RequestError::Unavailable(_)) => {}
+                Ok(_) | Err(RequestError::Unavailable(_)) => {
+                    self.silent.insert(member);
+                }
                 Err(error) => return Err(failure(error)),
             }
         }
@@ -166,11 +172,7 @@ impl Watch {
             };
             if changed.keys.is_empty() {
                 self.cursor.advance(member, &changed);
-                return if changed.gap && !self.is_complete() {
-                    Err(MISSED.into())
-                } else {
-                    Ok(self.position())
-                };
+                return if !self.is_complete() { Err(MISSED.into()) } else { Ok(self.position()) };
             }
             let rest = changed.keys.split_off(changed.keys.len().min(READS));
             self.read(std::mem::replace(&mut changed.keys, rest)).await?;
@@ -203,11 +205,14 @@ impl Watch {
             Some(answered) = self.requests.next() => answered,
         };
         self.asked.remove(&member);
+        self.silent.remove(&member);
         match answer {
             Ok(Reply::Changed(changed)) => self.current = Some((member, changed)),
             Err(error @ RequestError::Denied(_)) => return Err(error.to_string()),
             // The other owners of its keys report the same changes.
-            Ok(_) | Err(_) => {}
+            Ok(_) | Err(_) => {
+                self.silent.insert(member);
+            }
         }
         Ok(())
     }
@@ -264,7 +269,7 @@ impl Watch {
             .status()
             .layout
             .as_ref()
-            .is_some_and(|layout| self.cursor.is_complete(layout))
+            .is_some_and(|layout| self.cursor.is_complete(layout, &self.silent))
     }
 
     /// An empty event with the cursor as its id.
