@@ -15,7 +15,7 @@ use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -52,8 +52,12 @@ pub(crate) fn run(args: &NodeArgs) -> Result<(), Exit> {
 
 /// The threads that serve connections.
 pub(crate) fn runtime() -> Result<Runtime, Exit> {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(serving_threads())
+    let threads = serving_threads();
+    // A single thread is faster with the scheduler that never hands tasks to other threads.
+    let mut builder =
+        if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    builder
+        .worker_threads(threads)
         .enable_all()
         .build()
         .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))
