@@ -306,7 +306,9 @@ impl Eventual {
         message: AntiEntropy,
     ) {
         self.record_traffic(env, &message);
-        let after = if is_injected(Bug::ComparedDuringWrite) { LogPosition::START } else { after };
+        if is_injected(Bug::ComparedDuringWrite) {
+            return env.out.send_unordered(to, LogPosition::START, Message::AntiEntropy(message));
+        }
         env.out.send(to, about, after, Message::AntiEntropy(message));
     }
 
