@@ -22,8 +22,9 @@
   let revealed = $state('');
   const scene = $derived(runner.scene);
   const title = $derived(scene?.text.title ?? 'Lessons');
-  const why = $derived(scene?.picture.clients.findLast((client) => client.why)?.why);
-  const reason = $derived(runner.isExplaining ? why : undefined);
+  /** A client whose answer calls for an explanation. */
+  const puzzled = $derived(scene?.picture.clients.findLast((client) => client.why));
+  const reason = $derived(runner.isExplaining ? puzzled?.why : undefined);
 
   onMount(() => {
     let isVisible = false;
@@ -88,8 +89,10 @@
         <Stage {runner} {scene} causes={reason?.nodes} />
         <p class="sentence">
           <span role="status">{runner.refusal || (reason ?? scene).sentence}</span>
-          {#if why}
-            <button class="link" onclick={() => (runner.isExplaining = !reason)}>{reason ? 'Hide' : 'Why?'}</button>
+          {#if puzzled}
+            <button class="link" onclick={() => (runner.isExplaining = !reason)}>
+              {reason ? 'Hide' : `Why “${puzzled.told?.text}”?`}
+            </button>
           {/if}
         </p>
         {#if scene.picture.sliders && mode === 'page'}<Sliders {runner} sliders={scene.picture.sliders} />{/if}
