@@ -26,7 +26,7 @@ const reaches = (page, phase) => expect(page.locator('.lessons[data-live=true]')
 /** Starts the step by keyboard, and skips to its result. */
 async function finish(page) {
   await page.locator('.main').press('Enter');
-  await reaches(page, 'playing');
+  await expect(page.locator('.lessons')).not.toHaveAttribute('data-phase', 'asking');
   // On a busy machine the step may end by itself first, and another press would leave it.
   await page.locator('.main').evaluate((main) => main.matches('.quiet') && main.click());
   await reaches(page, 'done');
@@ -76,7 +76,7 @@ test('the first screen stands before the core has loaded, and then moves by itse
   await expect(button(page, /has milk/)).toHaveCount(3);
   await expect(page.locator('.lessons')).toHaveAttribute('data-live', 'false');
   release();
-  await expect(sentence(page)).toContainText('The phone got “milk”');
+  await expect(sentence(page)).toContainText(/The phone got .*“milk”/);
 });
 
 test('servers, cables and sliders can be used on the first screen, and Replay undoes that', async ({ page, open }) => {

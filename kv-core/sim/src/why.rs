@@ -172,7 +172,7 @@ fn listed(texts: &[String]) -> String {
     }
 }
 
-fn names(nodes: &[u16]) -> String {
+pub(crate) fn names(nodes: &[u16]) -> String {
     listed(&nodes.iter().copied().map(name).collect::<Vec<_>>())
 }
 

@@ -67,7 +67,7 @@
   {#if isPage}
     <div class="action"><MainButton {runner} {text} /></div>
     {#if runner.index === 0 && !isDone}
-      <p class="small">Or click any server or cable to break it. These servers run the same code as real ones.</p>
+      <p class="small">Or click any server or cable to break it. The next lessons explain the sliders.</p>
     {/if}
   {/if}
 </article>

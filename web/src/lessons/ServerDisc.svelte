@@ -31,9 +31,10 @@
   const top = $derived(radius * (chips.length > 1 ? -0.34 : -0.08));
 </script>
 
-<g class="server {server.state}" class:leads={server.leads} {...pressable(`${label}. ${ACTIONS[server.state]}`, press)}>
+<circle class="halo" class:target={isTarget} r={radius + 9} {...pressable(`${label}. ${ACTIONS[server.state]}`, press)}>
   <title>{ACTIONS[server.state]}</title>
-  <circle class="halo" class:target={isTarget} r={radius + 9} />
+</circle>
+<g class="server {server.state}" class:leads={server.leads} aria-hidden="true">
   <circle class="disc" r={radius} />
   {#if server.timer !== undefined}
     <circle class="timer" r={radius + 9} pathLength="1000" stroke-dasharray="{server.timer} 1000" />
@@ -52,6 +53,9 @@
 </g>
 
 <style>
+  .server {
+    pointer-events: none;
+  }
   .disc {
     fill: var(--card);
     stroke: var(--ink);

@@ -25,7 +25,7 @@
   const zoom = $derived(runner.mode === 'present' ? 1.3 : 1);
   const layout = $derived(layOut({ x: width || 900, y: height || 600 }, count, [...homes].map(Number), zoom));
   const radius = $derived(layout.radius);
-  const cables = $derived(layout.servers.flatMap((_, b) => Array.from({ length: b }, (_, a) => [a, b] as const)));
+  const cables = $derived(layout.servers.flatMap((_, b) => Array.from({ length: b }, (_, a) => cable(a, b))));
 
   const name = (node: number) => `n${node + 1}`;
   const place = (node: number) => layout.servers[node]!;
@@ -34,6 +34,13 @@
   const hull = (nodes: number[]) => `M${nodes.map((node) => `${place(node).x} ${place(node).y}`).join('L')}z`;
   /** With reduced motion, a message stands near its sender and then near its receiver. */
   const share = (progress: number) => (reducedMotion.current ? (progress < 500 ? 0.25 : 0.75) : progress / 1_000);
+
+  function cable(a: number, b: number) {
+    const [from, to] = [place(a), place(b)];
+    const angle = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
+    const transform = `translate(${(from.x + to.x) / 2} ${(from.y + to.y) / 2}) rotate(${angle})`;
+    return { a, b, half: distance(from, to) / 2 - radius, transform };
+  }
 
   function quorums(node: number): string {
     return (['written', 'read'] as const).filter((quorum) => picture[quorum].includes(node)).join(' + ');
@@ -72,20 +79,9 @@
         stroke-width={2 * radius + 30} />
     {/if}
 
-    {#each cables as [a, b] (`${a}-${b}`)}
-      {@const [from, to] = [place(a), place(b)]}
-      {@const half = distance(from, to) / 2 - radius}
-      {@const angle = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI}
+    {#each cables as { a, b, half, transform } (`${a}-${b}`)}
       {@const cut = isCut(a, b)}
-      {@const label = `${cut ? 'Repair' : 'Cut'} the cable between ${name(a)} and ${name(b)}`}
-      <g
-        class="cable"
-        class:cut
-        class:dim={isDim(a, b)}
-        transform="translate({(from.x + to.x) / 2} {(from.y + to.y) / 2}) rotate({angle})"
-        {...pressable(label, () => runner.act(`toggle ${name(a)} ${name(b)}`))}>
-        <title>{label}</title>
-        <rect class="halo" x={-half} y="-16" width={2 * half} height="32" rx="16" />
+      <g class:cut class:dim={isDim(a, b)} {transform}>
         <path class="wire" d={cut ? `M-14 0H${-half}M14 0H${half}` : `M${-half} 0H${half}`} />
         {#if cut}<path class="bars" d="M-7-16v32M7-16v32" />{/if}
       </g>
@@ -100,9 +96,13 @@
       {@const ends = [0, 1].map((end) => between(seat, CLIENT_RADIUS, place(client.node), radius, end))}
       <polyline class="wire" class:dim={isDim(client.node)} points={ends.map(({ x, y }) => `${x},${y}`).join(' ')} />
       <g class="client" class:dim={isDim(client.node)} transform="translate({seat.x} {seat.y})">
-        <g {...pressable(`${label}. Read now`, () => runner.act(`${client.name}: look`))}>
+        <circle
+          class="halo"
+          r={CLIENT_RADIUS + 7}
+          {...pressable(`${label}. Read now`, () => runner.act(`${client.name}: look`))}>
           <title>Read now</title>
-          <circle class="halo" r={CLIENT_RADIUS + 7} />
+        </circle>
+        <g pointer-events="none" aria-hidden="true">
           <circle r={CLIENT_RADIUS} fill="var(--ink)" />
           <text fill="var(--ground)" font-size={Math.min(21, 128 / client.name.length)}>{client.name}</text>
         </g>
@@ -123,6 +123,22 @@
           isTarget={node === scene.text.target}
           press={() => pressServer(node, server)} />
       </g>
+    {/each}
+
+    <!-- Cables are drawn below the servers, but the keyboard reaches them afterwards. -->
+    {#each cables as { a, b, half, transform } (`${a}-${b}`)}
+      {@const label = `${isCut(a, b) ? 'Repair' : 'Cut'} the cable between ${name(a)} and ${name(b)}`}
+      <rect
+        class="halo"
+        x={-half}
+        y="-16"
+        width={2 * half}
+        height="32"
+        rx="16"
+        {transform}
+        {...pressable(label, () => runner.act(`toggle ${name(a)} ${name(b)}`))}>
+        <title>{label}</title>
+      </rect>
     {/each}
 
     {#if picture.buckets.length > 0}
@@ -177,11 +193,12 @@
     stroke-width: 4;
   }
   @media (hover: hover) {
-    svg :global(:hover > .halo) {
-      fill: var(--line);
+    svg :global(.halo:hover) {
+      fill: var(--wire);
+      fill-opacity: 0.25;
     }
   }
-  svg :global([role='button']:focus-visible > .halo) {
+  svg :global(.halo:focus-visible) {
     stroke: var(--new);
     animation: none;
   }

@@ -25,7 +25,7 @@
   const pace = $derived.by(() => {
     const factor = (scene.pace * FRAMES_PER_SECOND) / 1e6;
     if (!runner.isLive) return 'starting…';
-    if (!isRunning) return 'time stands still';
+    if (!isRunning) return runner.isPaused ? 'paused' : 'waiting for you';
     return factor < 0.9 ? 'slow motion' : factor > 1.5 ? `${Math.round(factor)} × as fast` : 'real time';
   });
 

@@ -70,7 +70,9 @@ impl Attack {
                 self.survived + 1,
                 count(shrinking.best().schedule.actions.len() as u64, "action")
             ),
-            None => format!("The store has survived {} of {} attacks.", self.survived, self.runs),
+            None => {
+                format!("The database has survived {} of {} attacks.", self.survived, self.runs)
+            }
         }
     }
 }

@@ -12,7 +12,7 @@ use kv_core::model::request::strong::StrongReply;
 
 use super::scene::{Device, Reason, Tone, Word};
 use super::stage::Stage;
-use super::story::{list, span};
+use super::story::span;
 use super::words::{joined, text};
 use crate::action::command::name;
 use crate::action::{Action, ClientOperation};
@@ -245,7 +245,7 @@ impl Stage {
         let quorum: Vec<u16> = (0..self.world.nodes())
             .filter(|node| confirmed.contains(&self.world.node_id(*node)))
             .collect();
-        let (told, nodes) = (&word.text, list(&quorum));
+        let (told, nodes) = (&word.text, why::names(&quorum));
         let source = if quorum.is_empty() { name(record.node) } else { nodes.clone() };
         let sentence = match outcome {
             Err(RequestError::Unknown(_)) => {
@@ -262,6 +262,9 @@ impl Stage {
             }
             Ok(_) if writes && !quorum.is_empty() => {
                 format!("{client} was told “{told}” once {nodes} had it on disk.")
+            }
+            Ok(_) if quorum.len() > 1 => {
+                format!("{nodes} answered. {client} got the newest of their answers: “{told}”.")
             }
             Ok(_) => format!("{client} got “{told}” from {source}."),
         };

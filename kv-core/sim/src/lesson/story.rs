@@ -13,6 +13,7 @@ use super::stage::{Extra, Stage};
 use super::words::joined;
 use crate::action::Action;
 use crate::action::command::name;
+use crate::why;
 use crate::world::TraceEntry;
 
 /// The most marks that are kept.
@@ -70,7 +71,11 @@ impl Stage {
             }
         }
         let clauses = groups.iter().map(|(what, nodes)| {
-            format!("{} {} {what}", list(nodes), if nodes.len() == 1 { "has" } else { "have" })
+            format!(
+                "{} {} {what}",
+                why::names(nodes),
+                if nodes.len() == 1 { "has" } else { "have" }
+            )
         });
         let all = clauses.reduce(|all, next| format!("{all}; {next}"));
         all.map_or_else(String::new, |all| all + ".")
@@ -172,15 +177,6 @@ pub(super) fn of_action(action: &Action) -> Option<(String, String)> {
         Action::Heal => ("cables repaired".into(), "All cables were repaired.".into()),
         _ => return None,
     })
-}
-
-/// Nodes as in "n1, n2 and n3".
-pub(super) fn list(nodes: &[u16]) -> String {
-    let names: Vec<String> = nodes.iter().copied().map(name).collect();
-    match names.split_last() {
-        Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        _ => names.concat(),
-    }
 }
 
 pub(super) fn count(number: u64, noun: &str) -> String {

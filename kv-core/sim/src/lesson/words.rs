@@ -50,6 +50,8 @@ struct Question {
     /// For an entry of a Raft log, its index.
     token: Token,
     key: Bytes,
+    /// A write and the read with which it begins have the same token.
+    is_read: bool,
 }
 
 impl Messages {
@@ -254,7 +256,10 @@ impl Labeller<'_> {
         if !self.stage.shows(key) || (is_repeated && self.info.lost) {
             return None;
         }
-        questions.insert(0, Question { link, token, key: key.clone() });
+        questions.insert(
+            0,
+            Question { link, token, key: key.clone(), is_read: self.info.kind == "fetch" },
+        );
         questions.truncate(QUESTIONS_MAX);
         Some(())
     }
@@ -262,7 +267,8 @@ impl Labeller<'_> {
     /// The key of the question that this message answers, if that was shown.
     fn answer(&mut self, token: Token) -> Option<Bytes> {
         let (link, questions) = ((self.info.to, self.info.from), &mut self.messages.questions);
-        let index = questions.iter().position(|it| (it.link, it.token) == (link, token))?;
+        let wanted = (link, token, self.info.kind == "fetched");
+        let index = questions.iter().position(|it| (it.link, it.token, it.is_read) == wanted)?;
         Some(questions.remove(index).key)
     }
 }
