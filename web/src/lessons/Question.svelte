@@ -36,7 +36,7 @@
   {#if isPage || (!isDone && (runner.mode === 'embed' || !text.question))}
     {#each text.introduction as paragraph, index (index)}<p>{@render rich(paragraph)}</p>{/each}
   {/if}
-  {#if text.question && (isPage || !isDone)}<p class="ask">{@render rich(text.question)}</p>{/if}
+  {#if text.question}<p class="ask">{@render rich(text.question)}</p>{/if}
   {#if text.question && showsChoices}
     <div class="choices" role="group" aria-label="Your guess">
       {#each text.choices as choice, index (index)}
@@ -58,7 +58,7 @@
             Watch it without your changes
           </button>
         </p>
-      {:else if isPage}
+      {:else if runner.mode !== 'present'}
         {#each text.explanation as paragraph, index (index)}<p>{@render rich(paragraph)}</p>{/each}
       {/if}
       <p class="takeaway">{@render rich(text.takeaway)}</p>
