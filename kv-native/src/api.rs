@@ -8,6 +8,7 @@ mod auth;
 mod batch;
 mod body;
 mod caller;
+mod causal;
 mod config;
 mod dkv;
 mod docs;
@@ -38,12 +39,14 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, any, get, on};
 use tokio::sync::watch;
 
+use crate::config::CausalConfig;
 use crate::connections::{self, Connections};
 use crate::driver::Handle;
 use crate::log::AuditLog;
 use crate::secure::Security;
 use crate::transport::{self, Transport};
 pub(crate) use answer::{Failure, Style};
+pub(crate) use causal::choose_first_shards;
 pub(crate) use dkv::is_grpc;
 pub(crate) use eventual::{CONTEXT, TTL};
 pub(crate) use guard::Guarded;
@@ -70,6 +73,8 @@ pub(crate) struct App {
     pub(crate) own_addresses: Arc<Vec<String>>,
     /// Other host names by which browsers reach the node.
     pub(crate) hosts: Arc<Vec<String>>,
+    /// The options of the causal API.
+    pub(crate) causal: Arc<CausalConfig>,
     /// Whether the node is stopping. This ends answers that would otherwise continue, such as watches.
     pub(crate) stopping: watch::Receiver<bool>,
 }
@@ -113,6 +118,7 @@ fn all_parts() -> Api {
         config::register,
         eventual::register,
         strong::register,
+        causal::register,
         status::register,
         ready::register,
         shards::register,

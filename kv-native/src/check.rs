@@ -7,7 +7,7 @@ mod input;
 use std::path::Path;
 
 use kv_sim::checker::linearizability::{self, Bounds};
-use kv_sim::checker::{Operation, Verdict, Violation, overlapping, sessions};
+use kv_sim::checker::{Operation, Verdict, Violation, causal, overlapping, sessions};
 
 use crate::cli::{CheckModel, Exit, output};
 use crate::table::Table;
@@ -18,6 +18,7 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     let (order, sessions) = match model {
         CheckModel::Linearizable => (true, false),
         CheckModel::Session => (false, true),
+        CheckModel::Causal => (false, false),
         CheckModel::All => (true, true),
     };
     if sessions && let Some((first, second)) = overlapping(&history) {
@@ -32,6 +33,9 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     }
     if sessions {
         checked.push(("session guarantees", sessions::check(&history)));
+    }
+    if let CheckModel::Causal = model {
+        checked.push(("causal", causal::check(&history)));
     }
     output(report(&history, &checked).as_bytes())?;
     end(checked.into_iter().map(|(_, verdict)| verdict).fold(Verdict::Holds, Verdict::and))

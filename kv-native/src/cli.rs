@@ -165,7 +165,9 @@ pub(crate) enum CheckModel {
     Linearizable,
     /// No client sees a state older than what it has already read or written
     Session,
-    /// Both models
+    /// No client sees an effect without its cause, across all keys
+    Causal,
+    /// Both linearizable and session
     All,
 }
 
@@ -327,7 +329,7 @@ pub(crate) struct AtArgs {
 pub(crate) struct KeyArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
-    /// Keyspace: eventual or strong
+    /// Keyspace: eventual, causal or strong
     #[arg(long, env = "KV_KEYSPACE", default_value = "eventual")]
     pub(crate) keyspace: String,
     /// Number of replicas that must answer (get) or have the write on disk (put, delete)
@@ -336,6 +338,10 @@ pub(crate) struct KeyArgs {
     /// Longest time to wait for the answer
     #[arg(long, value_name = "MILLISECONDS")]
     pub(crate) timeout_ms: Option<u64>,
+    /// File that remembers what you have seen, so that no node shows you less; it is created and updated
+    /// (causal only)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) context: Option<PathBuf>,
     /// Print details of how the request was carried out to standard error
     #[arg(long)]
     pub(crate) receipt: bool,
@@ -363,7 +369,7 @@ pub(crate) struct PutArgs {
 pub(crate) struct ScanArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
-    /// Keyspace: eventual or strong
+    /// Keyspace: eventual, causal or strong
     #[arg(long, env = "KV_KEYSPACE", default_value = "eventual")]
     pub(crate) keyspace: String,
     /// Read from any replica, which may return stale values (strong only)

@@ -19,6 +19,7 @@ use members::until_complete;
 pub(crate) use scan::scan;
 pub(crate) use watch::watch;
 
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read};
 
 use base64::Engine;
@@ -30,9 +31,6 @@ use self::node::{Answer, Node};
 use crate::cli::{AtArgs, Exit, KeyArgs, PutArgs, output, say};
 use crate::table::{Table, format_bytes};
 
-/// The name of the linearizable keyspace.
-const STRONG: &str = "strong";
-
 /// Runs `kv get`.
 pub(crate) fn get(args: &KeyArgs, stale: bool) -> Result<(), Exit> {
     let node = Node::from_args(&args.at)?;
@@ -40,8 +38,7 @@ pub(crate) fn get(args: &KeyArgs, stale: bool) -> Result<(), Exit> {
     if stale {
         url.push_str("&read=stale");
     }
-    let answer = node.call("GET", &url, None, &[])?;
-    print_receipt(args, &answer);
+    let answer = call_key(&node, args, "GET", &url, None, Vec::new())?;
     match answer.status {
         StatusCode::OK => {
             output(&answer.body)?;
@@ -105,9 +102,36 @@ fn write(
 ) -> Result<(), Exit> {
     let node = Node::from_args(&args.at)?;
     let url = node.key_url(args, "w") + query;
-    let answer = node.call(method, &url, value, &headers)?;
-    print_receipt(args, &answer);
+    let answer = call_key(&node, args, method, &url, value, headers)?;
     if answer.status == StatusCode::OK { Ok(()) } else { Err(answer.failure()) }
+}
+
+/// Reads or writes a key. If there is a file for the context, sends its content and stores the new one.
+fn call_key(
+    node: &Node,
+    args: &KeyArgs,
+    method: &str,
+    url: &str,
+    value: Option<&[u8]>,
+    mut headers: Vec<Header>,
+) -> Result<Answer, Exit> {
+    let unusable =
+        |error: io::Error| Exit::misuse(format!("the file of --context cannot be used: {error}"));
+    if let Some(path) = &args.context {
+        if args.keyspace != "causal" {
+            return Err(Exit::misuse("--context needs --keyspace causal; nothing was changed"));
+        }
+        let file = File::options().read(true).append(true).create(true).open(path);
+        let context = file.and_then(io::read_to_string).map_err(unusable)?;
+        headers.push(("kv-context", context.trim().to_owned()));
+    }
+    let answer = node.call(method, url, value, &headers)?;
+    print_receipt(args, &answer);
+    if let (Some(path), Some(context)) = (&args.context, &answer.context) {
+        fs::write(path, context)
+            .map_err(|error| unusable(error).also("the request was carried out"))?;
+    }
+    Ok(answer)
 }
 
 /// Runs `kv settings`.

@@ -8,10 +8,14 @@
 //! in the working directory, so nodes on different ports never clash.
 
 mod access;
+mod causal;
 mod limits;
 
 pub use access::{Access, AccessArgs, ClientArgs};
+pub use causal::{CausalArgs, CausalConfig, ShardFormat};
 pub use limits::LimitArgs;
+
+use crate::secure::Reach;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,7 +36,7 @@ struct Alias {
 }
 
 /// The variables of other programs that `kv` reads.
-const ALIASES: [Alias; 7] = [
+const ALIASES: [Alias; 11] = [
     Alias { variable: "PORT", option: "listen", value: any_address },
     Alias { variable: "DKV_NODE_ID", option: "name", value: unchanged },
     Alias { variable: "DKV_RPC_PORT", option: "listen", value: any_address },
@@ -41,6 +45,10 @@ const ALIASES: [Alias; 7] = [
     Alias { variable: "DKV_DB_PATH", option: "data", value: unchanged },
     Alias { variable: "DKV_CLUSTER", option: "cluster", value: unchanged },
     Alias { variable: "DKV_LOG_LEVEL", option: "log", value: log_level },
+    Alias { variable: "SOCKET_ADDRESS", option: "advertise", value: causal::address },
+    Alias { variable: "VIEW", option: "view", value: causal::view },
+    Alias { variable: "SHARD_COUNT", option: "causal shards", value: causal::shard_count },
+    Alias { variable: "SHARD_FORMAT", option: "shard format", value: causal::shard_format },
 ];
 
 fn unchanged(value: &str) -> Result<String, &'static str> {
@@ -93,6 +101,9 @@ pub struct NodeArgs {
     /// Number of shards of the strong keyspace, if this node founds a cluster; fixed from then on
     #[arg(long, env = "KV_SHARDS", value_name = "N", default_value_t = 1)]
     pub shards: u32,
+    /// The first shards of the `causal` keyspace, and the format of its API.
+    #[command(flatten)]
+    pub causal: CausalArgs,
     /// Size of this machine compared with the others: with 2, the node stores twice as many keys of the
     /// eventual keyspace as with 1
     #[arg(
@@ -136,6 +147,8 @@ pub struct NodeConfig {
     pub founding: Founding,
     /// The number of shards of the `strong` keyspace, if this node founds a cluster.
     pub shards: u32,
+    /// The first shards of the `causal` keyspace, and the format of its API.
+    pub causal: CausalConfig,
     /// The node's weight and zone.
     pub placement: Placement,
     /// The addresses to dial until the node is a member.
@@ -212,6 +225,7 @@ impl NodeConfig {
             data,
             founding,
             shards,
+            causal: args.causal.resolved(&listed, &variable)?,
             placement,
             seeds,
             log,
@@ -239,6 +253,17 @@ fn with_aliases(
     if args.name.is_none() {
         args.name = alias("name", &variable)?;
     }
+    if args.advertise.is_none()
+        && let Some(own) = alias("advertise", &variable)?
+    {
+        // The node must listen there, too, even if its image names another port.
+        let Address { host, port } = Address::parse(&own).map_err(Misuse)?;
+        if !args.listen.iter().any(|listen| listen.ends_with(&format!(":{port}"))) {
+            let is_local = Reach::of_host(&host) == Reach::Loopback;
+            args.listen.push(if is_local { own.clone() } else { format!("0.0.0.0:{port}") });
+        }
+        args.advertise = Some(own);
+    }
     if args.data.is_none() {
         args.data = alias("data", &variable)?.map(PathBuf::from);
     }
@@ -246,7 +271,7 @@ fn with_aliases(
         args.log = alias("log", &variable)?;
     }
     if args.cluster.is_empty() && args.join.is_empty() {
-        let cluster = alias("cluster", &variable)?;
+        let cluster = alias("cluster", &variable)?.or(alias("view", &variable)?);
         args.cluster.extend(cluster.iter().flat_map(|list| list.split(',')).map(String::from));
     }
     Ok(args)
@@ -309,7 +334,8 @@ fn own_entry(
         Some(name) => {
             format!("this node, {name}, is not in the cluster list; add {name}@HOST:PORT")
         }
-        None => "no entry in the cluster list has this address; choose one with --name".into(),
+        None => "no entry in the cluster list has this address; add it, or choose one with --name"
+            .into(),
     };
     found.cloned().map(Some).ok_or_else(|| Misuse(missing()))
 }

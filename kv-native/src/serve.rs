@@ -145,8 +145,10 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         audit_log,
         own_addresses: Arc::new(setup.own_addresses),
         hosts: Arc::new(config.access.hosts),
+        causal: Arc::new(config.causal),
         stopping,
     };
+    tokio::spawn(api::choose_first_shards(app.clone()));
     let servers = Servers::start(listeners, &api::router(app), &close);
 
     tokio::select! {

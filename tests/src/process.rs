@@ -355,7 +355,8 @@ pub fn command<S: AsRef<str>>(arguments: &[S]) -> Command {
 fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars() {
-        if name.starts_with("KV_") || name.starts_with("DKV_") || name == "PORT" {
+        let aliases = ["PORT", "SOCKET_ADDRESS", "VIEW", "SHARD_COUNT", "SHARD_FORMAT"];
+        if name.starts_with("KV_") || name.starts_with("DKV_") || aliases.contains(&name.as_str()) {
             command.env_remove(name);
         }
     }

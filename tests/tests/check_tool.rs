@@ -236,3 +236,43 @@ fn too_long_histories_are_refused() {
     assert_eq!(code, Some(2));
     assert!(errors.starts_with("kv: line 1000001: a history can have at most 1000000"), "{errors}");
 }
+
+/// A history of steps such as `1w:x=a` (client 1 writes a to x), `2r:x=` (client 2 finds nothing) and `1d:x=`. The
+/// outcome of `1u:x=a` is unknown, and `1f:x=a` has failed.
+fn steps(steps: &str) -> String {
+    let step = |(time, step): (u64, &str)| {
+        let (kind, outcome) = match &step[1..2] {
+            "r" => ("read", "ok"),
+            "d" => ("delete", "ok"),
+            "u" => ("write", "unknown"),
+            "f" => ("write", "failed"),
+            _ => ("write", "ok"),
+        };
+        let value = if step.len() > 5 { format!("{:?}", &step[5..]) } else { "null".into() };
+        let line =
+            line(step[..1].parse().unwrap(), kind, &value, (2 * time, 2 * time + 1), outcome);
+        line.replace("\"k\"", &format!("{:?}", &step[3..4]))
+    };
+    (0..).zip(steps.split(' ')).map(step).collect()
+}
+
+#[test]
+fn the_causal_model_follows_dependencies_across_keys_and_clients() {
+    for (history, code, words) in [
+        ("1w:x=a 1w:x=b 2r:x= 2r:x=a 2r:x=b", 0, ""),
+        ("1w:x=a 2w:y=b 3r:x=a 3r:y= 4r:y=b 4r:x=", 0, ""),
+        ("1w:x=a 2d:x= 1r:x=", 0, ""),
+        ("1u:x=a 1w:y=b 2r:y=b 2r:x= 2r:x=a", 0, ""),
+        ("1w:x=a 1r:x=", 1, "read your writes"),
+        ("1d:x= 1w:x=a 1r:x=", 1, "read your writes"),
+        ("1w:x=a 1w:x=b 2r:x=b 2r:x=a", 1, "monotonic reads"),
+        ("1w:x=a 1w:y=b 2r:y=b 2r:x=", 1, "monotonic writes"),
+        ("1w:x=a 2r:x=a 2w:y=b 3r:y=b 3w:z=c 4r:z=c 4r:x=", 1, "writes follow reads"),
+        ("1w:x=a 2w:x=b 1r:x=b 2r:x=a", 1, "convergence"),
+        ("1f:x=a 2r:x=a", 1, "failed writes have no effect"),
+        ("1w:x=a 2w:x=a", 3, "twice"),
+    ] {
+        let (found, _, message) = check(&["--model", "causal"], &steps(history));
+        assert!(found == Some(code) && message.contains(words), "{history}: {found:?} {message}");
+    }
+}

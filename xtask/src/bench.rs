@@ -12,6 +12,15 @@ use crate::{shell, test, workspace};
 /// The available benchmarks.
 #[derive(Subcommand)]
 pub(crate) enum Bench {
+    /// The causal keyspace compared with the other two, on three nodes, and the size of its contexts.
+    Causal {
+        /// Take only about a minute, instead of six.
+        #[arg(long)]
+        quick: bool,
+        /// More options of the benchmark; `-- --help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// The eventual keyspace compared with etcd and Redis, with three nodes each on this machine.
     Eventual {
         /// Take only about two minutes, instead of 20.
@@ -60,6 +69,7 @@ pub(crate) enum Bench {
 /// Builds and runs a benchmark.
 pub(crate) fn run(what: Bench) -> Result<()> {
     match what {
+        Bench::Causal { quick, options } => clusters("causal", quick, &options),
         Bench::Eventual { quick, options } => clusters("eventual", quick, &options),
         Bench::Page => {
             setup::check_node()?;

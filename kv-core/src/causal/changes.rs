@@ -30,7 +30,7 @@ impl Causal {
         count: u32,
         timeout: Micros,
     ) {
-        let nodes = env.layout.view(&|node| env.reachable.contains(&node));
+        let nodes = env.layout.view(env.reachable);
         if (1..=nodes.len() / SHARD_NODES_MIN).contains(&(count as usize)) {
             let shards = env.layout.causal.divide(&nodes, count as usize);
             self.request_change(env, id, ShardingChange::Assign(shards), timeout);

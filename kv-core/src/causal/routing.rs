@@ -8,12 +8,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Causal, Env, OPERATIONS_MAX, send};
-use crate::model::causality::partition_of;
+use crate::model::causality::{PARTITIONS, partition_of};
 use crate::model::error::RequestError;
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::causal::CausalMessage;
-use crate::model::request::causal::{Access, CausalFailure, CausalRequest};
+use crate::model::request::causal::{Access, CausalFailure, CausalPage, CausalRequest, Cursor};
 use crate::model::request::{Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
@@ -59,7 +59,12 @@ impl Causal {
         let partition = match &request {
             CausalRequest::Key { key, access, .. } => {
                 let value = if let Access::Put(value) = access { value.len() } else { 0 };
-                check_sizes(key.len(), value, env.settings).map(|()| partition_of(key))
+                check_sizes(key, value as u64, env.settings).map(|()| partition_of(key))
+            }
+            // A backup should not start a keyspace that nobody uses.
+            CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
+                let page = CausalPage { records: Vec::new(), next: Cursor::at(PARTITIONS) };
+                return origin.answer(env.out, LogPosition::START, Ok(Reply::CausalPage(page)));
             }
             CausalRequest::Scan(scan) => Ok(scan.start.partition),
             // No member forwards these.

@@ -12,11 +12,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Intent, Origin, Phase, check_sizes};
+use super::operation::{Intent, Origin, Phase};
 use super::{Env, Eventual};
 use crate::model::error::RequestError;
 use crate::model::message::Token;
-use crate::model::request::{Basis, KeyWrite, Reply, Request};
+use crate::model::request::{Basis, KeyWrite, Reply, Request, check_sizes};
 use crate::storage::disk::Disk;
 
 /// The maximum number of keys in a batch.

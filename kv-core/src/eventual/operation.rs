@@ -15,7 +15,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::{Message, Token};
-use crate::model::request::{Basis, KEY_BYTES, KeyWrite, QuorumOptions, Receipt, Reply, Request};
+use crate::model::request::{Basis, KeyWrite, QuorumOptions, Receipt, Reply, Request, check_sizes};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Context, Dot, Object};
@@ -430,26 +430,6 @@ impl Operation {
             }
         }
     }
-}
-
-/// Checks the sizes of a key and of the values that a request writes.
-pub(super) fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
-    if !KEY_BYTES.contains(&key.len()) {
-        return Err(RequestError::Invalid(format!(
-            "a key must have {} to {} bytes, not {}; nothing was changed",
-            KEY_BYTES.start(),
-            KEY_BYTES.end(),
-            key.len()
-        )));
-    }
-    let max = settings.get(Setting::ValueBytesMax);
-    if bytes > max {
-        return Err(RequestError::Invalid(format!(
-            "the value has {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
-             value or raise value_bytes_max"
-        )));
-    }
-    Ok(())
 }
 
 /// Checks a number of nodes that a request asks for.

@@ -257,19 +257,20 @@ pub struct Receipt {
     pub settings: Stamp,
 }
 
-/// Checks the sizes of a key and a value, in bytes.
-pub fn check_sizes(key: usize, value: usize, settings: &Settings) -> Result<(), RequestError> {
-    if !KEY_BYTES.contains(&key) {
+/// Checks the sizes of a key and of the values that a request writes.
+pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
+    if !KEY_BYTES.contains(&key.len()) {
         return Err(RequestError::Invalid(format!(
-            "a key must have {} to {} bytes, not {key}; nothing was changed",
+            "a key must have {} to {} bytes, not {}; nothing was changed",
             KEY_BYTES.start(),
-            KEY_BYTES.end()
+            KEY_BYTES.end(),
+            key.len()
         )));
     }
     let max = settings.get(Setting::ValueBytesMax);
-    if value as u64 > max {
+    if bytes > max {
         return Err(RequestError::Invalid(format!(
-            "the value has {value} bytes, but the limit is {max}; nothing was changed. Split the \
+            "the value has {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
              value or raise value_bytes_max"
         )));
     }

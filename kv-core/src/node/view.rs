@@ -37,6 +37,8 @@ pub struct NodeView {
     pub layout: Option<Layout>,
     /// The other members, as this node sees them.
     pub peers: Vec<PeerView>,
+    /// The view of the causal keyspace ([`Layout::view`]).
+    pub causal_view: Vec<NodeId>,
     /// The values of all settings in force here.
     pub settings: Settings,
     /// Who chose these settings, and when.
@@ -89,6 +91,11 @@ impl Node {
                 .peers(now)
                 .map(|(node, linked, alive, silent)| PeerView { node, linked, alive, silent })
                 .collect(),
+            causal_view: self
+                .cluster
+                .layout()
+                .map(|layout| layout.view(self.gossip.reachable()))
+                .unwrap_or_default(),
             settings: self.settings.clone(),
             choices: self.gossip.document().clone(),
             storage: self.store.view(),

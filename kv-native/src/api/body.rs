@@ -32,6 +32,17 @@ pub(crate) async fn wrapped(app: &App, headers: &HeaderMap, body: Body) -> Resul
     read(Style::Detail, headers, body, limit.saturating_add(WRAPPING), limit).await
 }
 
+/// Reads a body that may be larger than a value by `wrapping` bytes.
+pub(crate) async fn around_value(
+    app: &App,
+    wrapping: u64,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Bytes, Failure> {
+    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    read(Style::Error, headers, body, limit.saturating_add(wrapping), limit).await
+}
+
 /// Reads a JSON body around several base64 values, which together may be as large as one.
 pub(crate) async fn batch(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let limit = app.handle.status().settings.get(Setting::ValueBytesMax);

@@ -242,17 +242,18 @@ fn check_keyspace(keyspace: &str) -> Result<(), Failure> {
     if keyspace == KEYSPACE {
         return Ok(());
     }
-    let message =
-        format!("there is no keyspace {keyspace:?}; the keyspaces are {KEYSPACE} and strong");
+    let message = format!(
+        "no keyspace {keyspace:?} has this path; the keyspaces are causal, {KEYSPACE} and strong"
+    );
     Err(Failure::new(Style::Error, StatusCode::NOT_FOUND, message))
 }
 
-fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
+pub(super) fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
     match STRONG_HEADERS.iter().find(|name| headers.contains_key(**name)) {
         None => Ok(()),
         Some(name) => {
             let message = format!(
-                "the header {name} is not supported in the keyspace eventual, which is not linearizable; nothing was changed. Use KV-Context instead"
+                "the header {name} is not supported in this keyspace, which is not linearizable; nothing was changed. Use KV-Context instead"
             );
             Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message))
         }

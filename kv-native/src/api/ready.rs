@@ -81,8 +81,17 @@ pub(super) async fn when_member(app: &App, method: &Method, path: &str) {
 
 /// Whether a request reads keys or changes something. All others concern only this node.
 fn needs_cluster(method: &Method, path: &str) -> bool {
-    const KEYS: [&str; 7] =
-        ["/items", "/fetch", "/locate", "/v0/", "/v1/strong/", "/v1/eventual/", "/dkv."];
+    const KEYS: [&str; 9] = [
+        "/items",
+        "/fetch",
+        "/locate",
+        "/v0/",
+        "/v1/strong/",
+        "/v1/eventual/",
+        "/v1/causal/",
+        "/key-value-store",
+        "/dkv.",
+    ];
     let changes = method != Method::GET && method != Method::HEAD && !path.starts_with("/grpc.");
     changes || KEYS.iter().any(|start| path.starts_with(start))
 }

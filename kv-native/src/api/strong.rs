@@ -9,7 +9,7 @@ mod batch;
 mod condition;
 mod header;
 mod keys;
-mod options;
+pub(super) mod options;
 mod receipt;
 mod revisions;
 mod scan;

@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `eventual.jsonl`, `strong.jsonl` | the keys of a keyspace with their values, one per line, as a scan returns them |
+//! | `eventual.jsonl`, `strong.jsonl`, `causal.jsonl` | the keys of a keyspace with their values, one per line, as a scan returns them |
 //! | `manifest.json` | the number of keys in each of these files, and their checksums |
 //!
 //! The manifest is written last, so a folder without one contains no complete backup.
@@ -43,6 +43,8 @@ struct Manifest {
     started_s: u64,
     eventual: Summary,
     strong: Summary,
+    /// Absent in backups from before this keyspace existed.
+    causal: Option<Summary>,
 }
 
 impl Manifest {
@@ -87,15 +89,19 @@ impl Manifest {
     }
 
     /// The keyspaces and the summaries of their files.
-    fn keyspaces(&self) -> [(&'static str, &Summary); 2] {
-        [("eventual", &self.eventual), ("strong", &self.strong)]
+    fn keyspaces(&self) -> impl Iterator<Item = (&'static str, &Summary)> {
+        let causal = self.causal.iter().map(|summary| ("causal", summary));
+        [("eventual", &self.eventual), ("strong", &self.strong)].into_iter().chain(causal)
     }
 
     /// The number of keys, for people.
     fn totals(&self) -> String {
         let [eventual, strong] = [&self.eventual, &self.strong].map(|file| HumanCount(file.keys));
         let noun = if self.eventual.keys == 1 { "key" } else { "keys" };
-        format!("{eventual} {noun} of eventual and {strong} of strong")
+        let causal = self.causal.as_ref().filter(|file| file.keys > 0);
+        let causal =
+            causal.map(|file| format!(", {} of causal", HumanCount(file.keys))).unwrap_or_default();
+        format!("{eventual} {noun} of eventual{causal} and {strong} of strong")
     }
 }
 
@@ -190,12 +196,14 @@ enum Record {
         #[serde(skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
     },
+    /// A key of `causal`.
+    Causal { key: String, value_base64: Base64 },
 }
 
 impl Record {
     fn key(&self) -> &str {
         match self {
-            Self::Eventual { key, .. } | Self::Strong { key, .. } => key,
+            Self::Eventual { key, .. } | Self::Strong { key, .. } | Self::Causal { key, .. } => key,
         }
     }
 }
@@ -260,7 +268,7 @@ mod tests {
             file.finish().unwrap()
         };
         let (eventual, strong) = (save("eventual", &[EVENTUAL]), save("strong", &STRONG));
-        let manifest = Manifest { format: FORMAT, started_s: 1, eventual, strong };
+        let manifest = Manifest { format: FORMAT, started_s: 1, eventual, strong, causal: None };
         manifest.write(folder.path()).unwrap();
         (folder, manifest)
     }

@@ -37,6 +37,8 @@ pub(crate) struct Node {
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) receipt: Option<String>,
+    /// The header `KV-Context`.
+    pub(crate) context: Option<String>,
     pub(crate) body: Vec<u8>,
 }
 
@@ -190,9 +192,10 @@ impl Answer {
             response.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned)
         };
         let receipt = header("kv-receipt");
+        let context = header("kv-context");
         let status = response.status();
         let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec()?;
-        Ok(Self { status, receipt, body })
+        Ok(Self { status, receipt, context, body })
     }
 
     pub(crate) fn json(&self) -> Value {

@@ -6,7 +6,6 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use ureq::http::StatusCode;
 
-use super::STRONG;
 use super::node::Node;
 use crate::cli::{Exit, ScanArgs, output};
 
@@ -22,7 +21,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
             first += option;
         }
     }
-    if args.count && args.keyspace != STRONG {
+    if args.count && args.keyspace == "eventual" {
         first += "&values=false";
     }
     let (mut url, mut count) = (first.clone(), 0);

@@ -9,6 +9,7 @@ use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
+use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
@@ -265,7 +266,7 @@ fn time_limit(request: &mut Request) -> Option<&mut Option<Micros>> {
         | Request::Batch { options, .. }
         | Request::Delete { options, .. } => Some(&mut options.timeout),
         Request::Scan(scan) => Some(&mut scan.timeout),
-        Request::Strong { timeout, .. } => Some(timeout),
+        Request::Strong { timeout, .. } | Request::Causal { timeout, .. } => Some(timeout),
         _ => None,
     }
 }
@@ -277,7 +278,10 @@ fn duration(micros: Micros) -> Duration {
 /// How much of [`WAITING_BYTES`] a request takes.
 fn weight(request: &Request) -> u32 {
     let value = match request {
-        Request::Put { value, .. } => value.len(),
+        Request::Put { value, .. }
+        | Request::Causal {
+            request: CausalRequest::Key { access: Access::Put(value), .. }, ..
+        } => value.len(),
         Request::Batch { writes, .. } => {
             writes.iter().flat_map(|write| &write.value).map(|value| value.len()).sum()
         }

@@ -17,6 +17,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::hmac;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::ring::sign::any_eddsa_type;
@@ -59,6 +60,8 @@ pub(crate) struct KeyRing {
     pub(super) server: Arc<ServerConfig>,
     /// For links that this node dials.
     pub(crate) client: Arc<ClientConfig>,
+    /// For signing causal contexts, one for each secret.
+    pub(crate) contexts: Vec<hmac::Key>,
 }
 
 impl KeyRing {
@@ -101,7 +104,9 @@ impl KeyRing {
         client.alpn_protocols = vec![LINK_PROTOCOL.to_vec()];
         client.resumption = Resumption::disabled();
         client.enable_sni = false;
-        Ok(Self { keys, server: Arc::new(server), client: Arc::new(client) })
+        let contexts =
+            secrets.iter().map(|secret| context_key_of(secret)).collect::<Result<_, _>>()?;
+        Ok(Self { keys, server: Arc::new(server), client: Arc::new(client), contexts })
     }
 
     /// Whether the secret behind this key is accepted.
@@ -134,6 +139,13 @@ impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Key({self})")
     }
+}
+
+/// Derives the key that signs causal contexts.
+fn context_key_of(secret: &str) -> Result<hmac::Key, Error> {
+    let derived = Salt::new(HKDF_SHA256, b"kv cluster secret").extract(secret.as_bytes());
+    let key = derived.expand(&[b"causal contexts"], hmac::HMAC_SHA256).map(hmac::Key::from);
+    key.map_err(|_| Error::General("the key derivation failed".into()))
 }
 
 /// Derives the key pair of a secret.

@@ -26,7 +26,7 @@ struct SecuredCluster {
 
 impl SecuredCluster {
     /// Starts a cluster with the administrator `ann`. The user `reader` can read keys that begin with `app/`
-    /// in both keyspaces, and `writer` can write them. `view` has only the role `view`, and `nothing` has no
+    /// in all keyspaces, and `writer` can write them. `view` has only the role `view`, and `nothing` has no
     /// role.
     fn new(nodes: usize) -> Self {
         let folder = tempfile::tempdir().unwrap();
@@ -36,8 +36,8 @@ impl SecuredCluster {
         let secured = Self { cluster: Cluster::start_each(nodes, arguments), folder };
         let (app, also) = ("strong/app/", "eventual/app/");
         for auth_arguments in [
-            &["role", "reader", "--read", app, "--read", also][..],
-            &["role", "writer", "--write", app, "--write", also],
+            &["role", "reader", "--read", app, "--read", also, "--read", "causal/app/"][..],
+            &["role", "writer", "--write", app, "--write", also, "--write", "causal/app/"],
             &["user", "ann", "--role", "root", "--password"],
             &["user", "reader", "--role", "reader"],
             &["user", "writer", "--role", "writer"],
@@ -134,7 +134,7 @@ fn each_operation_is_allowed_only_for_the_listed_users() {
             let path = path.replace("{keyspace}", "eventual").replace("{name}", "somebody");
             // The key is `app/1`. This API expects it in base64.
             let key = if path.starts_with("/v0/") { "YXBwLzE=" } else { "app%2F1" };
-            let path = path.replace("{key}", key) + query_of(&path);
+            let path = path.replace("{key}", key).replace("{id}", "0") + query_of(&path);
             let may = |user: &&str| {
                 let token = if *user == "anybody" { String::new() } else { secured.token(user) };
                 !matches!(status(node, &token, &method, &path, &body), 401 | 403)
@@ -159,7 +159,7 @@ fn each_operation_is_allowed_only_for_the_listed_users() {
 /// The options that limit an operation to keys which `reader` and `writer` can use.
 fn query_of(path: &str) -> &'static str {
     match path {
-        "/v1/strong/keys" | "/v1/strong/watch" => "?prefix=app%2F",
+        "/v1/causal/keys" | "/v1/strong/keys" | "/v1/strong/watch" => "?prefix=app%2F",
         "/v1/eventual/keys" => "?prefix=app%2F&local=1",
         _ => "",
     }

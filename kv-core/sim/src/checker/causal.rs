@@ -18,7 +18,7 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
 
 use super::history::value_text;
-use super::{Guarantee, Operation, Verdict, Violation, list};
+use super::{Guarantee, Kind, Operation, Verdict, Violation, list};
 
 /// Checks that no client sees an effect without its cause, and that all agree on the order of writes.
 #[must_use]
@@ -29,6 +29,9 @@ pub fn check(history: &[Operation]) -> Verdict {
         let Operation { called, number, key, .. } = operation;
         events.push((*called, *called, *number, false, index));
         events.extend(operation.done().map(|(at, _)| (at, *called, *number, true, index)));
+        if let Kind::CompareAndSet { .. } = operation.kind {
+            return Verdict::Undecided(format!("causality: #{number} is a conditional write"));
+        }
         let Some(value) = operation.written() else { continue };
         let writes = checker.writes.entry((key, value)).or_default();
         writes.push(index);

@@ -274,12 +274,12 @@ impl Layout {
     /// The view: the members that stay, are up, and were not deleted from it. Those that were listed come
     /// first, then the others in the order of their admission.
     #[must_use]
-    pub fn view(&self, is_up: &dyn Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub fn view(&self, up: &Set<NodeId>) -> Vec<NodeId> {
         let listed = &self.causal.view;
         let mut view = Vec::new();
         for (&node, member) in &self.members {
             let place = listed.iter().position(|(address, _)| *address == member.address);
-            if is_up(node) && !member.leaving && place.is_none_or(|place| listed[place].1) {
+            if up.contains(&node) && !member.leaving && place.is_none_or(|place| listed[place].1) {
                 view.push((place.unwrap_or(listed.len()), member.since, node));
             }
         }

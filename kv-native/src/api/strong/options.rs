@@ -12,26 +12,26 @@ use super::{bad_request, header};
 
 /// The parsed query parameters of a request.
 #[derive(Debug, Default)]
-pub(super) struct Options {
+pub(crate) struct Options {
     /// How fresh a read must be.
-    pub(super) freshness: Freshness,
+    pub(crate) freshness: Freshness,
     /// How long the request may take.
-    pub(super) timeout: Option<Micros>,
+    pub(crate) timeout: Option<Micros>,
     /// Whether to return a receipt, which says how the request was carried out.
-    pub(super) receipt: bool,
+    pub(crate) receipt: bool,
     /// The lifetime of the value.
-    pub(super) ttl: Option<Micros>,
+    pub(crate) ttl: Option<Micros>,
     /// The prefix of the keys to return.
-    pub(super) prefix: Bytes,
+    pub(crate) prefix: Bytes,
     /// Where to continue: a key or an event id, as the client sent it.
-    pub(super) after: Option<Bytes>,
+    pub(crate) after: Option<Bytes>,
     /// The most records to return.
-    pub(super) limit: Option<u32>,
+    pub(crate) limit: Option<u32>,
 }
 
 impl Options {
     /// Parses the options of a request. Refuses options that are not in `known`.
-    pub(super) fn of(uri: &Uri, known: &[&str]) -> Result<Self, Failure> {
+    pub(crate) fn of(uri: &Uri, known: &[&str]) -> Result<Self, Failure> {
         let mut options = Self::default();
         for (name, value) in query::pairs(uri) {
             if !known.contains(&name.as_str()) {

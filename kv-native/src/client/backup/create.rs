@@ -46,7 +46,7 @@ fn prepare(folder: &Path) -> Result<(), Exit> {
     }
 }
 
-/// Saves both keyspaces, and then the manifest.
+/// Saves all keyspaces, and then the manifest.
 fn save(node: &Node, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit> {
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let manifest = Manifest {
@@ -54,6 +54,7 @@ fn save(node: &Node, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit>
         started_s: started.as_secs(),
         eventual: save_keys(node, folder, "eventual", bar)?,
         strong: save_keys(node, folder, "strong", bar)?,
+        causal: Some(save_keys(node, folder, "causal", bar)?),
     };
     let written = manifest.write(folder).and_then(|()| sync_folder(folder));
     written.map_err(|error| cannot_write(folder, &error))?;

@@ -21,7 +21,7 @@ use crate::cli::{AtArgs, Exit, say};
 pub(crate) fn restore(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
     let node = Node::from_args(at)?;
     let manifest = Manifest::read(folder)?;
-    let keys = manifest.eventual.keys.saturating_add(manifest.strong.keys);
+    let keys = manifest.keyspaces().map(|(_, file)| file.keys).fold(0, u64::saturating_add);
     let bar = styled(ProgressBar::new(keys), "{wide_bar} {human_pos} of {human_len} keys checked");
     let checked = manifest.check(folder, &bar);
     bar.finish_and_clear();
@@ -31,7 +31,6 @@ pub(crate) fn restore(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
     let bar = styled(ProgressBar::new(keys), template);
     let written = manifest
         .keyspaces()
-        .into_iter()
         .try_for_each(|(keyspace, _)| write_keys(&node, &file_of(folder, keyspace), &bar));
     // Read first, because the end of a progress bar sets its position.
     let restored = HumanCount(bar.position());
@@ -108,6 +107,10 @@ fn write(node: &Node, record: &Record) -> Result<(), Exit> {
                 headers = vec![("kv-context", Context::default().to_text())];
             }
             Ok(())
+        }
+        Record::Causal { key, value_base64 } => {
+            let url = node.url(&format!("/v1/causal/keys/{key}"));
+            call(node, "PUT", &url, Some(&value_base64.0), &[]).map(drop)
         }
         Record::Strong { key, value_base64, ttl_ms, .. } => {
             let url = node.url(&format!("/v1/strong/keys/{key}{}", lifetime(*ttl_ms)));
