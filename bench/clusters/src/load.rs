@@ -15,7 +15,7 @@ use crate::client::{Clients, Connector, VALUE_BYTES};
 use crate::measure::processor_micros;
 
 /// The number of keys.
-const KEYS: u64 = 100_000;
+pub(crate) const KEYS: u64 = 100_000;
 /// How long the clients run before the measurement begins.
 const WARM_UP: Duration = Duration::from_millis(300);
 /// The number of clients that write all keys before the first measurement.
@@ -188,7 +188,7 @@ async fn put_with_retries(client: &mut Clients, key: &str, value: &[u8]) -> Resu
     }
 }
 
-fn key(number: u64) -> String {
+pub(crate) fn key(number: u64) -> String {
     format!("key{number:08}")
 }
 

@@ -25,6 +25,7 @@
 //! | `client.rs` | clients for etcd over gRPC, for Redis, and for kv over HTTP or gRPC |
 //! | `load.rs` | runs many clients and measures them |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
+//! | `causal.rs` | compares kv's causal keyspace with its other two |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
 //! | `repair.rs` | measures anti-entropy with a million keys |
 //! | `secure.rs` | measures the cost of a cluster secret and TLS |
@@ -34,6 +35,7 @@
 //! Clients and servers share the processors. All clients run in one thread. Their processor time is shown,
 //! but counts for none of the systems.
 
+mod causal;
 mod client;
 mod load;
 mod measure;
@@ -62,13 +64,19 @@ enum Keyspace {
     Eventual,
     /// Compared with etcd.
     Strong,
+    /// Compared with the other two keyspaces.
+    Causal,
+    /// `eventual` with quorums of one.
+    #[value(skip)]
+    EventualOfOne,
 }
 
 impl Keyspace {
     /// The name in kv's API.
     const fn name(self) -> &'static str {
         match self {
-            Self::Eventual => "eventual",
+            Self::Eventual | Self::EventualOfOne => "eventual",
+            Self::Causal => "causal",
             Self::Strong => "strong",
         }
     }
@@ -86,7 +94,7 @@ enum Via {
     Grpc,
 }
 
-#[derive(Parser)]
+#[derive(Clone, Parser)]
 #[command(about = "Compares kv with etcd and Redis")]
 struct Options {
     /// Keyspace of kv to measure
@@ -162,6 +170,9 @@ impl Options {
                 vec![System::Kv, System::Etcd, System::Redis],
                 vec![Operation::Put, Operation::PutNew, Operation::Read],
             ),
+            Keyspace::Causal | Keyspace::EventualOfOne => {
+                (vec![System::Kv], vec![Operation::Put, Operation::Read])
+            }
             Keyspace::Strong => {
                 (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
             }
@@ -232,6 +243,10 @@ fn run(options: &Options) -> Result<()> {
 }
 
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
+    if options.keyspace == Keyspace::Causal {
+        print!("{}", causal::run(plan, options).await?);
+        return Ok(());
+    }
     if options.secure {
         print!("{}", secure::run(plan, options).await?);
         return Ok(());

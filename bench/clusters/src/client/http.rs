@@ -30,6 +30,8 @@ pub(crate) struct Client {
     stream: Box<dyn Stream>,
     keyspace: Keyspace,
     host: String,
+    /// The context of the last answer of the causal keyspace.
+    pub(crate) context: String,
     request: Vec<u8>,
     response: Vec<u8>,
 }
@@ -47,32 +49,53 @@ impl Client {
             None => Box::new(stream),
         };
         let (request, response) = (Vec::with_capacity(1_024), Vec::with_capacity(4_096));
-        Ok(Self { stream, keyspace, host: address.to_owned(), request, response })
+        Ok(Self {
+            stream,
+            keyspace,
+            host: address.to_owned(),
+            context: String::new(),
+            request,
+            response,
+        })
     }
 
     /// Stores a value. If the key `is_new`, it has no value yet.
-    pub(super) async fn put(&mut self, key: &str, value: &[u8], is_new: bool) -> Result<()> {
+    pub(crate) async fn put(&mut self, key: &str, value: &[u8], is_new: bool) -> Result<()> {
         let (options, context) = match (self.keyspace, is_new) {
             (Keyspace::Eventual, true) => ("?w=2", NOTHING_SEEN),
             (Keyspace::Eventual, false) => ("?w=2", ""),
-            (Keyspace::Strong, _) => ("", ""),
+            (Keyspace::EventualOfOne, _) => ("?r=1&w=1", ""),
+            (Keyspace::Strong | Keyspace::Causal, _) => ("", ""),
         };
         self.request.clear();
         let (keyspace, host, length) = (self.keyspace.name(), &self.host, value.len());
         write!(self.request, "PUT /v1/{keyspace}/keys/{key}{options} HTTP/1.1\r\n")?;
-        write!(self.request, "host: {host}\r\n{context}content-length: {length}\r\n\r\n")?;
+        write!(self.request, "host: {host}\r\n{context}content-length: {length}\r\n")?;
+        self.end_head()?;
         self.request.extend_from_slice(value);
         self.call().await.map(drop)
     }
 
     /// Reads a key and returns the size of its value, or more if concurrent writes left several values.
-    pub(super) async fn read(&mut self, key: &str) -> Result<usize> {
-        let options = if self.keyspace == Keyspace::Eventual { "?r=2" } else { "" };
+    pub(crate) async fn read(&mut self, key: &str) -> Result<usize> {
+        let options = match self.keyspace {
+            Keyspace::Eventual => "?r=2",
+            Keyspace::EventualOfOne => "?r=1",
+            Keyspace::Strong | Keyspace::Causal => "",
+        };
         self.request.clear();
         let (keyspace, host) = (self.keyspace.name(), &self.host);
         write!(self.request, "GET /v1/{keyspace}/keys/{key}{options} HTTP/1.1\r\n")?;
-        write!(self.request, "host: {host}\r\n\r\n")?;
+        write!(self.request, "host: {host}\r\n")?;
+        self.end_head()?;
         self.call().await
+    }
+
+    fn end_head(&mut self) -> std::io::Result<()> {
+        if !self.context.is_empty() {
+            write!(self.request, "kv-context: {}\r\n", self.context)?;
+        }
+        write!(self.request, "\r\n")
     }
 
     /// Stores a value under several keys with one request.
@@ -116,6 +139,13 @@ impl Client {
             self.read_more().await?;
             if let Some(end) = head_end(&self.response) {
                 let (status, length) = head(&self.response[..end])?;
+                if self.keyspace == Keyspace::Causal {
+                    let mut lines = std::str::from_utf8(&self.response[..end])?.lines();
+                    if let Some(context) = lines.find_map(|line| line.strip_prefix("kv-context: "))
+                    {
+                        context.clone_into(&mut self.context);
+                    }
+                }
                 while self.response.len() < end + length {
                     self.read_more().await?;
                 }
