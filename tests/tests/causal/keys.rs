@@ -4,7 +4,7 @@ use std::{fs, thread};
 
 use kv_tests::cluster::Cluster;
 use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, command};
+use kv_tests::process::{NodeProcess, command, eventually};
 use serde_json::{Value, json};
 
 use super::{after, ask, error, start};
@@ -141,4 +141,27 @@ fn keys_move_to_another_cluster_in_a_backup_but_contexts_do_not() {
     read(old, "cart?r=2", "").is(400).unwrap();
     // Either node would lose its keys by joining the other.
     old.post("/peers", json!({ "peer_url": new.url("") }).to_string().as_bytes()).is(409).unwrap();
+}
+
+#[test]
+fn a_replica_that_is_far_behind_copies_many_pages() {
+    let mut cluster = start(2, &[]);
+    let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
+    second.put("/v1/causal/keys/0", b"old").is(200).unwrap();
+    second.kill();
+    let mut context = String::new();
+    for key in 0..8 {
+        let written = first.put(&format!("/v1/causal/keys/{key}"), &vec![key; 200 << 10]);
+        written.is(200).unwrap().header("kv-context").clone_into(&mut context);
+    }
+    // A restart empties the memory from which the first node could repeat its writes.
+    first.kill();
+    first.start();
+    second.start().wait_healthy();
+    for key in 0..8 {
+        let found =
+            eventually("the copy is complete", || read(second, &key.to_string(), &context).is(200));
+        assert!(found.body == vec![key; 200 << 10], "key {key} has another value");
+    }
+    assert_eq!(kv(second, &["scan", "--count"]), "8\n");
 }
