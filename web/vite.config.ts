@@ -3,16 +3,17 @@ import { fileURLToPath } from 'node:url';
 import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { defineConfig } from 'vitest/config';
 import { firstScene } from './first-scene.ts';
+import { delivery } from './build/delivery.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 export default defineConfig({
   base: './',
-  plugins: [svelte(), firstScene()],
+  plugins: [svelte(), firstScene(), delivery()],
   resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },
   worker: { format: 'es' },
-  build: { target: 'es2022', assetsInlineLimit: 0, reportCompressedSize: true },
+  build: { target: 'es2022', assetsInlineLimit: 0, reportCompressedSize: false },
   test: { include: ['src/**/*.test.ts'], environment: 'node' },
 });

@@ -280,8 +280,9 @@ async fn serve_page(folder: &Path, port: u16) -> Result<(), Exit> {
     let listener = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| {
         Exit::failed(format!("cannot use port {port}: {error}; choose another with --port"))
     })?;
-    let router =
-        Router::new().fallback_service(ServeDir::new(folder)).layer(middleware::from_fn(caching));
+    // The build puts compressed copies beside each file.
+    let files = ServeDir::new(folder).precompressed_br().precompressed_gzip();
+    let router = Router::new().fallback_service(files).layer(middleware::from_fn(caching));
     tokio::spawn(async move {
         if let Err(error) = axum::serve(listener, router).await {
             say(&format!("kv: the server for the page failed: {error}"));
@@ -293,7 +294,7 @@ async fn serve_page(folder: &Path, port: u16) -> Result<(), Exit> {
 /// Built assets have a hash of their content in their names, so browsers may keep them forever. Everything
 /// else is revalidated, so that a new build shows at once.
 async fn caching(request: Request, next: Next) -> Response {
-    let immutable = request.uri().path().starts_with("/assets/");
+    let immutable = request.uri().path().contains("/assets/");
     let mut response = next.run(request).await;
     let value = match response.status().is_success() && immutable {
         true => "public, max-age=31536000, immutable",

@@ -1,102 +1,154 @@
 /**
  * `npm run bench`: measures the built page and prints each result with its limit.
  *
- * Measured are the compressed size of all files, the time until the first paint and until the cluster is visible, and
- * the frame rate with five nodes.
+ * Measured are the time and the bytes until the first lesson moves, and in the Lab the time of the main thread per
+ * frame and the time per seek.
  */
-import { readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import { LAUNCH, PAGE, servePage } from './browser.js';
 
 /** How often the page is loaded, each time with an empty cache. */
 const LOADS = 5;
-/** For how long the frame rate is measured. */
+/** For how long frames are measured. */
 const WATCH_MS = 5_000;
-/** The largest compressed size of all files, in bytes. */
-const SIZE_MAX = 400 * 1_000;
+const SEEKS = 80;
+/** The length of the run in which seeks are measured, in simulated microseconds. */
+const RUN_US = 600e6;
+
+const HERE = { name: 'here', bitsPerSecond: Infinity, roundTripMs: 0, slowdown: 1, limitMs: 1_000 };
+/** Chromium slows down only the main thread, not the workers. */
+const PHONE = { name: 'on a slow phone', bitsPerSecond: 6.4e6, roundTripMs: 60, slowdown: 4, limitMs: 3_000 };
 
 const server = await servePage();
 const browser = await chromium.launch(LAUNCH);
 try {
-  await measureSize();
-  await measureLoading();
-  for (const speed of [1, 4, 64]) await measureFrameRate(speed);
+  await measureLoading(HERE);
+  await measureLoading(PHONE);
+  await measureFrames(5, 8);
+  await measureFrames(100, 14);
+  await measureSeeks();
 } finally {
   await browser.close();
   server.close();
 }
 
-async function measureSize() {
-  const entries = await readdir(PAGE, { recursive: true, withFileTypes: true });
-  let total = 0;
-  for (const entry of entries.filter((candidate) => candidate.isFile())) {
-    const size = gzipSync(await readFile(join(entry.parentPath, entry.name)), { level: 9 }).length;
-    total += size;
-    print(`gzip ${entry.name}`, `${(size / 1_000).toFixed(1)} kB`);
-  }
-  print('gzip of all files', `${(total / 1_000).toFixed(1)} kB`, total <= SIZE_MAX, 'limit 400 kB');
-}
-
-async function measureLoading() {
-  const paints = [];
-  const frames = [];
+async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limitMs }) {
+  const [shown, moving, sizes] = [[], [], []];
+  let [sent, freeAt] = [0, 0];
+  // The server does the throttling, so that it applies to workers too. All responses share one line.
+  const line = await servePage(PAGE, (bytes) => {
+    sent += bytes;
+    freeAt = Math.max(freeAt, performance.now() + roundTripMs) + (8_000 * bytes) / bitsPerSecond;
+    return sleep(Math.max(0, freeAt - performance.now()));
+  });
   for (let i = 0; i < LOADS; i += 1) {
-    const page = await newPage();
-    await page.goto(`${server.url}#lab`);
-    await page.locator('.node.up').first().waitFor();
-    frames.push(await page.evaluate(() => performance.now()));
-    paints.push(
-      await page.evaluate(() => {
-        const [paint] = performance.getEntriesByName('first-contentful-paint');
-        return paint?.startTime ?? Infinity;
-      }),
-    );
+    const { page, devtools } = await newPage();
+    await devtools.send('Emulation.setCPUThrottlingRate', { rate: slowdown });
+    sent = 0;
+    await page.goto(line.url, { waitUntil: 'commit' });
+    shown.push(await timeOf(page, '.lessons h1'));
+    moving.push(await timeOf(page, '.lessons[data-live=true]'));
+    sizes.push(sent / 1_000);
     await page.context().close();
   }
-  const paint = median(paints);
-  print('first contentful paint', `${paint.toFixed(0)} ms`, paint < 1_000, `limit 1000 ms; median of ${LOADS} loads`);
-  print('cluster visible', `${median(frames).toFixed(0)} ms`);
+  line.close();
+  print(`first lesson on screen, ${name}`, percentile(shown, 0.5), 'ms', limitMs);
+  print(`first lesson moves, ${name}`, percentile(moving, 0.5), 'ms', limitMs);
+  print('sent until then', percentile(sizes, 0.5), 'kB', 450);
 }
 
-async function measureFrameRate(speed) {
-  const page = await newPage();
-  await page.goto(`${server.url}#lab`);
-  await page.locator('.node.up').first().waitFor();
-  while (parseFloat(await page.locator('.speed output').textContent()) < speed) await page.keyboard.press('+');
-  const gaps = await page.evaluate(
-    (watchMs) =>
-      new Promise((resolve) => {
-        const seen = [];
-        let last = performance.now();
-        const stop = last + watchMs;
-        requestAnimationFrame(function next(now) {
-          seen.push(now - last);
-          last = now;
-          if (now < stop) requestAnimationFrame(next);
-          else resolve(seen.slice(1));
-        });
-      }),
-    WATCH_MS,
-  );
-  const rate = (1_000 * gaps.length) / gaps.reduce((sum, gap) => sum + gap, 0);
-  const slow = gaps.toSorted((a, b) => a - b)[Math.floor(gaps.length * 0.99)];
-  const note = `limit 58; 99th percentile of frame times ${slow.toFixed(1)} ms`;
-  print(`5 nodes at ${speed}×`, `${rate.toFixed(1)} frames/s`, rate > 58, note);
+/** The time from the start of the navigation until an element exists. */
+async function timeOf(page, selector) {
+  return (await page.waitForFunction((one) => document.querySelector(one) && performance.now(), selector)).jsonValue();
+}
+
+async function measureFrames(nodes, limitMs) {
+  const { page, devtools } = await openLab(nodes);
+  await devtools.send('Performance.enable', { timeDomain: 'threadTicks' });
+  const busyMs = async () => {
+    const { metrics } = await devtools.send('Performance.getMetrics');
+    return 1_000 * metrics.find(({ name }) => name === 'TaskDuration').value;
+  };
+  for (const speed of [1, 64]) {
+    await speedUp(page, speed);
+    const before = await busyMs();
+    const frames = await page.evaluate(async (watchMs) => {
+      const stop = performance.now() + watchMs;
+      let count = 1;
+      while ((await new Promise(requestAnimationFrame)) < stop) count += 1;
+      return count;
+    }, WATCH_MS);
+    const rate = `, ${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
+    print(
+      `main thread per frame, ${nodes} nodes at ${speed}×`,
+      ((await busyMs()) - before) / frames,
+      'ms',
+      limitMs,
+      rate,
+    );
+  }
   await page.context().close();
+}
+
+async function measureSeeks() {
+  const { page } = await openLab(9);
+  await speedUp(page, 64);
+  const timeline = await page.getByRole('slider', { name: 'Moment of the run' }).elementHandle();
+  await page.waitForFunction(([input, end]) => input.valueAsNumber > end, [timeline, RUN_US]);
+  const times = [];
+  for (let i = 1; i <= SEEKS; i += 1) {
+    // Multiples of the golden ratio jump back and forth, and cover the run evenly.
+    times.push(await timeline.evaluate(timeSeek, Math.round(((i * 0.618034) % 1) * RUN_US)));
+  }
+  print(
+    'seek, 9 nodes, 10 minutes, 95th percentile',
+    percentile(times, 0.95),
+    'ms',
+    100,
+    `, median ${percentile(times, 0.5).toFixed(0)}`,
+  );
+  await page.context().close();
+}
+
+/** Runs in the page: the time from a move of the timeline until the frame that draws its moment. */
+async function timeSeek(input, at) {
+  const start = performance.now();
+  input.value = at;
+  input.dispatchEvent(new Event('input', { bubbles: true }));
+  do await new Promise(requestAnimationFrame);
+  while (input.closest('.seeking'));
+  return performance.now() - start;
+}
+
+async function openLab(nodes) {
+  const { page, devtools } = await newPage();
+  await page.goto(`${server.url}#lab`);
+  await page.locator('.hash').waitFor();
+  await page.getByText('New run').click();
+  await page.getByRole('spinbutton', { name: 'Nodes' }).fill(String(nodes));
+  await page.getByLabel('Seed').fill('5eed');
+  await page.getByRole('button', { name: 'Start' }).click();
+  await page.locator('.hash[title$="seed 5eed"]').waitFor();
+  return { page, devtools };
+}
+
+async function speedUp(page, speed) {
+  while (parseFloat(await page.locator('.speed output').textContent()) < speed) await page.keyboard.press('+');
 }
 
 async function newPage() {
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 } });
-  return context.newPage();
+  context.setDefaultTimeout(300_000);
+  const page = await context.newPage();
+  return { page, devtools: await context.newCDPSession(page) };
 }
 
-function median(numbers) {
-  return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)];
+function percentile(numbers, share) {
+  return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length * share)];
 }
 
-function print(what, value, good, note = '') {
-  const verdict = good === undefined ? '' : good ? 'ok' : 'MISSED';
-  console.log(`${what.padEnd(36)} ${value.padStart(16)}  ${verdict.padEnd(7)}${note}`);
+function print(what, value, unit, limit, note = '') {
+  const verdict = value <= limit ? 'ok' : 'MISSED';
+  console.log(`${what.padEnd(44)} ${value.toFixed(1).padStart(8)} ${unit}  ${verdict.padEnd(7)}limit ${limit}${note}`);
 }

@@ -4,8 +4,8 @@
  * `KV_CHROMIUM` is the path of the browser, and `KV_PAGE` the folder of the built page. Playwright does not download a
  * browser.
  */
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { extname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -37,26 +37,32 @@ const TYPES = {
 
 /**
  * Serves the built page below a path, because it may share its host with other pages.
+ * Like `kv play`, it prefers compressed files. Each response waits for `transfer`, which gets its size.
  * @returns {Promise<{ url: string, close: () => void }>}
  */
-export async function servePage() {
+export async function servePage(folder = PAGE, transfer = async () => {}) {
   const base = '/some/path/';
-  await stat(join(PAGE, 'index.html')).catch(() => {
-    throw new Error(`there is no built page in ${PAGE}; run \`npm run build\` in web first`);
+  await stat(join(folder, 'index.html')).catch(() => {
+    throw new Error(`there is no built page in ${folder}; run \`npm run build\` in web first`);
   });
   const server = createServer(async (request, response) => {
     const path = decodeURIComponent(new URL(request.url ?? '/', 'http://page').pathname);
-    const file = join(PAGE, normalize(path.slice(base.length)) || '.');
+    const file = join(folder, normalize(path.slice(base.length)) || '.');
     const wanted = path.endsWith('/') ? join(file, 'index.html') : file;
-    const found = path.startsWith(base) && wanted.startsWith(PAGE) && (await stat(wanted).catch(() => null))?.isFile();
+    const found =
+      path.startsWith(base) && wanted.startsWith(folder) && (await stat(wanted).catch(() => null))?.isFile();
     if (!found) {
       response.writeHead(404).end();
       return;
     }
-    response.writeHead(200, { 'content-type': TYPES[extname(wanted)] ?? 'application/octet-stream' });
-    createReadStream(wanted).pipe(response);
+    const isCompressed = /\bbr\b/.test(request.headers['accept-encoding'] ?? '') && existsSync(`${wanted}.br`);
+    const body = await readFile(isCompressed ? `${wanted}.br` : wanted);
+    await transfer(body.length);
+    if (isCompressed) response.setHeader('content-encoding', 'br');
+    if (path.includes('/assets/')) response.setHeader('cache-control', 'max-age=31536000, immutable');
+    response.writeHead(200, { 'content-type': TYPES[extname(wanted)] ?? 'application/octet-stream' }).end(body);
   });
   await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address();
-  return { url: `http://127.0.0.1:${port}${base}`, close: () => server.close() };
+  return { url: `http://127.0.0.1:${port}${base}`, close: () => server.close().closeAllConnections() };
 }

@@ -12,6 +12,8 @@ export default defineConfig({
   use: {
     launchOptions: LAUNCH,
     permissions: ['clipboard-read', 'clipboard-write'],
+    // Only the test of the offline page needs a second copy of all files.
+    serviceWorkers: 'block',
     viewport: { width: 1280, height: 820 },
     screenshot: 'only-on-failure',
   },

@@ -30,6 +30,7 @@ impl Play {
         fs::create_dir_all(page_folder.join("assets")).unwrap();
         fs::write(page_folder.join("index.html"), "<!doctype html><title>page</title>").unwrap();
         fs::write(page_folder.join("assets/kv-1a2b.wasm"), b"\0asm").unwrap();
+        fs::write(page_folder.join("assets/kv-1a2b.wasm.br"), "small").unwrap();
         let page = free_ports(4);
         let nodes = page + 1;
         let arguments = [
@@ -93,6 +94,10 @@ fn play_serves_the_page_and_a_cluster_until_it_is_stopped() {
     let wasm = play.page("/assets/kv-1a2b.wasm").is(200).unwrap();
     assert_eq!(wasm.header("content-type"), "application/wasm");
     assert!(wasm.header("cache-control").contains("immutable"));
+    let url = format!("http://127.0.0.1:{}/assets/kv-1a2b.wasm", play.page);
+    let compressed = call("GET", &url, &[("Accept-Encoding", "gzip, br")], None);
+    assert_eq!((compressed.header("content-encoding"), &*compressed.text()), ("br", "small"));
+    assert_eq!(compressed.header("content-type"), "application/wasm");
     assert_eq!(play.page("/nothing").status, 404);
 
     // A second `kv play` does not affect the first.

@@ -2,6 +2,7 @@
 import { mount } from 'svelte';
 import { parseAddress } from './lessons/address';
 import Lessons from './lessons/Lessons.svelte';
+import { keepOffline } from './offline';
 
 const target = document.getElementById('app');
 if (target === null) throw new Error('index.html has no element for the app');
@@ -18,3 +19,4 @@ addEventListener('hashchange', (event) => {
 
 if (isLab) void import('./lab').then(({ openLab }) => openLab(target));
 else mount(Lessons, { target });
+keepOffline();

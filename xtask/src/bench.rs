@@ -30,7 +30,7 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// The page: first paint, compressed sizes, and frames per second with five nodes.
+    /// The page: time and bytes until the first lesson moves, time per frame, and time per seek.
     Page,
     /// The proxy: its processor time, the latency that it adds, and lists of keys compared with single keys.
     Proxy {
@@ -77,7 +77,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
             page::package(&Wasm::ensure()?)?;
             let page = page::page()?;
             let kv = page::kv(Profile::Release)?;
-            shell::step("measure the page", "first paint, sizes, frames per second", || {
+            shell::step("measure the page", "loading, frames and seeks", || {
                 shell::run(test::playwright(&browser, &kv, &page)?.args(["run", "bench"]))
             })
         }

@@ -22,6 +22,7 @@ mod tidy;
 mod torture;
 mod workspace;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -37,6 +38,12 @@ struct Args {
 enum Command {
     /// Build everything, then start three nodes and the page at http://127.0.0.1:7700.
     Play,
+    /// Export the page as static files, for any file server and any path.
+    Page {
+        /// Where to put it. Earlier releases in this folder are kept, so that their share links keep working.
+        #[arg(default_value = "site")]
+        folder: PathBuf,
+    },
     /// Run every test: native, no_std, WebAssembly in Chromium, the page's own, and the browser's.
     Test,
     /// Run what continuous integration runs: formatting, lints, tidy, docs, then `test`.
@@ -62,6 +69,7 @@ enum Command {
 fn main() -> ExitCode {
     let outcome = match Args::parse().command {
         Command::Play => play::run(),
+        Command::Page { folder } => page::export(&folder),
         Command::Test => test::run(),
         Command::Ci => ci::run(),
         Command::Tidy => tidy::run(),

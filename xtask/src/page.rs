@@ -77,6 +77,17 @@ pub(crate) fn page() -> Result<PathBuf> {
     Ok(workspace::root().join("web/dist"))
 }
 
+/// `cargo xtask page`: builds the page and exports it to a folder.
+pub(crate) fn export(folder: &Path) -> Result<()> {
+    let folder = std::path::absolute(folder)?;
+    setup::check_node()?;
+    package(&Wasm::ensure()?)?;
+    page()?;
+    shell::step("export the page", "earlier releases stay below core/", || {
+        shell::run(workspace::npm("web").args(["run", "--silent", "export", "--"]).arg(&folder))
+    })
+}
+
 /// Builds `kv` and returns its path.
 pub(crate) fn kv(profile: Profile) -> Result<PathBuf> {
     shell::step("build kv", "the server and its command-line client", || {

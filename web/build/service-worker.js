@@ -1,0 +1,39 @@
+/**
+ * The service worker, which keeps all files of the page for use without a network.
+ *
+ * The build puts `RELEASE` in front of this code: the names of the files, and a hash of their contents.
+ */
+
+/** Several copies of the page may share a host, and therefore its caches. */
+const PREFIX = `kv ${registration.scope} `;
+const CACHE = PREFIX + RELEASE.version;
+/** The page is requested as its folder, because some servers redirect there from index.html. */
+const addressOf = (url) => new URL(url, registration.scope).href.replace(/(index\.html)?([?#].*)?$/, '');
+const ADDRESSES = RELEASE.files.map(addressOf);
+/** The name of an asset changes with its contents. */
+const isAsset = (address) => address.startsWith(`${registration.scope}assets/`);
+
+addEventListener('install', (event) => event.waitUntil(store()));
+addEventListener('activate', (event) => event.waitUntil(takeOver()));
+addEventListener('fetch', (event) => {
+  const address = addressOf(event.request.url);
+  if (event.request.method === 'GET' && ADDRESSES.includes(address)) event.respondWith(answer(event.request, address));
+});
+
+async function store() {
+  const cache = await caches.open(CACHE);
+  await cache.addAll(ADDRESSES.map((address) => new Request(address, isAsset(address) ? {} : { cache: 'no-cache' })));
+}
+
+async function takeOver() {
+  const outdated = (await caches.keys()).filter((name) => name.startsWith(PREFIX) && name !== CACHE);
+  await Promise.all(outdated.map((name) => caches.delete(name)));
+  await clients.claim();
+}
+
+/** Everything but assets comes from the network if possible, so that a new release shows at once. */
+async function answer(request, address) {
+  const stored = await caches.match(address, { cacheName: CACHE, ignoreVary: true });
+  if (stored === undefined) return fetch(request);
+  return isAsset(address) ? stored : fetch(request).catch(() => stored);
+}

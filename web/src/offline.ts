@@ -1,0 +1,16 @@
+/** Keeps the page for use without a network. */
+
+/** How long the first screen has the network to itself, in milliseconds. */
+const HEAD_START_MS = 3_000;
+
+/** Starts the service worker. Browsers allow that only with HTTPS or on localhost, and not in every frame. */
+export function keepOffline(): void {
+  if (import.meta.env.DEV) return;
+  setTimeout(async () => {
+    try {
+      await navigator.serviceWorker.register('service-worker.js');
+    } catch {
+      // The page still works while there is a network.
+    }
+  }, HEAD_START_MS);
+}
