@@ -1,4 +1,4 @@
-//! What the user can inspect: a node, a key, the settings, a share link.
+//! What the user can inspect: a node, the settings, a share link.
 //!
 //! These are plain objects, made from [`kv_core::node::NodeView`] and stored objects. Ids appear as names.
 //! 64-bit numbers that are not counts appear as text.
@@ -6,7 +6,6 @@
 use kv_core::collections::{self, Set};
 use kv_core::model::auth::Keyspace;
 use kv_core::model::id::{FileId, FileKind};
-use kv_core::model::ring;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Kind, TABLE};
 use kv_core::model::version::{Dot, Object};
@@ -22,7 +21,6 @@ use serde::Serialize;
 use tsify::Tsify;
 
 use crate::lines::Names;
-use crate::owners::{self, OwnerObject};
 use crate::repairs::RepairObject;
 use crate::storage::StorageObject;
 
@@ -188,19 +186,6 @@ pub struct SiblingObject {
     pub value: Option<String>,
 }
 
-/// A key on all nodes of the cluster.
-#[derive(Clone, Debug, Serialize, Tsify)]
-pub struct KeyObject {
-    /// The key as text.
-    pub key: String,
-    /// The partition that the key belongs to.
-    pub partition: u16,
-    /// The owners of the partition. The first one is the preferred coordinator for writes.
-    pub owners: Vec<OwnerObject>,
-    /// What each node stores; `None` for nodes that are down or store nothing.
-    pub copies: Vec<Option<KeyCopy>>,
-}
-
 /// The contents of a share link, before it is replayed.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct LinkObject {
@@ -333,22 +318,6 @@ fn written(disk: &MemoryDisk, file: FileId) -> Option<u64> {
     Some(0)
 }
 
-/// A key on all nodes, with its owners according to the latest layout.
-#[must_use]
-pub fn key(world: &World, key: &str, names: &Names) -> KeyObject {
-    let partition = ring::partition_of(key.as_bytes(), world.config().partitions);
-    let layout = latest_layout(world);
-    let owners = layout.map(|layout| owners::owners(world, &layout, key.as_bytes(), names));
-    KeyObject {
-        key: key.into(),
-        partition,
-        owners: owners.unwrap_or_default(),
-        copies: (0..world.nodes())
-            .map(|node| Some(copy(key.as_bytes(), &world.object(node, key.as_bytes())?, names)))
-            .collect(),
-    }
-}
-
 /// The keys whose owners store different values at the current moment. Tombstones are ignored, and so are
 /// nodes that are down or cannot read their copy.
 #[must_use]
@@ -370,7 +339,7 @@ pub(crate) fn live_writes(world: &World, node: u16, key: &[u8]) -> Vec<Dot> {
     world.object(node, key).iter().flat_map(Object::live).collect()
 }
 
-fn latest_layout(world: &World) -> Option<Layout> {
+pub(crate) fn latest_layout(world: &World) -> Option<Layout> {
     let views = (0..world.nodes()).filter_map(|index| world.view(index));
     views.filter_map(|view| view.layout).max_by_key(|layout| layout.epoch)
 }
@@ -410,7 +379,7 @@ pub fn known_keys(world: &World) -> Set<Vec<u8>> {
     keys
 }
 
-fn copy(key: &[u8], object: &Object, names: &Names) -> KeyCopy {
+pub(crate) fn copy(key: &[u8], object: &Object, names: &Names) -> KeyCopy {
     KeyCopy {
         key: text(key),
         siblings: object

@@ -18,9 +18,11 @@ use wasm_bindgen::prelude::*;
 use web_sys::WorkerGlobalScope;
 
 pub mod config;
+pub mod devices;
 mod elections;
 pub mod frame;
 pub mod inspect;
+pub mod key;
 pub mod lesson;
 pub mod lines;
 pub mod owners;
@@ -29,10 +31,13 @@ pub mod search;
 mod status;
 pub mod storage;
 pub mod travel;
+pub mod twin;
+pub mod why;
 
 use config::{Clients, LinkSettings, Network, RunConfig, SettingValue};
 use elections::Elections;
-use inspect::{KeyObject, LinkObject, MachineObject, NodeObject, SettingRow, SettingState};
+use inspect::{LinkObject, MachineObject, NodeObject, SettingRow, SettingState};
+use key::{Key, KeyObject};
 use lines::{ActionLine, Names, OperationLine, Trace};
 use travel::{Mark, VerdictObject};
 
@@ -198,7 +203,12 @@ impl Sim {
             .operations()
             .enumerate()
             .filter(|(place, record)| *place >= surplus || record.outcome.is_none());
-        all(wanted.map(|(_, record)| OperationLine::of(record, &self.names)))
+        all(wanted.map(|(_, record)| OperationLine::of(self.world(), record, &self.names)))
+    }
+
+    /// The user's own clients.
+    pub fn devices(&self) -> Result<Vec<Ts<devices::Device>>, JsError> {
+        all(devices::devices(self.world(), &self.names))
     }
 
     /// A node at the current moment; `undefined` while it is down.
@@ -214,14 +224,26 @@ impl Sim {
     }
 
     /// A key on all nodes.
-    pub fn key(&mut self, key: &str) -> Result<Ts<KeyObject>, JsError> {
+    pub fn key(&mut self, key: Ts<Key>) -> Result<Ts<KeyObject>, JsError> {
         self.names.learn(self.timeline.world());
-        to_js(&inspect::key(self.world(), key, &self.names))
+        to_js(&KeyObject::of(self.world(), &from_js(key)?, &self.names))
+    }
+
+    /// The messages under way that name a key, each as its number and a word.
+    #[wasm_bindgen(unchecked_return_type = "[number, string][]")]
+    pub fn words(&self, key: &str) -> Result<JsValue, JsError> {
+        let words: Vec<_> = self.world().messages_about(key.as_bytes()).collect();
+        Ok(serde_wasm_bindgen::to_value(&words)?)
     }
 
     /// The keys whose owners store different values.
     pub fn different_keys(&self) -> Vec<String> {
         inspect::different_keys(self.world())
+    }
+
+    /// The share of the copies on running nodes that are current, from 0 to 1.
+    pub fn convergence(&self) -> f64 {
+        owners::convergence(self.world(), &self.names)
     }
 
     /// The values of all settings on all nodes.

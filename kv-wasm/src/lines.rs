@@ -7,9 +7,13 @@ use kv_core::model::id::NodeId;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::request::{Receipt, Reply};
 use kv_core::text;
+use kv_sim::why::{self, Finding};
 use kv_sim::{CausalOperation, ClientOperation, OperationRecord, TimedAction, TraceEntry, World};
 use serde::Serialize;
 use tsify::Tsify;
+
+use crate::devices;
+use crate::key::Key;
 
 /// The names of the nodes.
 #[derive(Default)]
@@ -144,15 +148,18 @@ pub struct OperationLine {
     /// A description of the operation.
     pub text: String,
     /// The key that the operation reads or changes.
-    pub key: String,
-    /// Whether the operation uses the `strong` keyspace.
-    pub strong: bool,
+    pub key: Key,
     /// Whether a generated client sent the request, rather than the user.
     pub generated: bool,
     /// When the client sent the request, in microseconds.
     pub called_us: u64,
     /// The outcome; `None` while the operation is open.
     pub outcome: Option<Outcome>,
+    /// What the client was told, in a word or two; `None` while the operation is open.
+    pub answer: Option<String>,
+    /// What is wrong with the answer, if anything.
+    #[tsify(type = "'fine' | 'waiting' | 'old' | 'refused' | 'unknown' | 'late'")]
+    pub finding: &'static str,
 }
 
 /// The outcome of an operation.
@@ -225,8 +232,8 @@ impl ActionLine {
 impl OperationLine {
     /// Describes an operation with its outcome.
     #[must_use]
-    pub fn of(record: &OperationRecord, names: &Names) -> Self {
-        let (text, key) = (record.operation.to_string(), text::of_bytes(record.operation.key()));
+    pub fn of(world: &World, record: &OperationRecord, names: &Names) -> Self {
+        let (text, key) = (record.operation.to_string(), Key::of(&record.operation));
         let outcome = record.outcome.as_ref().map(|(at, result)| match result {
             Ok(reply) => Outcome {
                 at_us: at.0,
@@ -246,10 +253,18 @@ impl OperationLine {
             node: record.node,
             text,
             key,
-            strong: record.operation.is_strong(),
-            generated: record.client.is_some(),
+            generated: devices::is_generated(record.client),
             called_us: record.called.0,
             outcome,
+            answer: why::answer(record),
+            finding: match why::finding(world, record) {
+                Finding::Fine => "fine",
+                Finding::Waiting => "waiting",
+                Finding::Old => "old",
+                Finding::Refused => "refused",
+                Finding::Unknown => "unknown",
+                Finding::Late => "late",
+            },
         }
     }
 }
@@ -353,6 +368,7 @@ mod tests {
     use kv_sim::{SimConfig, Workload};
 
     use super::*;
+    use crate::key::Keyspace;
 
     fn busy(strong: u32) -> World {
         let workload = Workload {
@@ -393,8 +409,8 @@ mod tests {
         let world = busy(1_000);
         let names = Names::of(&world);
         let lines: Vec<OperationLine> =
-            world.operations().map(|record| OperationLine::of(record, &names)).collect();
-        assert!(lines.iter().all(|line| line.strong));
+            world.operations().map(|record| OperationLine::of(&world, record, &names)).collect();
+        assert!(lines.iter().all(|line| line.key.keyspace == Keyspace::Strong));
         let has_outcome = |request: &str, text: &str| {
             let outcome = |line: &OperationLine| line.outcome.as_ref().map(|end| end.text.clone());
             let mut lines = lines.iter().filter(|line| line.text.starts_with(request));

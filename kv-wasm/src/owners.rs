@@ -7,7 +7,7 @@ use kv_sim::World;
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::inspect::live_writes;
+use crate::inspect::{known_keys, latest_layout, live_writes};
 use crate::lines::Names;
 
 /// An owner of a key.
@@ -64,6 +64,16 @@ pub(crate) fn owners(
     indices.map(|node| OwnerObject { node, copy: copy_on(node) }).collect()
 }
 
+/// The share of the copies on running nodes that are current, from 0 to 1.
+pub(crate) fn convergence(world: &World, names: &Names) -> f64 {
+    let Some(layout) = latest_layout(world) else { return 1.0 };
+    let keys = known_keys(world);
+    let all = keys.iter().flat_map(|key| owners(world, &layout, key, names));
+    let copies: Vec<CopyState> = all.filter_map(|owner| owner.copy).collect();
+    let stale = copies.iter().filter(|copy| **copy != CopyState::Current).count();
+    1.0 - stale as f64 / copies.len().max(1) as f64
+}
+
 fn has_seen(world: &World, node: u16, key: &[u8], write: Dot) -> bool {
     let running = world.node(node).zip(world.disk(node));
     running.is_some_and(|(node, disk)| node.has_seen(key, write, disk))
@@ -78,7 +88,6 @@ mod tests {
 
     use super::CopyState::{Current, Missing, Old};
     use super::*;
-    use crate::inspect;
 
     /// A cluster of three nodes, which own every key.
     fn start() -> World {
@@ -100,7 +109,7 @@ mod tests {
 
     /// The states of the copies on n1, n2 and n3.
     fn copies(world: &World) -> Vec<Option<CopyState>> {
-        let mut owners = inspect::key(world, "ours", &Names::of(world)).owners;
+        let mut owners = owners(world, &latest_layout(world).unwrap(), b"ours", &Names::of(world));
         collections::sort_by_key(&mut owners, |owner| owner.node);
         owners.iter().map(|owner| owner.copy).collect()
     }

@@ -4,15 +4,18 @@
 //! The page runs several searches, each in its own worker.
 
 use kv_core::model::settings::Setting;
-use kv_sim::checker::Property;
+use kv_sim::checker::{Property, Violation};
+use kv_sim::fault::Fault;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements};
-use kv_sim::{ActionRefused, scenario, share_link};
+use kv_sim::{ActionRefused, Run, World, scenario, share_link};
 use serde::{Deserialize, Serialize};
 use tsify::{Ts, Tsify};
 use wasm_bindgen::prelude::*;
 
 use crate::config::{SettingValue, settings_to_core};
+use crate::lines::Names;
+use crate::why::WhyObject;
 use crate::{from_js, refusal, to_js};
 
 /// What to attack, and which properties to check.
@@ -49,6 +52,10 @@ pub struct FailingRun {
     pub description: String,
     /// The simulated time of the violation, in microseconds.
     pub at_us: u64,
+    /// The time of the first fault, or that of the violation if it needs no fault.
+    pub fault_us: u64,
+    /// The explanation of the violation, if it is an old answer. Only the smallest run has one.
+    pub why: Option<WhyObject>,
     /// The number of nodes in the run.
     pub nodes: u16,
     /// Descriptions of the actions in the run.
@@ -109,10 +116,13 @@ impl Search {
         let Report { schedule, run, violation: Some(violation), .. } = shrinking.best() else {
             return None;
         };
+        let fault = schedule.actions.iter().find(|timed| Fault::of(&timed.action).is_some());
         Some(FailingRun {
             guarantee: violation.guarantee.to_string(),
             description: violation.description.clone(),
             at_us: violation.at.0,
+            fault_us: fault.map_or(violation.at, |fault| fault.at.min(violation.at)).0,
+            why: shrinking.is_done().then(|| explain(run, violation)).flatten(),
             nodes: schedule.config.nodes,
             actions: schedule.actions.iter().map(|timed| timed.action.to_string()).collect(),
             trials: shrinking.trials(),
@@ -120,6 +130,13 @@ impl Search {
             link: share_link::encode(run),
         })
     }
+}
+
+fn explain(run: &Run, violation: &Violation) -> Option<WhyObject> {
+    let mut run = Run { until: violation.at, ..run.clone() };
+    run.actions.retain(|timed| timed.at <= violation.at);
+    let world = World::replay(&run).ok()?;
+    WhyObject::of_violation(&world, &violation.operations, &Names::of(&world))
 }
 
 /// The request timeout of all runs. It is shorter than the default, to keep runs short.

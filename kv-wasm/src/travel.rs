@@ -8,6 +8,7 @@ use serde::Serialize;
 use tsify::Tsify;
 
 use crate::lines::{Names, OperationLine};
+use crate::why::WhyObject;
 
 /// The kind of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
@@ -24,6 +25,8 @@ pub enum ActionKind {
 /// An action, to be marked on the track of its branch.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct Mark {
+    /// The index of the action in its run.
+    pub index: u32,
     /// The simulated time of the action, in microseconds.
     pub at_us: u64,
     /// The kind of the action.
@@ -53,6 +56,8 @@ pub struct VerdictObject {
     pub operations: Vec<OperationLine>,
     /// How many more operations are part of the contradiction.
     pub more: u64,
+    /// The explanation of the violation, if it is an old answer and not too long ago.
+    pub why: Option<WhyObject>,
 }
 
 /// The result of checking a property.
@@ -83,8 +88,9 @@ pub(crate) fn tracks(timeline: &Timeline) -> Vec<f64> {
 /// The actions of a branch since it left its parent.
 pub(crate) fn marks(timeline: &Timeline, branch: usize) -> Vec<Mark> {
     let Some(branch) = timeline.branches().get(branch) else { return Vec::new() };
-    let own = branch.actions().iter().skip(branch.inherited());
-    own.map(|timed| Mark {
+    let own = (0..).zip(branch.actions()).skip(branch.inherited());
+    own.map(|(index, timed)| Mark {
+        index,
         at_us: timed.at.0,
         kind: match &timed.action {
             Action::Client { .. } => ActionKind::Client,
@@ -116,6 +122,7 @@ pub(crate) fn verdicts(
             at_us: 0,
             operations: Vec::new(),
             more: 0,
+            why: None,
         };
         match verdict {
             Verdict::Holds => {}
@@ -129,9 +136,11 @@ pub(crate) fn verdicts(
                 object.at_us = violation.at.0;
                 object.operations = verdicts
                     .records(timeline, &violation.operations)
-                    .map(|record| OperationLine::of(record, names))
+                    .map(|record| OperationLine::of(timeline.world(), record, names))
                     .collect();
                 object.more = violation.more;
+                object.why =
+                    WhyObject::of_violation(timeline.world(), &violation.operations, names);
             }
         }
         objects.push(object);

@@ -37,6 +37,7 @@ test('after a click, Space plays or pauses instead of repeating the click', asyn
   const log = playground.panel('Event log');
   const jump = page.getByRole('group', { name: 'Clock of n1' }).getByRole('button', { name: '+1 h' });
   const jumps = log.getByText('jump n1 ahead=');
+  await playground.show('Inspector');
   await jump.click();
   await expect(jumps).toHaveCount(1);
   await page.keyboard.press('Space');
@@ -57,10 +58,11 @@ test('after a click, Space plays or pauses instead of repeating the click', asyn
   await expect(page.getByRole('button', { name: 'Pause' })).toBeVisible();
   // In a text field, Space is a character.
   const value = page.getByRole('textbox', { name: 'Value' });
+  await playground.show('Clients');
   await value.click();
   await value.press('End');
   await page.keyboard.press('Space');
-  await expect(value).toHaveValue('hello ');
+  await expect(value).toHaveValue('eggs ');
 });
 
 test('Escape closes menus and panels, and a click outside closes the menu', async ({ playground }) => {
@@ -73,14 +75,14 @@ test('Escape closes menus and panels, and a click outside closes the menu', asyn
   await expect(page.getByText('New run')).toBeFocused();
   await page.getByText('New run').click();
   await expect(menu).toBeVisible();
-  await page.getByRole('heading', { name: 'Clients' }).click();
+  await playground.story().click();
   await expect(menu).toBeHidden();
 
   const openSearch = page.getByRole('button', { name: 'Break it for me' });
   await openSearch.click();
-  await page.getByRole('button', { name: 'Search', exact: true }).focus();
+  await page.getByRole('button', { name: 'Two must agree' }).focus();
   await page.keyboard.press('Escape');
-  await expect(page.getByRole('button', { name: 'Search', exact: true })).toBeHidden();
+  await expect(page.getByRole('button', { name: 'Two must agree' })).toBeHidden();
   await expect(openSearch).toBeFocused();
   await page.locator('.chip').first().click();
   const verdict = page.getByRole('group', { name: 'Verdict in full' });

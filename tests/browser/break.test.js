@@ -76,7 +76,7 @@ test('the replicas of a key are shown with their values', async ({ playground })
 });
 
 test('a double click on Restart never wipes the node', async ({ playground }) => {
-  const inspector = playground.panel('Inspector');
+  const inspector = await playground.show('Inspector');
   const button = (name) => inspector.getByRole('button', { name, exact: true });
   await inspector.getByRole('combobox', { name: 'Node to inspect' }).selectOption('n2');
   await playground.page.evaluate(() =>
@@ -101,7 +101,7 @@ test('a double click on Restart never wipes the node', async ({ playground }) =>
 });
 
 test('a node can be suspended and resumed, or wiped and restarted', async ({ playground }) => {
-  const inspector = playground.panel('Inspector');
+  const inspector = await playground.show('Inspector');
   await inspector.getByRole('combobox', { name: 'Node to inspect' }).selectOption('n2');
   await inspector.getByRole('button', { name: 'Suspend n2' }).click();
   await expect(playground.node('n2')).toHaveAttribute('data-state', 'paused');
@@ -109,6 +109,7 @@ test('a node can be suspended and resumed, or wiped and restarted', async ({ pla
   await expect(playground.node('n2')).toHaveAttribute('data-state', /up|suspected/);
 
   await inspector.getByRole('button', { name: 'Wipe n2' }).click();
+  await inspector.getByRole('button', { name: 'Erase its disk' }).click();
   await expect(playground.node('n2')).toHaveAttribute('data-state', 'down');
   await expect(playground.panel('Cluster')).toContainText('n2 has lost its disk');
   await expect(inspector).toContainText('it becomes a new node with the same name');

@@ -181,6 +181,7 @@ test('a bit of a file can be flipped, even while its node is down', async ({ pla
 
   // A wiped disk has no files.
   await page.getByRole('button', { name: 'Wipe n3' }).click();
+  await page.getByRole('button', { name: 'Erase its disk' }).click();
   await expect(files).toBeHidden();
 });
 
@@ -208,6 +209,7 @@ test('a node with a damaged log does not start until its disk is wiped', async (
 
 test('the network can duplicate and reorder messages', async ({ playground, context, watch }) => {
   const log = playground.panel('Event log');
+  await playground.show('Settings');
   await playground.page.getByText('Duplicates, reordering, stragglers').click();
   const faults = [
     ['Duplication', 'twice=0.07'],

@@ -10,6 +10,7 @@ const cutOff = (playground) => picker(playground).getByRole('button', { name: /^
 
 /** Opens the controls for partitions. */
 async function openPartition(playground) {
+  await playground.show('Settings');
   await settings(playground).getByRole('button', { name: 'Partition…' }).click();
   await expect(picker(playground)).toBeVisible();
 }
@@ -19,7 +20,7 @@ const link = (playground, a, b) => playground.page.getByRole('group', { name: `L
 
 /** Selects a link in the inspector, without cutting it, and opens its latency and loss. */
 async function openTuner(playground, a, b) {
-  const inspector = playground.panel('Inspector');
+  const inspector = await playground.show('Inspector');
   await inspector.getByRole('combobox', { name: 'Node to inspect' }).selectOption(a);
   await inspector.getByRole('button', { name: new RegExp(`^${b} (alive|suspected)$`) }).click();
   await expect(link(playground, a, b).getByRole('button', { name: 'Cut both' })).toBeFocused();
@@ -37,6 +38,7 @@ async function openCopy({ playground, context, watch }) {
 
 test('the network can be partitioned and healed by keyboard', async ({ playground, context, watch }) => {
   const { page } = playground;
+  await playground.show('Settings');
   await settings(playground).getByRole('button', { name: 'Partition…' }).focus();
   await page.keyboard.press('Enter');
   await expect(cutOff(playground)).toBeDisabled();
@@ -130,6 +132,7 @@ test('a link can have its own latency and loss in each direction', async ({ play
 });
 
 test('a copy of a run with stragglers shows their settings', async ({ playground, context, watch }) => {
+  await playground.show('Settings');
   const rareFaults = playground.page.getByText('Duplicates, reordering, stragglers');
   await expect(playground.page.getByLabel('Stragglers, exact')).toBeHidden();
   await rareFaults.click();
@@ -137,6 +140,7 @@ test('a copy of a run with stragglers shows their settings', async ({ playground
   await set(playground, 'Straggler delay', 50);
   await expect(playground.panel('Event log')).toContainText('late=0.07 times=50');
   const copy = await openCopy({ playground, context, watch });
+  await copy.show('Settings');
   await expect(copy.page.getByLabel('Stragglers, exact')).toBeVisible();
   await expect(copy.page.getByLabel('Stragglers, exact')).toHaveValue('7');
   await expect(copy.page.getByLabel('Straggler delay, exact')).toHaveValue('50');

@@ -23,6 +23,8 @@ export async function seriousFindings(page) {
 /** Sets the exact value of a slider. Returns its input field. */
 export async function set(playground, label, value) {
   const box = playground.page.getByLabel(`${label}, exact`);
+  const panel = await box.evaluate((input) => input.closest('section[hidden]')?.ariaLabel);
+  if (panel) await playground.show(panel);
   await box.fill(String(value));
   await box.press('Enter');
   return box;
@@ -34,10 +36,18 @@ export async function startSmallRun(playground) {
   await page.getByText('New run').click();
   await page.getByRole('spinbutton', { name: 'Nodes' }).fill('3');
   await page.getByLabel('Seed').fill('5eed');
-  await page.getByRole('button', { name: 'Start' }).click();
+  await page.getByRole('button', { name: 'Start', exact: true }).click();
   await expect(playground.node('n4')).toHaveCount(0);
   await set(playground, 'Generated clients', 0);
   await expect(playground.panel('Event log')).toContainText('per_second=0');
+}
+
+/** Sets both quorums to 1, and waits until all nodes know it. */
+export async function weakenQuorums(playground) {
+  await set(playground, 'Read quorum', 1);
+  await set(playground, 'Write quorum', 1);
+  await expect(playground.panel('Event log')).toContainText('set n1 write_quorum=1');
+  await expect(playground.panel('Settings').getByText(/^spreading/)).toHaveCount(0);
 }
 
 /** A page with the playground. */
@@ -77,23 +87,38 @@ export class Playground {
     await this.page.mouse.click(x + width / 2, y + height / 2);
   }
 
+  /** A part of the page, even if the drawer hides it. */
   panel(name) {
-    return this.page.getByRole('region', { name, exact: true });
+    return this.page.locator(`section[aria-label="${name}"]`);
+  }
+
+  /** Shows a panel in the drawer, and returns it. */
+  async show(name) {
+    const tabs = this.page.getByRole('group', { name: 'Panels' });
+    if (await this.panel(name).isHidden()) await tabs.getByText(name === 'Event log' ? 'Log' : name).click();
+    return this.panel(name);
   }
 
   /** The latest request of the user in the client panel. */
   latest() {
-    return this.page.getByRole('list', { name: 'Your requests' }).getByRole('listitem').first();
+    return this.page.getByLabel('Your requests').locator('li').first();
+  }
+
+  /** The sentence above the stage. */
+  story() {
+    return this.page.locator('.story p');
   }
 
   /** Sends a request to a node and waits for the outcome. */
   async ask(node, button, key, value) {
-    const clients = this.panel('Clients');
+    const clients = await this.show('Clients');
+    const before = await this.latest().getAttribute('data-number');
     await clients.getByRole('combobox', { name: 'Node' }).selectOption({ index: Number(node.slice(1)) - 1 });
     await clients.getByRole('textbox', { name: 'Key' }).fill(key);
     if (value !== undefined) await clients.getByRole('textbox', { name: 'Value' }).fill(value);
     await clients.getByRole('button', { name: button, exact: true }).click();
-    await expect(this.latest()).toContainText(`${node} ${button.toLowerCase()} ${key}`);
+    await expect(this.latest()).not.toHaveAttribute('data-number', before);
+    await expect(this.latest()).toContainText(new RegExp(`${node} (\\w+_)?${button.toLowerCase()} ${key}`));
     await expect(this.latest()).not.toHaveAttribute('data-outcome', 'open');
     return this.latest();
   }
@@ -127,7 +152,7 @@ export class Playground {
 
   /** Pauses and shares the run. Returns the URL, and the hash with which the run must end. */
   async share() {
-    const pause = this.page.getByRole('button', { name: 'Pause' });
+    const pause = this.page.getByRole('button', { name: 'Pause', exact: true });
     if (await pause.isVisible()) await pause.click();
     await this.page.getByRole('button', { name: 'Share' }).click();
     const toast = this.page.locator('.toast');

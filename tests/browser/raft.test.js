@@ -23,8 +23,7 @@ async function leader(page) {
 
 /** Opens the Raft panel and waits for a leader. */
 async function openRaft(playground) {
-  const groups = playground.page.getByRole('group', { name: /^(Panels|Log to show)$/ });
-  await groups.getByRole('button', { name: /^Raft/ }).filter({ visible: true }).click();
+  await playground.show('Raft');
   await expect.poll(() => leader(playground.page)).not.toBeNull();
   return leader(playground.page);
 }
@@ -100,7 +99,7 @@ test('the inspector shows the role of a node, and the event log can replace the 
   await playground.node(before.node).locator('.info').click();
   await expect(playground.panel('Inspector')).toContainText(/Metadata leader\s*n\d/);
   await expect(playground.panel('Inspector')).toContainText(/Raft role\s*leader/);
-  await page.getByRole('button', { name: 'Events', exact: true }).click();
+  await playground.show('Event log');
   await expect(playground.panel('Event log')).toBeVisible();
   await expect(playground.panel('Raft')).toBeHidden();
 });

@@ -3,7 +3,7 @@ import { expect, set, test } from './playground.js';
 
 test('a changed setting spreads to all nodes', async ({ playground }) => {
   await set(playground, 'Read quorum', 1);
-  const log = playground.panel('Event log');
+  const log = await playground.show('Event log');
   await expect(log).toContainText('set n1 read_quorum=1');
   for (const node of ['n2', 'n3', 'n4', 'n5']) {
     await log.getByLabel('Show events of').selectOption({ label: node });
@@ -19,7 +19,7 @@ test('an invalid combination is refused and changes nothing', async ({ playgroun
 });
 
 test('the slider changes the value by keyboard', async ({ playground }) => {
-  const slider = playground.page.getByRole('slider', { name: 'Write quorum' });
+  const slider = (await playground.show('Settings')).getByRole('slider', { name: 'Write quorum' });
   await slider.focus();
   await slider.press('End');
   await expect(playground.page.getByRole('alert')).toContainText('write_quorum (9) cannot exceed replicas (3)');
@@ -28,7 +28,7 @@ test('the slider changes the value by keyboard', async ({ playground }) => {
 });
 
 test('the slider of a power of two reaches only such powers', async ({ playground }) => {
-  const slider = playground.page.getByRole('slider', { name: 'Merkle buckets' });
+  const slider = (await playground.show('Settings')).getByRole('slider', { name: 'Merkle buckets' });
   await slider.focus();
   await slider.press('ArrowLeft');
   await expect(playground.panel('Event log')).toContainText('set n1 merkle_buckets=128');
@@ -45,7 +45,7 @@ test('a run can have a hundred nodes and eighty requests per second', async ({ p
 });
 
 test('every setting has a slider or a switch', async ({ playground }) => {
-  const settings = playground.panel('Settings').locator('[data-setting]');
+  const settings = (await playground.show('Settings')).locator('[data-setting]');
   const names = await settings.evaluateAll((rows) => rows.map((row) => row.dataset.setting));
   expect(names.slice(0, 2)).toEqual(['latency', 'loss']);
   expect(names).toContain('replicas');

@@ -1,6 +1,6 @@
 /** Damaged and forged share links: the page says what is wrong and what to do. */
 import { crc32 } from 'node:zlib';
-import { expect, test } from './playground.js';
+import { expect, set, test } from './playground.js';
 
 const DAMAGED = [
   ['incomplete', (url) => url.slice(0, -9)],
@@ -22,8 +22,7 @@ for (const [what, damage] of DAMAGED) {
 }
 
 test('a run with settings, cuts and crashes is reproduced exactly', async ({ playground, context, watch }) => {
-  await playground.page.getByLabel('Loss, exact').fill('12');
-  await playground.page.getByLabel('Loss, exact').press('Enter');
+  await set(playground, 'Loss', 12);
   await playground.clickLink('n2', 'n5');
   await expect(playground.link('n2', 'n5')).toHaveAttribute('data-cut', 'both');
   await playground.disc('n1').click();

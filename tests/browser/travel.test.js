@@ -62,7 +62,7 @@ test('an action in the past starts a branch, and the old one remains', async ({ 
   const branches = page.getByRole('group', { name: 'Branches' }).getByRole('button');
   await expect(branches).toHaveCount(2);
   await expect(branches.nth(1)).toHaveAttribute('aria-pressed', 'true');
-  await expect(branches.nth(1)).toHaveAccessibleName(/starts from branch 1 at .*, 1 action$/);
+  await expect(branches.nth(1)).toHaveAccessibleName(/starts from branch 1 at .*, 3 actions$/);
 
   // Both branches can be shown by keyboard.
   await branches.nth(0).focus();

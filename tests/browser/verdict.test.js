@@ -1,17 +1,9 @@
 /** The verdicts on the page, and the search for a run that breaks a guarantee. */
 import { readFile } from 'node:fs/promises';
-import { expect, seriousFindings, set, startSmallRun, test } from './playground.js';
+import { expect, seriousFindings, set, startSmallRun, test, weakenQuorums } from './playground.js';
 
 const chip = (playground, property) => playground.page.locator(`.chip[data-property="${property}"]`);
 const fullVerdict = (playground) => playground.page.getByRole('group', { name: 'Verdict in full' });
-
-/** Sets both quorums to 1, and waits until all nodes know it. */
-async function weakenQuorums(playground) {
-  await set(playground, 'Read quorum', 1);
-  await set(playground, 'Write quorum', 1);
-  await expect(playground.panel('Event log')).toContainText('set n1 write_quorum=1');
-  await expect(playground.panel('Settings').getByText(/^spreading/)).toHaveCount(0);
-}
 
 /**
  * Cuts n1 off, writes to n2, and returns the outcome of a read from n1. `prepare` runs before the cut, when all nodes
@@ -59,6 +51,7 @@ test('a stale read is reported with its operations, and the page goes to its mom
   const verdict = fullVerdict(playground);
   const operations = verdict.getByRole('listitem');
   await expect(verdict).toContainText('does not guarantee this');
+  await verdict.getByText('Details').click();
   await expect(operations).toHaveCount(2);
   await expect(operations.filter({ hasText: 'n2 put ours new: written' })).toHaveCount(1);
   await expect(operations.filter({ hasText: 'n1 get ours: old' })).toHaveCount(1);
@@ -78,17 +71,16 @@ test('the strong keyspace is checked only if clients use it', async ({ playgroun
   await expect(chip(playground, 'linearizable')).toHaveCount(0);
   const before = await page.locator('.strip').boundingBox();
   await set(playground, 'Generated clients', 20);
-  await set(playground, 'Strong requests', 50);
-  await expect(playground.panel('Event log')).toContainText('per_second=20 keys=12 writes=0.55 quorum=0 strong=0.5');
+  await set(playground, 'Strong requests', 20);
+  await expect(playground.panel('Event log')).toContainText('per_second=20 keys=12 writes=0.55 quorum=0 strong=0.2');
   await expect(chip(playground, 'linearizable')).toHaveAttribute('data-result', 'holds');
   await expect(chip(playground, 'linearizable')).toContainText('Acts like a single copy');
   await expect(chip(playground, 'linearizable')).toHaveAttribute('title', /In the strong keyspace, a single order/);
   // Another verdict must not move the stage.
   expect((await page.locator('.strip').boundingBox()).height).toBe(before.height);
-  // Strong keys are not on the ring, so their requests cannot select a key there.
   const requests = page.getByRole('list', { name: 'Requests from generated clients' }).getByRole('button');
   const strong = requests.filter({ hasText: 'strong_' });
-  await expect(strong.first()).toBeDisabled();
+  await expect(strong.first()).toBeVisible();
   await playground.pause();
   const checked = async (property) => {
     await chip(playground, property).click();
@@ -102,6 +94,7 @@ test('the strong keyspace is checked only if clients use it', async ({ playgroun
   await playground.seek(5_000_000);
   await expect(chip(playground, 'linearizable')).toHaveCount(0);
   await page.getByRole('button', { name: 'Break it for me' }).click();
+  await page.getByText('With your own settings').click();
   await expect(page.getByRole('checkbox', { name: 'Acts like a single copy' })).not.toBeChecked();
 });
 
@@ -132,18 +125,19 @@ for (const [width, height] of [
   });
 }
 
-test('a search finds a stale read, shrinks the run, and opens it', async ({ playground }) => {
+test('a search finds a missed write, shrinks the run, and opens it', async ({ playground }) => {
   const { page } = playground;
-  await weakenQuorums(playground);
   await page.getByRole('button', { name: 'Break it for me' }).focus();
   await page.keyboard.press('Enter');
-  await expect(page.getByText('N 3, R 1, W 1')).toBeVisible();
-  await page.getByRole('button', { name: 'Search', exact: true }).focus();
+  await page.getByRole('button', { name: 'One server’s word is enough' }).focus();
   await page.keyboard.press('Enter');
   const found = page.locator('.found');
   await expect(found).toContainText(/\d nodes?, (\d+ actions?|no faults)/, { timeout: 60_000 });
+  await expect(found.locator('.sentence')).toContainText('answered without knowing of');
+  const sentence = await found.locator('.sentence').textContent();
+  await found.getByText('Details').click();
   expect(await found.getByRole('listitem').count()).toBeLessThanOrEqual(8);
-  await expect(found).toContainText(/At \d+:\d\d\.\d+: .*read/);
+  await expect(found).toContainText(/At \d+:\d\d\.\d+: on key "k\d+"/);
   expect(await seriousFindings(page)).toEqual([]);
   const title = (await found.getByRole('heading').textContent()).split(':')[0];
 
@@ -161,9 +155,12 @@ test('a search finds a stale read, shrinks the run, and opens it', async ({ play
   const download = await downloads;
   expect(download.suggestedFilename()).toBe('found.script');
   expect(await readFile(await download.path(), 'utf8')).toBe(script);
-  await found.getByRole('link', { name: 'Open this run' }).focus();
+  await found.getByRole('button', { name: 'Watch it happen' }).focus();
   await page.keyboard.press('Enter');
-  await expect(page.getByRole('status').filter({ hasText: 'Reproduced exactly' })).toBeVisible();
+  // The run plays up to the violation, and stops there with its explanation.
+  await expect(playground.panel('Why')).toBeVisible();
+  await expect(playground.story()).toHaveText(sentence);
+  await expect(page.getByRole('alert')).toHaveCount(0);
   const wrong = page.locator('.chip[data-result="wrong"]').first();
   await wrong.click();
   await expect(fullVerdict(playground)).toContainText(title);
@@ -172,15 +169,19 @@ test('a search finds a stale read, shrinks the run, and opens it', async ({ play
 test('with the default settings, a search finds no violation', async ({ playground }) => {
   const { page } = playground;
   await page.getByRole('button', { name: 'Break it for me' }).click();
+  await page.getByRole('button', { name: 'Two must agree' }).click();
+  await expect(page.locator('.state')).toContainText(/^[1-9]\d* of \d+ runs survived/);
+  await page.getByRole('button', { name: 'Stop searching' }).click();
+  await page.getByText('With your own settings: N 3, R 2, W 2').click();
   for (const name of ['Nothing is made up', 'The cluster recovers']) {
     await page.getByRole('checkbox', { name }).check();
   }
   await page.getByRole('button', { name: 'Search', exact: true }).click();
   const state = page.locator('.state');
-  const progress = /^([3-9]|\d{2,}) of [\d,]+ runs tried, [\d,]+ events per second/;
+  const progress = /^([3-9]|\d{2,}) of [\d,]+ runs survived, [\d,]+ events per second/;
   await expect(state).toContainText(progress, { timeout: 60_000 });
   await page.getByRole('button', { name: 'Stop searching' }).click();
-  await expect(state).toContainText(/^No violation in \d+ runs/);
+  await expect(state).toContainText(/^The store survived \d+ runs/);
 });
 
 test.describe('on a phone', () => {
@@ -193,7 +194,7 @@ test.describe('on a phone', () => {
     await playground.disc('n4').tap();
     await expect(page.getByRole('group', { name: 'Branches' }).getByRole('button')).toHaveCount(2);
     await page.getByRole('button', { name: 'Break it for me' }).tap();
-    await expect(page.getByRole('button', { name: 'Search', exact: true })).toBeVisible();
+    await expect(page.getByRole('button', { name: 'Two must agree' })).toBeVisible();
     expect(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth)).toBe(
       0,
     );

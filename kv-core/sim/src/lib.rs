@@ -30,6 +30,7 @@ mod causal;
 mod clients;
 mod durability;
 mod history;
+mod keys;
 mod machine;
 mod network;
 mod perform;

@@ -16,6 +16,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use kv_core::collections::Set;
+use kv_core::model::auth::Keyspace;
 use kv_core::model::event::raft::RaftEvent;
 use kv_core::model::event::{Cause, EventKind};
 use kv_core::model::id::NodeId;
@@ -38,8 +39,8 @@ pub struct Explanation {
     pub sentence: String,
     /// The moment that shows it best.
     pub at: Mono,
-    /// The key that it is about, if that is on the ring.
-    pub key: Option<String>,
+    /// The key that it is about, if any.
+    pub key: Option<(Keyspace, String)>,
     /// What led to it, oldest first.
     pub steps: Vec<Step>,
     /// The nodes that took part.

@@ -3,15 +3,14 @@
  *
  * Every panel gets the board and uses the parts that it needs, such as `board.playback`.
  */
-import type { RunConfig } from 'kv-wasm';
-import type { Frame } from '../sim/frame';
-import type { StageSelection } from '../stage/stage';
-import type { Clock } from '../state/clock';
+import type { DifferenceObject, FailingRun, RunConfig } from 'kv-wasm';
 import { defaultConfig } from '../state/config';
 import { flightsOf, type Flight } from '../state/flights';
 import { formatClock } from '../state/format';
-import { runText } from '../state/share-link';
-import { Faults } from './faults.svelte';
+import { prelude } from '../state/prelude';
+import { runText, shareUrl } from '../state/share-link';
+import { Address } from './address';
+import { Faults } from './faults';
 import { Monitor } from './monitor.svelte';
 import { Panels } from './panels.svelte';
 import { Playback } from './playback.svelte';
@@ -20,12 +19,14 @@ import { Selection } from './selection.svelte';
 import { Settings } from './settings';
 import { Sharing } from './sharing.svelte';
 import { Toast } from './toast.svelte';
+import { Twin } from './twin.svelte';
 import { Verdicts } from './verdicts.svelte';
+import { Why } from './why.svelte';
 
 /** How often the panels are refreshed, in milliseconds. */
 const REFRESH_MS = 100;
-/** How far a new run is played before it is shown, in simulated microseconds: until the cluster stores keys. */
-const PRELUDE_US = 9_000_000;
+/** How long before its first fault a failing run is shown, in simulated microseconds. */
+const LEAD_IN_US = 1_000_000;
 
 export class Board {
   readonly toast = new Toast();
@@ -38,16 +39,23 @@ export class Board {
   readonly verdicts = new Verdicts(this.playback);
   readonly search = new SearchControl(this.playback, this.settings);
   readonly sharing = new Sharing(this.playback, this.toast);
+  readonly why = new Why(this.playback, this.selection, this.panels, this.toast);
+  readonly twin = new Twin(this.playback, this.monitor);
 
   /** Moves the keyboard focus to a node. The stage sets this function. */
   focusNode: (node: number) => void = () => {};
 
+  private readonly address = new Address(this.playback.session);
   private refreshedAtMs = 0;
+  /** The failing run that is playing towards its violation. */
+  private watched: FailingRun | null = null;
 
   /** Opens the run in the URL, or starts a new one. */
   async enter(): Promise<void> {
     const text = runText(location.hash);
     if (text === null) return this.begin(defaultConfig());
+    this.address.reset();
+    if (await this.address.handOver(text)) return;
     this.sharing.status = { kind: 'replaying', text: 'Replaying the run in this link…' };
     const status = await this.playback.session.open(text);
     if (status === null) return;
@@ -59,30 +67,48 @@ export class Board {
   /** Starts a new run and plays it. */
   async begin(config: RunConfig): Promise<void> {
     this.sharing.status = null;
-    const error = await this.playback.session.begin(config, PRELUDE_US);
-    this.reset();
+    const error = await this.playback.session.begin(config, prelude);
     if (error !== null && this.playback.halt === null) this.toast.show(error);
     if (error === null) this.playback.session.play(true);
+    this.reset();
   }
 
-  /** Moves the run on. Must be called in every animation frame. Returns what the stage must draw. */
-  pump(nowMs: number): { frame: Frame; clock: Clock; selection: StageSelection } | null {
-    const { session } = this.playback;
-    session.pump(nowMs);
-    if (nowMs - this.refreshedAtMs >= REFRESH_MS) {
-      this.refreshedAtMs = nowMs;
-      this.playback.refresh();
-      void this.monitor.refresh();
-      void this.verdicts.refresh(nowMs);
-    }
-    const { frame, clock } = session;
-    return frame && { frame, clock, selection: this.selection.forStage(this.monitor.details) };
+  /** Starts a new run, from which Back returns to this one. */
+  async beginAnother(config: RunConfig): Promise<void> {
+    await this.address.leaveFor('#lab');
+    await this.begin(config);
+  }
+
+  /** Plays a run that a search has found, from shortly before its first fault up to its violation. */
+  async watch(found: FailingRun): Promise<void> {
+    this.search.isOpen = false;
+    await this.address.leaveFor(shareUrl('', found.link));
+    await this.enter();
+    if (this.sharing.status?.kind === 'same') this.sharing.status = null;
+    this.selection.key = found.why?.key ?? null;
+    await this.playback.session.seek(0, found.fault_us - LEAD_IN_US);
+    this.watched = found;
+    this.playback.session.play(true);
+  }
+
+  /** Moves the run on. Must be called in every animation frame. */
+  pump(nowMs: number): void {
+    this.playback.session.pump(nowMs);
+    this.stopAtViolation();
+    if (nowMs - this.refreshedAtMs < REFRESH_MS) return;
+    this.refreshedAtMs = nowMs;
+    this.playback.refresh();
+    this.why.refresh();
+    void this.monitor.refresh();
+    void this.verdicts.refresh(nowMs);
+    void this.address.refresh();
   }
 
   /** Carries out commands at the current moment. Returns whether the core accepted them, and shows an error if not. */
   async act(...commands: string[]): Promise<boolean> {
     const { session } = this.playback;
     const branches = session.tracks.all.length;
+    this.why.dismiss();
     const error = await session.act(...commands);
     if (error !== null && this.playback.halt === null) this.toast.show(error);
     const { all } = session.tracks;
@@ -100,9 +126,16 @@ export class Board {
     this.selection.selectNode(node);
   }
 
+  /** Goes to a request that got another answer in the twin. */
+  showDifference({ key, at_us }: DifferenceObject): void {
+    this.panels.tab = 'twin';
+    this.selection.key = key;
+    this.playback.seek(at_us);
+  }
+
   /** Crashes the leader of the metadata group and shows the Raft log. */
   async killLeader(): Promise<void> {
-    if (await this.faults.killLeader()) this.panels.open('raft');
+    if (await this.faults.killLeader()) this.panels.tab = 'raft';
   }
 
   /** The messages in flight that the stage shows, in the order of their arrival. */
@@ -122,12 +155,24 @@ export class Board {
     this.selection.focusMessage = true;
   }
 
+  private stopAtViolation(): void {
+    const { watched } = this;
+    const { clock, tracks } = this.playback.session;
+    if (watched === null || tracks.shown !== 0 || clock.view < watched.at_us) return;
+    this.watched = null;
+    this.playback.seek(watched.at_us);
+    if (watched.why) void this.why.show(watched.why);
+  }
+
   /** Clears everything that belongs to the previous run. */
   private reset(): void {
     this.monitor.reset();
     this.selection.reset(this.playback.session.frame?.nodes.count ?? 0);
     this.verdicts.reset();
-    this.faults.killed = null;
+    this.why.dismiss();
+    this.address.reset();
+    this.twin.change = null;
+    this.watched = null;
     this.playback.refresh();
     void this.monitor.refresh();
   }

@@ -68,7 +68,7 @@ export class Playback {
 
   /** Goes to a moment of a branch; without a branch, of the one being viewed. */
   seek(at: number, branch = this.session.tracks.shown): void {
-    this.session.seek(branch, at);
+    void this.session.seek(branch, at);
     this.refresh();
   }
 

@@ -20,10 +20,14 @@ export class SearchControl {
     this.settings = settings;
   }
 
-  /** Attacks clusters with the current settings until one of them violates a property. */
-  start(properties: string[]): void {
-    const nodes = this.playback.frame?.nodes.count ?? 5;
-    const attack = { nodes, settings: this.settings.changed(), properties, rounds: ROUNDS };
+  /** Attacks clusters until one violates a property: with the current settings, or the defaults and this quorum. */
+  start(properties: string[], quorum?: number): void {
+    const nodes = Math.max(this.playback.frame?.nodes.count ?? 5, quorum === undefined ? 1 : 3);
+    const settings =
+      quorum === undefined
+        ? this.settings.changed()
+        : ['read_quorum', 'write_quorum'].map((name) => ({ name, value: quorum }));
+    const attack = { nodes, settings, properties, rounds: ROUNDS };
     const workers = (navigator.hardwareConcurrency || 2) - 1;
     this.playback.session.play(false);
     // A repeated search continues with new seeds.

@@ -1,13 +1,16 @@
 /** What the user has selected: a node, a key, a link, a message, and the families of messages to draw. */
-import type { OwnerObject } from 'kv-wasm';
-import type { Details, Ends } from '../sim/protocol';
+import type { Key, KeyObject, Keyspace } from 'kv-wasm';
+import type { Ends } from '../sim/protocol';
 import type { Family } from '../stage/families';
-import type { Hover, StageSelection } from '../stage/stage';
+import type { Hover } from '../stage/stage';
+import { FIRST_KEY } from '../state/prelude';
 
 export class Selection {
   /** The node in the inspector. */
   node = $state<number | null>(0);
-  key = $state<string | null>(null);
+  key = $state.raw<Key | null>(null);
+  /** The name of the device that sends the user's requests. */
+  device = $state('phone');
   /** The latest link that the user clicked. Its `from` is smaller than its `to`. */
   link = $state.raw<Ends | null>(null);
   /** The number of the selected message. */
@@ -24,7 +27,6 @@ export class Selection {
 
   /** Called after changes for which the panels need new data. */
   private readonly changed: () => void;
-  private latest: StageSelection = { node: 0, side: [], owners: [], key: null, hidden: new Set(), message: null };
 
   constructor(changed: () => void) {
     this.changed = changed;
@@ -35,10 +37,15 @@ export class Selection {
     this.changed();
   }
 
-  /** Selects a key. Null and the empty key select none. */
-  selectKey(key: string | null): void {
-    this.key = key === '' ? null : key;
+  /** Selects a key by its name. Null and the empty name select none. */
+  selectKey(name: string | null, keyspace: Keyspace = 'eventual'): void {
+    this.key = name ? { name, keyspace } : null;
     this.changed();
+  }
+
+  /** The copies of a key, unless another key was selected since they were read. */
+  ifSelected(copies: KeyObject | null | undefined): KeyObject | null {
+    return copies && copies.key.name === this.key?.name && copies.key.keyspace === this.key.keyspace ? copies : null;
   }
 
   selectLink(from: number, to: number): void {
@@ -62,32 +69,11 @@ export class Selection {
 
   /** Clears what belongs to a run. `nodes` is the number of nodes of the new run. */
   reset(nodes: number): void {
-    this.key = null;
+    this.key = { name: FIRST_KEY, keyspace: 'eventual' };
     this.link = null;
     this.side = [];
     this.hover = null;
     this.message = null;
     if (this.node !== null && this.node >= nodes) this.node = 0;
   }
-
-  /** The selection for the stage. Returns the same object until something changes, so that the stage can skip work. */
-  forStage(details: Details | null): StageSelection {
-    const key = this.key !== null && details?.key?.key === this.key ? details.key : null;
-    const owners = key?.owners ?? [];
-    const { latest, node, side, hidden, message } = this;
-    const isSame =
-      latest.node === node
-      && latest.side === side
-      && latest.hidden === hidden
-      && latest.message === message
-      && (latest.key?.partition ?? null) === (key?.partition ?? null)
-      && ownersText(latest.owners) === ownersText(owners);
-    if (!isSame) this.latest = { node, side, hidden, message, key: key && { partition: key.partition }, owners };
-    return this.latest;
-  }
-}
-
-/** Identifies owners and the states of their copies. */
-function ownersText(owners: readonly OwnerObject[]): string {
-  return owners.map(({ node, copy }) => `${node} ${copy}`).join();
 }

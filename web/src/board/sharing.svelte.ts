@@ -25,6 +25,13 @@ export class Sharing {
     await this.copyLink(url, `Link copied. It replays this run, which must end with hash ${shared.hash}.`);
   }
 
+  /** Opens the run up to the moment shown in the editor for lessons. */
+  async draftLesson(): Promise<void> {
+    const shared = await this.playback.session.share();
+    if (typeof shared === 'string') this.toast.show(shared);
+    else if (shared !== null) location.hash = `#draft=${shared.text}`;
+  }
+
   /** Copies a link to the moment at which the simulator crashed. */
   async shareCrash(): Promise<void> {
     const link = this.playback.halt?.link;

@@ -1,30 +1,16 @@
 <script lang="ts">
-  // The whole page: the header, the stage with its story and controls, and the panels beside it. On a narrow screen,
-  // the panels are tabs.
+  // The Lab: the header, the stage with its story and controls, and the drawer beside it.
   import type { Board } from '../board/board';
-  import type { Tab } from '../board/panels.svelte';
   import { formatSpeed } from '../state/format';
-  import ClientPanel from './ClientPanel.svelte';
+  import Drawer from './Drawer.svelte';
   import Halted from './Halted.svelte';
   import Header from './Header.svelte';
   import Help from './Help.svelte';
-  import InspectorPanel from './InspectorPanel.svelte';
-  import LogPanel from './LogPanel.svelte';
-  import RaftPanel from './RaftPanel.svelte';
-  import SettingsPanel from './SettingsPanel.svelte';
   import StagePanel from './StagePanel.svelte';
   import Transport from './Transport.svelte';
   import VerdictStrip from './VerdictStrip.svelte';
 
   const { board }: { board: Board } = $props();
-
-  const TABS: readonly { tab: Tab; label: string }[] = [
-    { tab: 'clients', label: 'Clients' },
-    { tab: 'settings', label: 'Settings' },
-    { tab: 'inspector', label: 'Inspector' },
-    { tab: 'raft', label: 'Raft' },
-    { tab: 'log', label: 'Log' },
-  ];
 
   /** Whether the focused element got the focus by keyboard. */
   let isFocusByKey = true;
@@ -72,6 +58,7 @@
     else if (event.key === ']') playback.switchTo(playback.tracks.shown + 1);
     else if (event.key === '+' || event.key === '=') playback.changeSpeed(1);
     else if (event.key === '-') playback.changeSpeed(-1);
+    else if (event.key === 'Escape' && board.why.shown) void board.why.close();
     else if (event.key === 'm') void board.selectNextMessage();
     else if (event.key === 'k') void board.killLeader();
     else if (event.key === '?') board.panels.help = true;
@@ -97,47 +84,22 @@
   onhashchange={() => void board.enter()} />
 
 <div class="page">
+  <div class="skip">
+    <button class="button" onclick={() => board.focusNode(0)}>Skip to the nodes</button>
+    <button class="button" onclick={() => document.getElementById(`tab-${board.panels.tab}`)?.focus()}>
+      Skip to the panels
+    </button>
+  </div>
   <Header {board} />
   <main>
-    <h1 class="hidden-text">kv playground: a simulated key-value cluster</h1>
-    <div class="left" data-tab={board.panels.tab}>
-      <section class="card" class:here={board.panels.tab === 'clients'} aria-label="Clients">
-        <ClientPanel {board} />
-      </section>
-      <section class="card grow" class:here={board.panels.tab === 'settings'} aria-label="Settings">
-        <SettingsPanel {board} />
-      </section>
-    </div>
+    <h1 class="hidden-text">kv Lab: a simulated key-value cluster</h1>
     <div class="middle">
       {#if board.playback.halt}<Halted {board} halt={board.playback.halt} />{/if}
       <VerdictStrip {board} />
       <StagePanel {board} />
       <Transport {board} />
     </div>
-    <div class="tabs" role="group" aria-label="Panels">
-      {#each TABS as { tab, label } (tab)}
-        <button aria-pressed={board.panels.tab === tab} onclick={() => (board.panels.tab = tab)}>{label}</button>
-      {/each}
-    </div>
-    <div class="right">
-      <section class="card inspector" class:here={board.panels.tab === 'inspector'} aria-label="Inspector">
-        <InspectorPanel {board} />
-      </section>
-      <section
-        class="card raft"
-        class:here={board.panels.tab === 'raft'}
-        class:aside={board.panels.pane !== 'raft'}
-        aria-label="Raft">
-        <RaftPanel {board} />
-      </section>
-      <section
-        class="card grow"
-        class:here={board.panels.tab === 'log'}
-        class:aside={board.panels.pane !== 'log'}
-        aria-label="Event log">
-        <LogPanel {board} />
-      </section>
-    </div>
+    <Drawer {board} />
   </main>
   <p class="hidden-text" aria-live="polite">
     {board.playback.clock.playing ? `Playing at ${formatSpeed(board.playback.clock.speed)}` : 'Paused'}
@@ -153,99 +115,27 @@
   }
   main {
     display: grid;
-    grid-template-columns: 316px minmax(0, 1fr) 348px;
-    gap: 14px;
-    padding: 0 16px 16px;
-    min-height: 0;
+    grid-template: minmax(0, 1fr) / minmax(0, 1fr) clamp(304px, 33vw, 372px);
+    gap: 12px;
+    padding: 0 12px 12px;
   }
-  .left,
-  .right,
   .middle {
     display: flex;
     flex-direction: column;
-    gap: 14px;
-    min-height: 0;
     min-width: 0;
   }
-  .card {
-    background: var(--card);
-    border: 1px solid var(--line);
-    border-radius: 14px;
-    box-shadow: var(--shadow);
-    padding: 14px 16px;
-    min-height: 0;
-    overflow: auto;
-    scrollbar-width: thin;
-    scrollbar-color: var(--strong-line) transparent;
+  .skip {
+    position: absolute;
   }
-  .grow {
-    flex: 1 1 0;
+  .skip button {
+    position: absolute;
+    left: 12px;
+    top: -60px;
+    z-index: 30;
   }
-  .inspector {
-    flex: 1.35 1 0;
+  .skip button:focus {
+    top: 11px;
   }
-  .raft {
-    flex: none;
-    max-height: 62%;
-  }
-  .tabs {
-    display: none;
-  }
-  .card.aside {
-    display: none;
-  }
-  /* There is no room for all panels, so one is shown at a time. */
-  @media (max-width: 1180px) {
-    main {
-      grid-template: auto minmax(0, 1fr) / minmax(0, 1fr) 340px;
-      gap: 10px 14px;
-    }
-    .middle {
-      grid-column: 1;
-      grid-row: 1 / 3;
-    }
-    .left,
-    .right {
-      display: contents;
-    }
-    .tabs {
-      grid-column: 2;
-      grid-row: 1;
-      display: grid;
-      grid-template-columns: repeat(5, auto);
-      gap: 2px;
-      padding: 3px;
-      background: var(--sunken);
-      border: 1px solid var(--line);
-      border-radius: 11px;
-    }
-    .tabs button {
-      border: 0;
-      background: none;
-      min-height: 36px;
-      border-radius: 8px;
-      font-weight: 550;
-      font-size: 13px;
-      color: var(--soft);
-      cursor: pointer;
-    }
-    .tabs button[aria-pressed='true'] {
-      background: var(--card);
-      color: var(--ink);
-      box-shadow: 0 1px 3px rgb(0 0 0 / 14%);
-    }
-    .card {
-      display: none;
-      grid-column: 2;
-      grid-row: 2;
-      max-height: none;
-    }
-    .card.here,
-    .card.here.aside {
-      display: block;
-    }
-  }
-
   @media (max-width: 760px) {
     .page {
       height: auto;
@@ -260,11 +150,6 @@
     }
     .middle {
       display: contents;
-    }
-    .card {
-      order: 3;
-      flex: none;
-      overflow: visible;
     }
   }
 </style>

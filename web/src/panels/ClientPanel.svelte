@@ -1,11 +1,12 @@
 <script lang="ts">
   // Lets the user put, get and delete keys on any node, and shows the results, the replicas of the selected key, and
   // the requests of the generated clients.
-  import type { KeyCopy, OperationLine } from 'kv-wasm';
+  import type { KeyCopy, Keyspace, OperationLine } from 'kv-wasm';
   import type { Board } from '../board/board';
   import { quoted, shareOf } from '../state/commands';
   import { formatSpan, nodeName } from '../state/format';
-  import { nodesDown } from '../state/story';
+  import { FIRST_KEY } from '../state/prelude';
+  import { listed, nodesDown } from '../state/story';
   import Slider from './Slider.svelte';
 
   const { board }: { board: Board } = $props();
@@ -13,21 +14,25 @@
   /** The largest rate of the slider, in operations per second, unless the run already has a higher one. */
   const RATE_MAX = 100;
 
-  let key = $state('k1');
-  let value = $state('hello');
+  let key = $state(FIRST_KEY);
+  let value = $state('eggs');
   let node = $state(0);
-  let keyspace = $state<'eventual' | 'strong'>('eventual');
+  let keyspace = $state<Keyspace>('eventual');
 
   const nodes = $derived(board.playback.frame?.nodes.count ?? 0);
   const down = $derived(board.playback.frame ? nodesDown(board.playback.frame) : []);
   const operations = $derived([...(board.monitor.details?.operations ?? [])].reverse());
+  const devices = $derived(board.monitor.details?.devices ?? []);
+  const device = $derived(devices.find(({ name }) => name === board.selection.device));
   const mine = $derived(operations.filter((operation) => !operation.generated).slice(0, 3));
-  const generated = $derived(operations.filter((operation) => operation.generated).slice(0, 3));
+  const generated = $derived(
+    operations
+      .filter((operation) => operation.generated && operation.outcome)
+      .sort((a, b) => b.outcome!.at_us - a.outcome!.at_us)
+      .slice(0, 4),
+  );
   const clients = $derived(board.monitor.details?.clients);
-  const selected = $derived.by(() => {
-    const known = board.monitor.details?.key ?? null;
-    return known?.key === board.selection.key ? known : null;
-  });
+  const selected = $derived(board.selection.ifSelected(board.monitor.details?.key));
 
   $effect(() => {
     if (node >= nodes && nodes > 0) node = 0;
@@ -38,15 +43,15 @@
       board.toast.show('Enter a key first.');
       return;
     }
-    const strong = keyspace === 'strong';
-    board.selection.selectKey(strong ? null : key);
-    const command = `${strong ? 'strong_' : ''}${name} ${nodeName(node)} ${quoted(key)}`;
-    await board.act(name === 'put' ? `${command} ${quoted(value)}` : command);
-  }
-
-  /** Marks the owners of a key on the stage. Only keys of the eventual keyspace are on the ring. */
-  function showOwners(typed: string) {
-    if (keyspace === 'eventual') board.selection.selectKey(typed);
+    if (device === undefined) return;
+    // The checkers need to know in which order a client did things.
+    if (device.latest?.finding === 'waiting') {
+      board.toast.show(`The ${device.name} is still waiting for an answer. Let the run play, or use the other device.`);
+      return;
+    }
+    board.selection.selectKey(key, keyspace);
+    const command = `${keyspace === 'eventual' ? '' : `${keyspace}_`}${name} ${nodeName(node)} ${quoted(key)}`;
+    await board.act(`${command} ${name === 'put' ? `${quoted(value)} ` : ''}as=${device.client}`);
   }
 
   /** Changes the workload of the generated clients, as in `per_second=3`. Returns why it was refused, or null. */
@@ -58,26 +63,22 @@
     return siblings.map(({ actor, counter, value }) => `${value ?? 'deleted'} [${actor}:${counter}]`).join(' | ');
   }
 
-  const SYMBOLS = { open: '…', done: '✓', failed: '✕' } as const;
+  const SYMBOLS = { open: '…', done: '✓', old: '✕', failed: '✕' } as const;
 
-  function outcomeOf({ outcome }: OperationLine): keyof typeof SYMBOLS {
+  function outcomeOf({ outcome, finding }: OperationLine): keyof typeof SYMBOLS {
     if (!outcome) return 'open';
+    if (finding === 'old') return 'old';
     return outcome.done ? 'done' : 'failed';
-  }
-
-  function titleOf({ key: name, strong }: OperationLine): string {
-    return strong ? `${name} is in a shard of the strong keyspace, not on the ring` : `Show where ${name} is stored`;
   }
 </script>
 
 {#snippet lines(shown: OperationLine[])}
   {#each shown as operation (operation.number)}
-    <li data-outcome={outcomeOf(operation)}>
+    <li data-number={operation.number} data-outcome={outcomeOf(operation)}>
       <button
         class="line"
-        disabled={operation.strong}
-        title={titleOf(operation)}
-        onclick={() => board.selection.selectKey(operation.key)}>
+        title="Show where {operation.key.name} is stored"
+        onclick={() => (board.selection.key = operation.key)}>
         <span class="mark" aria-hidden="true">{SYMBOLS[outcomeOf(operation)]}</span>
         <span class="request"><b>{nodeName(operation.node)}</b> <span class="mono">{operation.text}</span></span>
         <span class="time muted number">
@@ -91,11 +92,21 @@
           </span>
         {/if}
       </button>
+      {#if operation.finding !== 'fine'}
+        <button class="button small" onclick={() => void board.why.ask({ operation: operation.number })}>Why?</button>
+      {/if}
     </li>
   {/each}
 {/snippet}
 
-<h2>Clients</h2>
+<div class="head">
+  <h2>Clients</h2>
+  {#each devices as { name } (name)}
+    <button class="button small" aria-pressed={name === device?.name} onclick={() => (board.selection.device = name)}>
+      Your {name}
+    </button>
+  {/each}
+</div>
 <form
   onsubmit={(event) => {
     event.preventDefault();
@@ -113,16 +124,16 @@
     <span class="muted">Key</span><input
       class="field mono"
       bind:value={key}
-      oninput={(event) => showOwners(event.currentTarget.value)}
+      oninput={(event) => board.selection.selectKey(event.currentTarget.value, keyspace)}
       maxlength="64"
       autocomplete="off"
       spellcheck="false" />
   </label>
   <label>
     <span class="muted">Keyspace</span>
-    <select class="field" bind:value={keyspace}>
+    <select class="field" bind:value={keyspace} onchange={() => board.selection.selectKey(key, keyspace)}>
       <option>eventual</option>
-      <option>strong</option>
+      <option>causal</option><option>strong</option>
     </select>
   </label>
   <label>
@@ -140,13 +151,21 @@
   </div>
 </form>
 
+{#if keyspace === 'causal' && device}
+  <p class="context">
+    <b>The {device.name} has seen {listed(device.has_seen) || 'nothing yet'}.</b>
+    It sends this context with each request, and no node answers it with anything older.
+  </p>
+{/if}
+
 {#if mine.length > 0}<ul class="mine" aria-label="Your requests">{@render lines(mine)}</ul>{/if}
 
 {#if selected}
   <div class="replicas">
     <h3>
-      <span class="mono">{selected.key}</span>
-      is in partition {selected.partition}, on {selected.owners.map(({ node: owner }) => nodeName(owner)).join(', ')}
+      <span class="mono">{selected.key.name}</span>
+      is in {selected.partition === undefined ? `a ${selected.key.keyspace} shard` : `partition ${selected.partition}`},
+      on {selected.owners.map(({ node: owner }) => nodeName(owner)).join(', ') || 'no node yet'}
       <button class="button small close" aria-label="Deselect the key" onclick={() => board.selection.selectKey(null)}>
         ×
       </button>
@@ -160,6 +179,7 @@
           {:else}
             {#if copyState}<span class="muted">{copyState}</span>{/if}
             {#if copy}<span class="mono">{valuesOf(copy)}</span>
+            {:else if selected.values[owner]?.length}<span class="mono">{selected.values[owner]}</span>
             {:else if copyState !== 'missing'}<span class="muted">no value</span>{/if}
           {/if}
         </li>
@@ -176,7 +196,7 @@
       value={clients.per_second}
       unit="per s"
       range={{ min: 0, max: Math.max(RATE_MAX, clients.per_second) }}
-      help="How many requests they send. They get, put and delete a few keys on random nodes."
+      help="How many requests they send. They get, put and delete the keys k1, k2, … on random nodes."
       commit={(rate) => changeWorkload(`per_second=${rate}`)} />
     <Slider
       name="strong"
@@ -192,6 +212,16 @@
 
 <style>
   h2 {
+    margin-right: auto;
+  }
+  [data-outcome] {
+    display: flex;
+    align-items: start;
+  }
+  .head {
+    display: flex;
+    align-items: center;
+    gap: 4px;
     margin-bottom: 10px;
   }
   form {
@@ -218,6 +248,7 @@
     gap: 2px;
     margin-inline: -8px;
   }
+  .context,
   .mine {
     margin-top: 10px;
   }
@@ -235,11 +266,7 @@
     cursor: pointer;
     font-size: 12.5px;
   }
-  .line:disabled {
-    cursor: default;
-    color: inherit;
-  }
-  .line:enabled:hover {
+  .line:hover {
     background: var(--sunken);
   }
   .mark {
@@ -247,8 +274,9 @@
     text-align: center;
     color: var(--soft);
   }
+  [data-outcome='old'] .mark,
   [data-outcome='failed'] .mark {
-    color: var(--client);
+    color: var(--old);
   }
   .request,
   .answer {
@@ -274,9 +302,6 @@
   }
   .others .answer {
     display: none;
-  }
-  .others [data-outcome='failed'] .answer {
-    display: block;
   }
   .replicas {
     position: relative;

@@ -22,8 +22,7 @@
 
   function begin(event: SubmitEvent) {
     event.preventDefault();
-    history.replaceState(null, '', '#lab');
-    void board.begin(defaultConfig(nodes, seed.trim()));
+    void board.beginAnother(defaultConfig(nodes, seed.trim()));
     if (menu) menu.open = false;
   }
 
@@ -45,21 +44,16 @@
 
 <header>
   <div class="name">
-    <svg viewBox="0 0 32 32" width="26" height="26" aria-hidden="true">
-      <circle cx="16" cy="16" r="11" fill="none" stroke="var(--strong-line)" stroke-width="2.5" />
-      <circle cx="16" cy="5" r="4.2" fill="var(--replication)" /><circle
-        cx="25.5"
-        cy="21.5"
-        r="4.2"
-        fill="var(--replication)" />
-      <circle cx="6.5" cy="21.5" r="4.2" fill="var(--client)" />
-    </svg>
     <strong>kv</strong>
+    <a href="#learn">Lessons</a>
     <span class="what">
-      playground <span class="muted">· a simulated cluster with the same core as a real one</span>
+      Lab <span class="muted">· a simulated cluster with the same core as a real one</span>
     </span>
   </div>
   <nav aria-label="Run">
+    <button class="button" onclick={() => void board.sharing.draftLesson()}>
+      Make a lesson<span class="long">&nbsp;of this run</span>
+    </button>
     <details bind:this={menu}>
       <summary class="button" bind:this={opener}>New run</summary>
       <form onsubmit={begin}>
@@ -111,18 +105,23 @@
     align-items: center;
     justify-content: space-between;
     gap: 12px;
-    padding: 11px 18px;
+    padding: 11px 12px 9px 20px;
   }
   .name {
     display: flex;
     align-items: center;
-    gap: 9px;
+    gap: 14px;
     min-width: 0;
   }
   strong {
     font-size: 19px;
     letter-spacing: -0.03em;
     font-weight: 720;
+  }
+  a {
+    color: var(--soft);
+    font-size: 13.5px;
+    text-underline-offset: 3px;
   }
   .what {
     min-width: 0;
@@ -135,6 +134,9 @@
     display: flex;
     flex: none;
     gap: 7px;
+  }
+  nav > :first-child {
+    gap: 0;
   }
   details {
     position: relative;
@@ -167,13 +169,18 @@
   }
   @media (max-width: 760px) {
     header {
-      padding: 9px 10px;
+      padding: 6px 10px;
+      flex-wrap: wrap;
+      gap: 2px;
     }
-    .what {
+    .what .muted,
+    .long {
       display: none;
     }
     nav {
-      gap: 5px;
+      flex: initial;
+      flex-wrap: wrap;
+      gap: 4px;
     }
     nav .button {
       padding-inline: 9px;

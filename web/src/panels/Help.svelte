@@ -41,18 +41,19 @@
   <p>
     A node with a dashed outline is suspected of being down, a dotted one is suspended or down, and a shaded one is cut
     off from most others. The node with a double outline leads the metadata group, which decides on changes to the
-    cluster, such as new members. The arc around every other node shows the time until it starts an election. Below each
-    node is its term; every election starts a new one.
+    cluster, such as new members. The arc around every other node shows the time until it starts an election. Every
+    election starts a new term.
   </p>
   <p>
-    Enter a key under Clients, and its owners get a ring: solid if the copy is current, dashed if it is old, and dotted
-    if it is missing. An envelope beside a node contains writes that it keeps for an owner that was down. Owners also
-    compare their copies, and the inspector shows where these differ.
+    Enter a key under Clients, and its owners show their values: blue if current, orange and dashed if they have missed
+    a write. An envelope beside a node contains writes that it keeps for an owner that was down. Owners also compare
+    their copies, and the inspector shows where these differ.
   </p>
   <p>
-    Drag the timeline to go to any moment. If you change something in the past, a new branch starts, and the old one
-    stays available. The row at the top shows whether the cluster keeps its guarantees. The event log shows your actions
-    as commands, which you can paste into a test script.
+    Drag the timeline to go to any moment, or click a question mark above it to see why something happened. If you
+    change something in the past, a new branch starts, and the old one stays available. The row at the top shows whether
+    the cluster keeps its guarantees. The event log shows your actions as commands, which you can paste into a test
+    script.
   </p>
   <dl>
     {#each KEYS as [key, action] (key)}<div>

@@ -28,6 +28,14 @@
   const CRASH = 'It loses power, perhaps during a write. Its disk may keep any part of the data that was not synced';
   const WIPE = 'It loses its disk and stays down. When it restarts, it is a new node with the same name';
 
+  /** The node for which the user has yet to confirm a wipe. */
+  let toWipe = $state<number | null>(null);
+
+  function wipe() {
+    toWipe = null;
+    void board.act(`wipe ${name}`);
+  }
+
   function peerTitle({ linked, silent_ms }: PeerObject): string {
     const latest = silent_ms === undefined || silent_ms === null ? '' : `, last heard from ${silent_ms} ms ago`;
     return `${linked ? 'link up' : 'no link'}${latest}. Click to cut, reconnect or slow down the link to it`;
@@ -46,7 +54,7 @@
     {#each { length: nodes } as _, index (index)}<option value={index}>{nodeName(index)}</option>{/each}
   </select>
   <div class="buttons">
-    <!-- All buttons are always visible, and Wipe is the last one, so that it never moves under the pointer. -->
+    <!-- Each button has a fixed place, so that none moves under the pointer. -->
     <button class="button small" title={isDown ? '' : CRASH} onclick={() => void board.faults.toggleNode(selected)}>
       {isDown ? 'Restart' : 'Crash'}
       {name}
@@ -59,8 +67,17 @@
       {isSuspended ? 'Resume' : 'Suspend'}
       {name}
     </button>
-    <button class="button small" title={WIPE} onclick={() => void board.act(`wipe ${name}`)}>Wipe {name}</button>
+    <button class="button small" title={WIPE} aria-expanded={toWipe === selected} onclick={() => (toWipe = selected)}>
+      Wipe {name}…
+    </button>
   </div>
+  {#if toWipe === selected}
+    <p class="down">
+      {WIPE}.
+      <button class="button small" onclick={wipe}>Erase its disk</button>
+      <button class="button small" onclick={() => (toWipe = null)}>Keep it</button>
+    </p>
+  {/if}
   <NodeFaults {board} node={selected} />
 </div>
 
@@ -77,8 +94,8 @@
       its log.
     {/if}
   </p>
-{:else if node}
-  {@const raft = frame!.nodes}
+{:else if node && frame}
+  {@const raft = frame.nodes}
   {#if node.halted}<p class="down">Halted: {node.halted}</p>{/if}
   {#if isSuspended}<p class="down">{name} is suspended: its process is stopped, and messages to it wait.</p>{/if}
   <dl class="stats">
@@ -108,7 +125,7 @@
     </div>
     <div>
       <dt>Raft role</dt>
-      <dd>{roleOf(frame!, selected)}</dd>
+      <dd>{roleOf(frame, selected)}</dd>
     </div>
     <div>
       <dt>Term</dt>
@@ -144,7 +161,7 @@
       <tbody>
         {#each node.keys as copy (copy.key)}
           {#each copy.siblings as sibling, index (index)}
-            <tr class:selected={board.selection.key === copy.key}>
+            <tr class:selected={board.selection.key?.name === copy.key}>
               <td class="mono">
                 {#if index === 0}
                   <button title="Show where {copy.key} is stored" onclick={() => board.selection.selectKey(copy.key)}>
@@ -169,7 +186,7 @@
 
   <!-- Its height changes often, so no control is below it. -->
   <h3>Repair</h3>
-  <RepairView repairs={node.repairs} envelopes={envelopesOf(frame!, selected)} />
+  <RepairView repairs={node.repairs} envelopes={envelopesOf(frame, selected)} />
 
   <h3>Identity</h3>
   <dl class="stats wide">
@@ -201,8 +218,8 @@
   }
   .buttons {
     flex-basis: 100%;
-    display: flex;
-    flex-wrap: wrap;
+    display: grid;
+    grid-template-columns: repeat(3, 1fr);
     gap: 6px;
   }
   h3 {

@@ -1,88 +1,86 @@
 <script lang="ts">
-  // The legend for the families of messages, each of which can be hidden, and for the marks beside nodes.
+  // The legend: the families of messages, each of which can be hidden, with the shapes that were in flight lately.
   import type { Board } from '../board/board';
-  import { ENVELOPE } from '../stage/envelopes';
-  import { FAMILIES } from '../stage/families';
+  import { FAMILIES, legendOf, type Shape } from '../stage/families';
 
   const { board }: { board: Board } = $props();
 
-  const OWNER =
-    'An owner of the selected key. The ring is solid if its copy is current, dashed if it is old, dotted if missing';
-  const WRITES = 'Writes that a node keeps for an owner that has missed them, until the owner is back';
+  /** How long a shape stays after its last message, in simulated microseconds, so that the legend does not flicker. */
+  const LINGER_US = 8_000_000;
+  const PATHS: Record<Shape, string> = {
+    dot: 'M-3 0a3 3 0 1 0 6 0a3 3 0 1 0 -6 0',
+    circle: 'M-5 0a5 5 0 1 0 10 0a5 5 0 1 0 -10 0',
+    square: 'M-5 -5h10v10h-10Z',
+    triangle: 'M0 -5.5 6 4.5H-6Z',
+    diamond: 'M0 -6 6 0 0 6 -6 0Z',
+  };
+
+  const seenAt = new Map<string, number>();
+  const kinds = $derived.by(() => {
+    const { frame } = board.playback;
+    if (frame === null) return [];
+    for (const kind of frame.messages.kind) seenAt.set(frame.kinds[kind]!, frame.now);
+    return [...seenAt].flatMap(([kind, at]) => (Math.abs(frame.now - at) < LINGER_US ? kind : []));
+  });
 </script>
 
-<div>
-  <ul aria-label="Messages shown">
-    {#each FAMILIES as { family, label, meaning } (family)}
-      {@const shown = !board.selection.hidden.has(family)}
+<ul aria-label="Messages shown">
+  {#each FAMILIES as { family, label, meaning } (family)}
+    {@const shown = !board.selection.hidden.has(family)}
+    {@const shapes = legendOf(family, kinds)}
+    {#if shapes.length > 0}
       <li>
         <button
           aria-pressed={shown}
           title="{meaning}. Click to {shown ? 'hide' : 'show'} them."
           onclick={() => board.selection.showFamily(family, !shown)}>
-          <svg viewBox="-7 -7 14 14" width="13" height="13" aria-hidden="true" style:color="var(--{family})">
-            {#if family === 'client' || family === 'membership'}<path d="M0 -6 6 0 0 6 -6 0Z" fill="currentColor" />
-            {:else if family === 'raft'}<path d="M0 -5.5 6 4.5H-6Z" fill="currentColor" />
-            {:else if family === 'gossip'}<circle r="3.6" fill="currentColor" />
-            {:else}<rect x="-5" y="-5" width="10" height="10" rx="2" fill="currentColor" />{/if}
-          </svg>
-          {label}
+          <b>{label}</b>
+          {#each shapes as [shape, word] (shape)}
+            <svg viewBox="-7 -7 14 14" width="12" height="12" aria-hidden="true">
+              <path d={PATHS[shape]} fill="var(--{family})" />
+            </svg>
+            {word}
+          {/each}
         </button>
       </li>
-    {/each}
-  </ul>
-  <ul aria-label="Marks beside nodes">
-    <li class="mark" title={OWNER}>
-      <svg viewBox="-7 -7 14 14" width="13" height="13" aria-hidden="true"><circle r="5.5" /></svg>
-      Owner of the key
-    </li>
-    <li class="mark" title={WRITES}>
-      <svg viewBox="-1 -7 16 14" width="15" height="13" aria-hidden="true"><path d={ENVELOPE} /></svg>
-      Kept writes
-    </li>
-  </ul>
-</div>
+    {/if}
+  {/each}
+  <li class="muted">Replies are hollow.</li>
+</ul>
 
 <style>
-  div {
+  ul {
     display: flex;
     flex-wrap: wrap;
-    gap: 2px 1px;
-    margin-left: -7px;
-  }
-  /* Both lists share the lines. */
-  ul {
-    display: contents;
-  }
-  button,
-  .mark {
-    display: inline-flex;
     align-items: center;
-    gap: 6px;
-    padding: 2px 7px;
-    min-height: 24px;
-    font-size: 12.5px;
-    color: var(--soft);
+    align-content: start;
+    gap: 0 16px;
+    max-height: 100%;
+    overflow-y: auto;
   }
   button {
+    display: flex;
+    align-items: center;
+    gap: 3px;
+    min-height: 24px;
+    padding: 0;
     border: 0;
     background: none;
-    border-radius: 6px;
+    color: var(--soft);
     cursor: pointer;
+    outline-offset: -2px;
   }
-  .mark svg {
-    fill: none;
-    stroke: var(--ink);
-    stroke-width: 1.5;
+  b {
+    font-weight: 600;
+  }
+  svg {
+    margin-left: 4px;
   }
   button:hover {
-    background: var(--sunken);
+    color: var(--accent);
   }
   button[aria-pressed='false'] {
     text-decoration: line-through;
     color: var(--muted);
-  }
-  button[aria-pressed='false'] svg {
-    opacity: 0.35;
   }
 </style>

@@ -9,8 +9,7 @@
   const isGood = $derived(status.kind === 'same' || status.kind === 'replaying');
 
   function close() {
-    history.replaceState(null, '', location.pathname + location.search);
-    if (status.kind === 'replaying') void board.begin(defaultConfig());
+    if (status.kind === 'replaying') void board.beginAnother(defaultConfig());
     else board.sharing.status = null;
   }
 </script>
@@ -30,9 +29,9 @@
     display: flex;
     align-items: center;
     gap: 11px;
-    padding: 9px 12px 9px 16px;
+    padding: 5px 8px;
     background: var(--accent-soft);
-    border-bottom: 1px solid var(--line);
+    border-radius: 10px;
     font-size: 13px;
   }
   p {

@@ -1,7 +1,7 @@
 <script lang="ts">
   // Sets the latency and loss of one link, in both directions or only in one.
   import type { Board } from '../board/board';
-  import type { Direction } from '../board/faults.svelte';
+  import type { Direction } from '../board/faults';
   import type { Ends } from '../sim/protocol';
   import { latencyRange, shareOf } from '../state/commands';
   import { nodeName } from '../state/format';

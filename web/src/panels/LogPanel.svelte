@@ -3,7 +3,6 @@
   import type { Board } from '../board/board';
   import { formatClock, nodeName } from '../state/format';
   import { visible } from '../state/log';
-  import PaneSwitch from './PaneSwitch.svelte';
 
   const { board }: { board: Board } = $props();
 
@@ -17,7 +16,7 @@
 </script>
 
 <div class="head">
-  <PaneSwitch {board} title="Event log" />
+  <h2>Event log</h2>
   <label class="detail" title="Also show individual requests and messages">
     <input type="checkbox" bind:checked={detail} /> requests
   </label>
@@ -46,6 +45,9 @@
     align-items: center;
     gap: 9px;
     margin-bottom: 8px;
+  }
+  h2 {
+    margin-right: auto;
   }
   .head select {
     width: 66px;

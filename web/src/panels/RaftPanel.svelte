@@ -4,7 +4,6 @@
   import type { Board } from '../board/board';
   import { nodeName } from '../state/format';
   import { lanesOf, leaderOf, WINDOW, windowOf, type Cell, type Lane } from '../state/raft';
-  import PaneSwitch from './PaneSwitch.svelte';
 
   const { board }: { board: Board } = $props();
 
@@ -43,7 +42,7 @@
 </script>
 
 <div class="head">
-  <PaneSwitch {board} title="Raft" />
+  <h2>Raft</h2>
 </div>
 <p class="summary muted">
   {leader === null ? 'There is no leader.' : `${nodeName(leader)} leads in term ${frame?.nodes.term[leader]}.`}

@@ -6,6 +6,7 @@
   import { formatClock, nodeName } from '../state/format';
   import { leaderText } from '../state/raft';
   import { extent, trackText } from '../state/tracks';
+  import Marks from './Marks.svelte';
 
   const { board }: { board: Board } = $props();
 
@@ -25,7 +26,6 @@
   const shown = $derived(board.playback.target ?? board.playback.clock.view);
   const end = $derived(board.playback.end);
   const marks = $derived(board.monitor.marksShown());
-  const violation = $derived(board.verdicts.result?.verdicts.find(({ result }) => result === 'wrong') ?? null);
   const leaders = $derived(board.monitor.leaders());
   const tip = $derived.by(() => {
     const at = pointedAt ?? (isFocused ? shown : null);
@@ -104,6 +104,7 @@
 </script>
 
 <div class="scrubber" class:seeking={board.playback.target !== null}>
+  <Marks {board} {length} />
   <div
     class="line"
     role="presentation"
@@ -112,7 +113,7 @@
     <div class="inset leaders" aria-hidden="true">
       {#each leaders as { node, term, from, to } (term)}
         <span data-leader={nodeName(node)} data-term={term} style:left={place(from)} style:width={place(to - from)}>
-          <i>{nodeName(node)} · t{term}</i>
+          <i>{nodeName(node)} leads</i>
         </span>
       {/each}
     </div>
@@ -125,7 +126,6 @@
         <path class="client" d={strokes(marks, 'client', 10)} />
         <path class="fault" d={strokes(marks, 'fault', 16)} />
       </svg>
-      {#if violation}<span class="violation" style:left={place(violation.at_us)}></span>{/if}
       {#if tip}<span class="tip" class:right={tip.share > 0.5} style:left="{100 * tip.share}%">{tip.text}</span>{/if}
     </div>
     <input
@@ -245,16 +245,9 @@
   .setting {
     stroke: var(--muted);
   }
-  .violation {
-    position: absolute;
-    top: -3px;
-    margin-left: -5px;
-    border: 5px solid transparent;
-    border-top: 8px solid var(--wrong);
-  }
   .tip {
     position: absolute;
-    bottom: 25px;
+    bottom: 46px;
     z-index: 12;
     max-width: 320px;
     padding: 4px 9px;
@@ -350,7 +343,7 @@
     font-size: 11px;
     line-height: 17px;
     padding-right: 4px;
-    background: var(--card);
+    background: var(--background);
     color: var(--muted);
     font-variant-numeric: tabular-nums;
   }

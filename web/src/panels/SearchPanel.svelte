@@ -3,7 +3,6 @@
   import type { Board } from '../board/board';
   import { count, formatClock } from '../state/format';
   import { PROPERTIES, RECOVERS, violationTitle } from '../state/properties';
-  import { shareUrl } from '../state/share-link';
 
   const { board }: { board: Board } = $props();
 
@@ -24,35 +23,43 @@
 </script>
 
 <h2>Break it for me</h2>
-<p>
-  This looks for a run in which a cluster like yours breaks a guarantee:
-  {board.playback.frame?.nodes.count ?? 0} nodes, N {setting('replicas')}, R {setting('read_quorum')}, W {setting(
-    'write_quorum',
-  )}. Each run has different crashes, cut links, suspended nodes, full disks and clock errors. A failing run is then
-  made as small as possible.
-</p>
-<fieldset disabled={isBusy}>
-  <legend>Which guarantees should be checked?</legend>
-  {#each choices as [name, { label, meaning }] (name)}
-    <label title={meaning}><input type="checkbox" value={name} bind:group={selected} /> {label}</label>
-  {/each}
-</fieldset>
+<p>This attacks one cluster after another with crashes, cuts and full disks, until a client gets a wrong answer.</p>
+<div class="choices">
+  <button class="button" disabled={isBusy} onclick={() => board.search.start(['latest'], 1)}>
+    One server’s word is enough <span>Reads and writes wait for 1 of 3 copies. This breaks at once.</span>
+  </button>
+  <button class="button" disabled={isBusy} onclick={() => board.search.start(Object.keys(PROPERTIES), 2)}>
+    Two must agree <span>They wait for 2 of 3 copies, so they always meet. Try to prove us wrong.</span>
+  </button>
+</div>
+<details>
+  <summary>
+    With your own settings: N {setting('replicas')}, R {setting('read_quorum')}, W {setting('write_quorum')}
+  </summary>
+  <fieldset disabled={isBusy}>
+    <legend>Which guarantees should be checked?</legend>
+    {#each choices as [name, { label, meaning }] (name)}
+      <label title={meaning}><input type="checkbox" value={name} bind:group={selected} /> {label}</label>
+    {/each}
+  </fieldset>
+  <button class="button" disabled={isBusy || selected.length === 0} onclick={() => board.search.start([...selected])}>
+    Search
+  </button>
+</details>
 <div class="row">
   {#if progress?.phase === 'trying'}
     <button class="button primary" onclick={() => board.search.stop()}>Stop searching</button>
   {:else if progress?.phase === 'shrinking'}
     <button class="button primary" onclick={() => board.search.stop()}>Stop shrinking</button>
-  {:else}
-    <button class="button primary" disabled={selected.length === 0} onclick={() => board.search.start([...selected])}>
-      Search
-    </button>
   {/if}
   <p class="state" role="status" data-phase={progress?.phase ?? 'idle'}>
-    {#if progress === null}R 1 and W 1 soon lead to a violation. If R + W is greater than N, there should be none.
-    {:else if progress.phase === 'trying'}{progress.runs} of {progress.limit} runs tried, {formatRate(progress.rate)}…
+    {#if progress === null}A failing run is made as small as possible, so that you can follow it.
+    {:else if progress.phase === 'trying'}{progress.runs} of {progress.limit} runs survived, {formatRate(
+        progress.rate,
+      )}…
     {:else if progress.phase === 'shrinking'}Run {progress.runs} failed. Making it smaller:
       {found?.actions.length} actions left after {found?.trials} attempts…
-    {:else if progress.phase === 'nothing'}No violation in {count(progress.runs, 'run')}, {formatRate(progress.rate)}.
+    {:else if progress.phase === 'nothing'}The store survived {count(progress.runs, 'run')} without a wrong answer.
     {:else if progress.phase === 'failed'}The search failed: {progress.error}
     {:else}Run {progress.runs} failed. It was made smaller in {found?.trials} attempts.{/if}
   </p>
@@ -61,40 +68,75 @@
   {@const actions = found.actions.length === 0 ? 'no faults' : count(found.actions.length, 'action')}
   <div class="found">
     <h3>{violationTitle(found.guarantee)}: {count(found.nodes, 'node')}, {actions}</h3>
-    {#if found.actions.length === 0}<p>This needs no faults: the requests of the clients are enough.</p>{/if}
-    <ol>
-      {#each found.actions.slice(0, ACTIONS_MAX) as action, index (index)}<li class="mono">{action}</li>{/each}
-    </ol>
-    {#if found.actions.length > ACTIONS_MAX}<p class="muted">and {found.actions.length - ACTIONS_MAX} more</p>{/if}
-    <p class="muted small">At {formatClock(found.at_us)}: {found.description}</p>
-    <div class="row">
-      <a class="button" href={shareUrl('', found.link)} onclick={() => (board.search.isOpen = false)}>Open this run</a>
-      {#if script}
-        <button class="button" aria-expanded={isScriptOpen} onclick={() => (isScriptOpen = !isScriptOpen)}>
-          Show as a test
-        </button>
-      {/if}
-    </div>
-    {#if script && isScriptOpen}
-      <p class="muted">
-        This is a script for the core’s test suite. Save it in a folder below
-        <span class="mono">kv-core/sim/tests/scripts</span>. It passes as long as the bug exists. Once the bug is fixed,
-        its last line must change.
-      </p>
-      <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
-      <pre tabindex="0" role="region" aria-label="Script">{script}</pre>
+    {#if found.why}<p class="sentence">{found.why.sentence}</p>{/if}
+    <button class="button primary" onclick={() => void board.watch(found)}>Watch it happen</button>
+    <details open={!found.why}>
+      <summary>Details</summary>
+      <ol>
+        {#each found.actions.slice(0, ACTIONS_MAX) as action, index (index)}<li class="mono">{action}</li>{/each}
+      </ol>
+      {#if found.actions.length > ACTIONS_MAX}<p class="muted">and {found.actions.length - ACTIONS_MAX} more</p>{/if}
+      <p class="muted small">At {formatClock(found.at_us)}: {found.description}</p>
       <div class="row">
-        <button class="button" onclick={() => void board.sharing.copy(script, 'Script copied.')}>Copy</button>
-        <a class="button" download="found.script" href="data:text/plain;charset=utf-8,{encodeURIComponent(script)}">
-          Download
-        </a>
+        {#if script}
+          <button class="button" aria-expanded={isScriptOpen} onclick={() => (isScriptOpen = !isScriptOpen)}>
+            Show as a test
+          </button>
+        {/if}
       </div>
-    {/if}
+      {#if script && isScriptOpen}
+        <p class="muted">
+          This is a script for the core’s test suite. Save it in a folder below
+          <span class="mono">kv-core/sim/tests/scripts</span>. It passes as long as the bug exists. Once the bug is
+          fixed, its last line must change.
+        </p>
+        <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+        <pre tabindex="0" role="region" aria-label="Script">{script}</pre>
+        <div class="row">
+          <button class="button" onclick={() => void board.sharing.copy(script, 'Script copied.')}>Copy</button>
+          <a class="button" download="found.script" href="data:text/plain;charset=utf-8,{encodeURIComponent(script)}">
+            Download
+          </a>
+        </div>
+      {/if}
+    </details>
   </div>
 {/if}
 
 <style>
-  h2 {
+  .choices {
+    display: grid;
+    grid-template-columns: repeat(auto-fit, minmax(220px, 1fr));
+    gap: 8px;
+  }
+  .choices button {
+    display: grid;
+    gap: 2px;
+    justify-content: start;
+    align-content: start;
+    padding: 10px 14px;
+    border-color: var(--strong-line);
+    font-size: 15px;
+    text-align: left;
+    white-space: normal;
+  }
+  .choices span {
+    color: var(--soft);
+    font-size: 13px;
+    font-weight: 400;
+  }
+  details {
+    justify-self: stretch;
+    min-width: 0;
+  }
+  details > :not(summary) {
+    margin-top: 7px;
+  }
+  summary {
+    cursor: pointer;
+  }
+  h2,
+  .sentence {
     font-size: 15px;
   }
   h3 {

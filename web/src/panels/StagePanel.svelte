@@ -1,44 +1,19 @@
 <script lang="ts">
-  // The stage, with the story above it, and the legend and the controls of the selection below it.
+  // The stage, with the story above it, and the legend or the controls of the selection below it.
   import type { Board } from '../board/board';
+  import { currentStory } from '../board/story';
   import { NodeFlag } from '../sim/frame';
   import { linkText } from '../stage/links';
-  import { Stage } from '../stage/stage';
-  import { EVERY_MESSAGE_UP_TO } from '../state/clock';
-  import { failoverStory } from '../state/failover';
   import { flightOf } from '../state/flights';
-  import { count, nodeName } from '../state/format';
-  import { hint } from '../state/hint';
+  import { count, formatShare, label, nodeName } from '../state/format';
   import { leaderOf } from '../state/raft';
-  import { story } from '../state/story';
   import Legend from './Legend.svelte';
   import LinkNotice from './LinkNotice.svelte';
   import LinkTuner from './LinkTuner.svelte';
   import MessagePicker from './MessagePicker.svelte';
+  import StageView from './StageView.svelte';
 
   const { board }: { board: Board } = $props();
-
-  let host: HTMLDivElement;
-
-  $effect(() => {
-    const stage = new Stage(host, {
-      onNode: (node) => void board.faults.toggleNode(node),
-      onInspect: (node) => board.inspect(node),
-      onLink: (from, to, oneWay) => void board.faults.toggleLink(from, to, oneWay),
-      onMessage: (number) => (board.selection.message = number),
-      onHover: (hover) => (board.selection.hover = hover),
-    });
-    board.focusNode = (node) => stage.focusNode(node);
-    let request = requestAnimationFrame(function draw(now) {
-      request = requestAnimationFrame(draw);
-      const shown = board.pump(now);
-      if (shown) stage.draw(shown.frame, shown.clock, shown.selection, now);
-    });
-    return () => {
-      cancelAnimationFrame(request);
-      stage.destroy();
-    };
-  });
 
   const frame = $derived(board.playback.frame);
   const clock = $derived(board.playback.clock);
@@ -46,16 +21,9 @@
   const killTitle = $derived(
     leader === null ? 'There is no leader right now' : `Crash ${nodeName(leader)}, which leads the metadata group (k)`,
   );
-  const currentStory = $derived.by(() => {
-    if (frame === null) return null;
-    const period = board.monitor
-      .leaders()
-      .findLast(({ node, term }) => node === leader && term === frame.nodes.term[node]);
-    return (
-      failoverStory(frame, board.faults.killed, clock.playing, period?.from ?? null)
-      ?? story(frame, board.monitor.past, board.settings.quorums())
-    );
-  });
+  const story = $derived(frame && currentStory(board, frame));
+  const twin = $derived(board.twin.change);
+  const convergence = $derived(board.verdicts.result?.convergence ?? 1);
   /** The keys whose owners store different values; null until they were compared. */
   const differentKeys = $derived(board.verdicts.result?.differentKeys ?? null);
   /** Only running nodes are compared. */
@@ -77,6 +45,11 @@
     'A hash of all inputs and outputs of all nodes: identical runs have the same one. '
       + `Core build ${board.playback.build}, seed ${board.playback.config?.seed ?? ''}`,
   );
+  let storyBox: HTMLElement;
+  $effect(() => {
+    // On a phone, the button that asked "Why?" may be far below the answer.
+    if (board.why.shown) storyBox.scrollIntoView({ block: 'nearest' });
+  });
   let isTunerOpen = $state(false);
   let opener: HTMLElement | undefined = $state();
   let group: HTMLElement | undefined = $state();
@@ -90,33 +63,58 @@
 
 <section class="card" aria-label="Cluster">
   {#if board.sharing.status}<LinkNotice {board} status={board.sharing.status} />{/if}
-  <div class="story">
-    <p aria-live="polite">{currentStory?.text ?? 'Loading the simulator…'}</p>
+  <div class="story" bind:this={storyBox}>
+    <p aria-live="polite">{board.why.shown?.sentence ?? story?.text ?? 'Starting the cluster…'}</p>
     <div class="suggestions">
-      {#if currentStory?.suggestion}
-        {@const { label, commands } = currentStory.suggestion}
-        <button class="button primary" onclick={() => void board.act(...commands)}>{label}</button>
-      {/if}
-      <button
-        class="button"
-        disabled={leader === null || board.playback.halt !== null}
-        title={killTitle}
-        onclick={() => void board.killLeader()}>
-        Kill the leader
-      </button>
+      {#if board.why.shown}
+        <button class="button primary" onclick={() => void board.why.close()}>Back to the run</button>
+      {:else}
+        {#if story?.suggestion}
+          {@const { label, commands } = story.suggestion}
+          <button class="button primary" onclick={() => void board.act(...commands)}>{label}</button>
+        {/if}
+        {#if story?.why}
+          {@const { why } = story}
+          <button class="button" onclick={() => void board.why.show(why)}>Why?</button>
+        {:else}
+          <button
+            class="button"
+            disabled={leader === null || board.playback.halt !== null}
+            title={killTitle}
+            onclick={() => void board.killLeader()}>
+            Kill the leader
+          </button>{/if}{/if}
     </div>
   </div>
   <div class="scene">
-    <div class="stage" bind:this={host}></div>
+    <figure>
+      {#if twin}<figcaption><b>This run</b> · {label(twin.name)} {board.settings.value(twin.name)}</figcaption>{/if}
+      <StageView {board} />
+    </figure>
+    {#if twin}
+      <figure>
+        <figcaption><b>Its twin</b> · {label(twin.name)} {twin.value}</figcaption>
+        <StageView {board} isTwin />
+      </figure>
+    {/if}
     {#if differentKeys}
       {@const [first = null] = differentKeys}
       <p class="counts copies muted number">
-        <button
-          disabled={first === null}
-          title={first === null ? 'All owners of a key store the same value' : `Show where ${first} is stored`}
-          onclick={() => board.selection.selectKey(first)}>
-          {first === null ? agreement : `copies of ${count(differentKeys.length, 'key')} differ`}
-        </button>
+        {#if board.selection.key !== null}<span class="key">
+            Values of <b>{board.selection.key.name}</b>{board.selection.key.keyspace === 'eventual'
+              ? ''
+              : ` in ${board.selection.key.keyspace}`}
+          </span>{/if}
+        {#if (board.selection.key?.keyspace ?? 'eventual') === 'eventual'}<label>
+            <meter value={convergence}></meter>
+            {formatShare(convergence)} current
+          </label>
+          <button
+            disabled={first === null}
+            title={first === null ? 'All owners of a key store the same value' : `Show where ${first} is stored`}
+            onclick={() => board.selection.selectKey(first)}>
+            {first === null ? agreement : `copies of ${count(differentKeys.length, 'key')} differ`}
+          </button>{/if}
       </p>
     {/if}
     {#if frame}
@@ -132,7 +130,6 @@
     {/if}
   </div>
   <div class="foot">
-    <Legend {board} />
     <div class="row">
       {#if message}
         <MessagePicker {board} selected={message} />
@@ -188,11 +185,7 @@
               }} />{/if}
         </div>
       {:else}
-        <p class="hint muted">
-          {#if clock.speed > EVERY_MESSAGE_UP_TO}
-            Above {EVERY_MESSAGE_UP_TO}×, only some messages are drawn, and wider lines carry more. Counts are exact.
-          {:else}{hint(board.selection.hover, frame, clock.playing)}{/if}
-        </p>
+        <Legend {board} />
       {/if}
     </div>
   </div>
@@ -201,33 +194,27 @@
 <style>
   .card {
     flex: 1;
-    min-height: 0;
     display: flex;
     flex-direction: column;
-    background: var(--card);
-    border: 1px solid var(--line);
-    border-radius: 14px;
-    box-shadow: var(--shadow);
-    overflow: hidden;
   }
   .story {
     display: flex;
     align-items: center;
     justify-content: space-between;
     gap: 18px;
-    padding: 10px 18px;
-    min-height: 90px;
+    padding: 0 8px;
+    min-height: 78px;
   }
   .story p {
-    font-size: 15.5px;
+    font-size: clamp(14px, 1.2vw, 17px);
     line-height: 1.45;
     letter-spacing: -0.005em;
-    max-width: 62ch;
+    max-width: 72ch;
     text-wrap: pretty;
   }
   .suggestions {
     flex: none;
-    display: grid;
+    display: flex;
     gap: 6px;
   }
   .story .button {
@@ -239,26 +226,61 @@
   .scene {
     position: relative;
     flex: 1;
-    min-height: 0;
+    min-height: 260px;
     display: flex;
-    background: var(--background);
-    border-block: 1px solid var(--line);
   }
-  .stage {
+  figure {
     flex: 1;
-    min-height: 0;
+    min-width: 0;
+    margin: 0;
+    display: flex;
+    flex-direction: column;
+  }
+  figure + figure {
+    border-left: 1px solid var(--line);
+  }
+  figcaption {
+    text-align: center;
+  }
+  .key {
+    display: block;
+    max-width: 24ch;
+    overflow: hidden;
+    text-overflow: ellipsis;
+    white-space: nowrap;
+    font-size: 14px;
+    color: var(--ink);
+  }
+  label {
+    display: block;
+  }
+  meter {
+    width: 48px;
+    height: 12px;
+    vertical-align: -1px;
+  }
+  meter::-webkit-meter-bar {
+    border: 0;
+    background: var(--old);
+  }
+  meter::-webkit-meter-optimum-value {
+    background: var(--new);
+  }
+  meter::-moz-meter-bar {
+    background: var(--new);
   }
   .counts {
     position: absolute;
-    right: 14px;
-    top: 9px;
+    right: 8px;
+    bottom: 4px;
     z-index: 4;
     pointer-events: none;
     text-align: right;
     font-size: 12px;
   }
   .copies {
-    left: 14px;
+    left: 8px;
+    text-align: left;
     right: auto;
   }
   .copies button:enabled {
@@ -293,20 +315,14 @@
     container-type: inline-size;
     display: grid;
     grid-template-columns: minmax(0, 1fr);
-    gap: 4px;
-    padding: 9px 18px 8px;
+    padding: 0 8px;
     font-size: 12.5px;
   }
   /* The height is fixed: if the stage changed its size under the pointer, clicks would miss. */
   .row {
-    height: 30px;
+    height: 48px;
     display: flex;
     align-items: center;
-  }
-  .hint {
-    overflow: hidden;
-    text-overflow: ellipsis;
-    white-space: nowrap;
   }
   .link-controls {
     flex: 1;
@@ -356,6 +372,14 @@
       flex: initial;
     }
   }
+  @media (max-width: 1180px) {
+    .suggestions {
+      display: grid;
+    }
+    .story {
+      min-height: 84px;
+    }
+  }
   @media (max-width: 760px) {
     .card {
       order: 0;
@@ -365,8 +389,8 @@
       flex-direction: column;
       align-items: stretch;
       gap: 10px;
-      padding: 12px 14px;
-      min-height: 148px;
+      padding: 0 4px;
+      min-height: 134px;
     }
     .story p {
       font-size: 15px;
@@ -380,20 +404,17 @@
     }
     .scene {
       flex: none;
-      height: min(96vw, 56vh);
+      flex-direction: column;
     }
-    .stage {
-      touch-action: pan-y pinch-zoom;
+    figure + figure {
+      border: 0;
     }
     .foot {
-      padding: 9px 14px;
+      padding: 9px 4px;
     }
     .row {
       height: 82px;
       align-items: flex-start;
-    }
-    .hint {
-      white-space: normal;
     }
     .link-controls {
       flex-direction: column;
@@ -402,15 +423,6 @@
     }
     .buttons {
       flex: initial;
-    }
-    .counts {
-      right: 8px;
-      top: 5px;
-      font-size: 11px;
-    }
-    .copies {
-      left: 8px;
-      right: auto;
     }
   }
 </style>

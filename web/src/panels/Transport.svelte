@@ -1,9 +1,10 @@
 <script lang="ts">
-  // The transport bar: the timeline, the playback controls, and the next event.
+  // The transport bar: the timeline, the playback controls, and a hint or the next event.
   import type { Board } from '../board/board';
-  import { SPEEDS } from '../state/clock';
+  import { EVERY_MESSAGE_UP_TO, SPEEDS } from '../state/clock';
   import { dueText, nextDue } from '../state/due';
   import { formatClock, formatSpeed } from '../state/format';
+  import { hint } from '../state/hint';
   import Scrubber from './Scrubber.svelte';
 
   const { board }: { board: Board } = $props();
@@ -13,7 +14,13 @@
   const end = $derived(board.playback.end);
   const isHalted = $derived(board.playback.halt !== null);
   const isInPast = $derived(!playing && view < end - 1_000);
-  const due = $derived(frame ? dueText(nextDue(frame, view), view) : '');
+  const note = $derived.by(() => {
+    const { hover } = board.selection;
+    if (hover === null && frame && !playing) return dueText(nextDue(frame, view), view);
+    if (hover === null && speed > EVERY_MESSAGE_UP_TO)
+      return 'At this speed, only some messages and the busiest links are drawn.';
+    return hint(hover, frame);
+  });
 </script>
 
 <section class="bar" aria-label="Time">
@@ -106,7 +113,7 @@
     <output class="time number" aria-label="Simulated time">{formatClock(view)}</output>
     {#if isInPast}
       <p class="due"><span class="muted">of {formatClock(end)}</span> <strong>changes here start a branch</strong></p>
-    {:else}<p class="due muted">{due}</p>{/if}
+    {:else}<p class="due muted">{note}</p>{/if}
   </div>
 </section>
 
@@ -115,18 +122,15 @@
     flex: none;
     display: grid;
     gap: 3px;
-    padding: 6px 14px 8px 10px;
+    padding: 0 8px 0 0;
     position: relative;
-    background: var(--card);
-    border: 1px solid var(--line);
-    border-radius: 14px;
-    box-shadow: var(--shadow);
+    background: var(--background);
   }
   /* In the header, next to its buttons, where it covers nothing that the user needs. */
   .toast {
     position: fixed;
     left: 16px;
-    right: 284px;
+    right: 480px;
     top: 7px;
     margin-inline: auto;
     transform: translateY(-12px);
@@ -231,7 +235,8 @@
   @media (max-width: 760px) {
     .bar {
       position: sticky;
-      bottom: 8px;
+      bottom: 0;
+      border-top: 1px solid var(--line);
       order: 9;
       z-index: 10;
       padding: 5px 9px 6px 8px;

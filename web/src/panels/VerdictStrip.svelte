@@ -1,6 +1,6 @@
 <script lang="ts">
   // The verdicts on the branch being viewed, up to the moment shown, and the button that opens the search.
-  import type { OperationLine, VerdictObject } from 'kv-wasm';
+  import type { OperationLine, VerdictObject, WhyObject } from 'kv-wasm';
   import type { Board } from '../board/board';
   import { count, formatClock, nodeName } from '../state/format';
   import { PROPERTIES, relevantVerdicts, violationTitle } from '../state/properties';
@@ -33,6 +33,11 @@
   function toggleVerdict(verdict: VerdictObject) {
     board.search.isOpen = false;
     board.verdicts.toggle(verdict);
+  }
+
+  function explain(why: WhyObject) {
+    board.verdicts.open = null;
+    void board.why.show(why);
   }
 
   function toggleSearch() {
@@ -93,20 +98,27 @@
         {/if}
       </p>
       {#if open.result === 'wrong'}
-        <ol>
-          {#each open.operations as operation (operation.number)}
-            <li class="mono">{operationText(operation)}</li>
-          {/each}
-        </ol>
-        {#if open.more > 0}<p class="muted">and {open.more} more</p>{/if}
-        <p class="muted small">{open.description}</p>
+        {#if open.why}<p class="sentence">{open.why.sentence}</p>{/if}
+        <details open={!open.why}>
+          <summary>Details</summary>
+          <ol>
+            {#each open.operations as operation (operation.number)}
+              <li class="mono">{operationText(operation)}</li>
+            {/each}
+          </ol>
+          {#if open.more > 0}<p class="muted">and {open.more} more</p>{/if}
+          <p class="muted small">{open.description}</p>
+        </details>
         <p>
+          {#if open.why}{@const { why } = open}<button class="button small" onclick={() => explain(why)}>
+              Why?
+            </button>{/if}
           <button class="button small" onclick={() => board.playback.seek(open.at_us)}>
             Go to {formatClock(open.at_us)}
           </button>
-          {#if first?.strong === false}
-            <button class="button small" onclick={() => board.selection.selectKey(first.key)}>
-              Show where {first.key} is stored
+          {#if first}
+            <button class="button small" onclick={() => (board.selection.key = first.key)}>
+              Show where {first.key.name} is stored
             </button>
           {/if}
         </p>
@@ -131,11 +143,8 @@
     position: relative;
     container-type: inline-size;
     flex: none;
-    padding: 6px 8px;
-    background: var(--card);
-    border: 1px solid var(--line);
-    border-radius: 12px;
-    box-shadow: var(--shadow);
+    padding: 6px 2px;
+    border-block: 1px solid var(--line);
     z-index: 6;
   }
   /* The height is fixed, so that the stage below does not move under the pointer. */
@@ -143,6 +152,7 @@
     display: flex;
     align-items: center;
     gap: 2px;
+    min-height: 28px;
   }
   .wait {
     padding: 3px 8px;
@@ -231,7 +241,11 @@
       0 18px 50px rgb(0 0 0 / 14%);
     font-size: 13px;
   }
-  h2 {
+  summary {
+    cursor: pointer;
+  }
+  h2,
+  .sentence {
     font-size: 15px;
   }
   ol {
@@ -254,7 +268,7 @@
     width: 26px;
     padding: 0;
   }
-  @container (max-width: 960px) {
+  @container (max-width: 760px) {
     .many {
       display: grid;
       grid-template-columns: 1fr 1fr auto;

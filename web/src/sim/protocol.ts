@@ -9,6 +9,8 @@ import type {
   Attack,
   Attempt,
   Clients,
+  Device,
+  Key,
   KeyObject,
   LinkObject,
   LinkSettings,
@@ -22,7 +24,9 @@ import type {
   SettingState,
   SettingValue,
   Trace,
+  TwinObject,
   VerdictObject,
+  WhyObject,
 } from 'kv-wasm';
 
 /** Every call with its parameters and its result. Times are in simulated microseconds. */
@@ -59,12 +63,21 @@ export interface Calls {
   shrink: () => Attempt;
   /** The smallest failing run so far as a script of the core's test suite; null if it cannot be written as one. */
   script: () => string | null;
+  /** Answers "Why?" from the run up to the current moment; null if that is too long after the subject. */
+  why: (subject: Subject) => WhyObject | null;
+  /** Starts a twin of the run with one setting changed. Null ends it. */
+  twin: (change: SettingValue | null) => Update;
 }
+
+/** What "Why?" is asked about: an operation, an action, or the latest election, given the leader before it. */
+export type Subject = { operation: number } | { action: number } | { previousLeader: number | undefined };
 
 export interface CheckResult {
   verdicts: VerdictObject[];
   /** The keys whose owners store different values. */
   differentKeys: string[];
+  /** The share of the copies on running nodes that are current, from 0 to 1. */
+  convergence: number;
   /** The simulated time up to which operations were checked. */
   atUs: number;
   /** How long the check took in the worker, in real time. */
@@ -84,6 +97,10 @@ export interface Update {
   /** Whether the requested moment was reached within the budget. */
   reached: boolean;
   frame: ArrayBuffer;
+  /** The frame of the twin at the same moment, if there is one. */
+  twinFrame?: ArrayBuffer | undefined;
+  /** The messages about the key of the latest details, each as its number and a word. */
+  words: [number, string][];
   /** The names of the message kinds, indexed by their numbers in the frame. */
   kinds: string[];
   /** The branches, in the format of `Sim.tracks`. */
@@ -105,7 +122,7 @@ export interface OwnSettings extends Ends {
 /** What the user has selected, and which part of the event log the page has already. */
 export interface DetailsRequest {
   node: number | null;
-  key: string | null;
+  key: Key | null;
   link: Ends | null;
   /** The first trace entry and the first action that the page does not have yet. */
   trace: number;
@@ -128,6 +145,10 @@ export interface Details {
   network: Network;
   link: OwnSettings | null;
   clients: Clients;
+  devices: Device[];
+  /** The explanation of the latest answer to a device, if something is wrong with it. */
+  trouble: WhyObject | null;
+  twin: TwinObject | null;
 }
 
 export type CallName = keyof Calls;

@@ -4,7 +4,7 @@
  * An `Error` from the core is a refusal. Anything else is a panic or a trap: this instance must not be used
  * again, and the page gets a share link that leads to the same moment.
  */
-import init, { build, parse_link, Search, settings_table, Sim } from 'kv-wasm';
+import init, { build, parse_link, Search, settings_table, Sim, SimTwin, type Device, type WhyObject } from 'kv-wasm';
 import wasm from '../../../kv-wasm/pkg/kv_wasm_bg.wasm?url';
 import type { CallName, Calls, FromWorker, StartedRun, ToWorker, Update } from './protocol';
 
@@ -15,6 +15,9 @@ const OPERATIONS_MAX = 40;
 
 const loaded = init({ module_or_path: wasm });
 let sim: Sim | null = null;
+let twin: SimTwin | null = null;
+/** The key whose messages get words. */
+let followedKey = '';
 let search: Search | null = null;
 /** A share link that replays a crash of the call in progress. */
 let crashLink: string | null = null;
@@ -58,7 +61,8 @@ const calls: Calls = {
     const startedAt = performance.now();
     const verdicts = running.verdicts();
     const differentKeys = running.different_keys();
-    return { verdicts, differentKeys, atUs: running.now(), tookMs: performance.now() - startedAt };
+    const convergence = running.convergence();
+    return { verdicts, differentKeys, convergence, atUs: running.now(), tookMs: performance.now() - startedAt };
   },
   act(command) {
     current().act(command);
@@ -66,6 +70,8 @@ const calls: Calls = {
   },
   details({ node, key, link, trace, actions }) {
     const running = current();
+    followedKey = key?.name ?? '';
+    const devices = running.devices();
     return {
       node: node === null ? null : (running.inspect(node) ?? null),
       machine: node === null ? null : (running.machine(node) ?? null),
@@ -82,6 +88,9 @@ const calls: Calls = {
         backward: running.link_settings(link.to, link.from) ?? null,
       },
       clients: running.clients(),
+      devices,
+      trouble: troubleOf(devices),
+      twin: twin?.details(running, key) ?? null,
     };
   },
   checkSettings(node, changes) {
@@ -101,7 +110,23 @@ const calls: Calls = {
   script() {
     return search?.script() ?? null;
   },
+  why(subject) {
+    if ('operation' in subject) return current().why_operation(subject.operation) ?? null;
+    if ('action' in subject) return current().why_action(subject.action) ?? null;
+    return current().why_election(subject.previousLeader) ?? null;
+  },
+  twin(change) {
+    const next = change && new SimTwin(current(), change.name, change.value);
+    twin?.free();
+    twin = next;
+    return update(true);
+  },
 };
+
+function troubleOf(devices: Device[]): WhyObject | null {
+  const [last] = devices.flatMap(({ latest }) => latest ?? []).sort((a, b) => b.number - a.number);
+  return last?.outcome && last.finding !== 'fine' ? calls.why({ operation: last.number }) : null;
+}
 
 function current(): Sim {
   if (sim === null) throw new Error('no run was started yet');
@@ -117,7 +142,15 @@ function begin(next: Sim): StartedRun {
 function update(reached: boolean): Update {
   const running = current();
   const bytes = running.frame();
-  return { reached, frame: bytes.buffer as ArrayBuffer, kinds: running.kinds(), tracks: running.tracks() };
+  const twinFrame = twin?.follow(running).buffer as ArrayBuffer | undefined;
+  return {
+    reached,
+    frame: bytes.buffer as ArrayBuffer,
+    twinFrame,
+    words: running.words(followedKey),
+    kinds: running.kinds(),
+    tracks: running.tracks(),
+  };
 }
 
 /** The buffers of a result that are transferred to the page instead of copied. */

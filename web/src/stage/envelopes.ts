@@ -15,7 +15,7 @@ const ROW = 15;
 const [ICON, CHARACTER] = [18, 6.2];
 
 /** An envelope, drawn around the point at the middle of its left side. */
-export const ENVELOPE = 'M0 -5h14v10h-14ZM0 -5l7 6 7 -6';
+const ENVELOPE = 'M0 -5h14v10h-14ZM0 -5l7 6 7 -6';
 
 export interface Envelope {
   /** The text beside it, such as "n3 · 4". */
@@ -61,7 +61,7 @@ export class Envelopes {
   place(plan: Plan, { y }: Point): void {
     const isLow = y > plan.centre.y + 1;
     // The term of the node is directly below it.
-    this.first = isLow ? -(plan.disc + 17) : plan.disc + 29;
+    this.first = isLow ? -(plan.disc + 17) : plan.disc + 32;
     this.row = isLow ? -ROW : ROW;
   }
 

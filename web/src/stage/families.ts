@@ -100,3 +100,20 @@ export function lookOf(kind = ''): Look {
   const shape = RAFT[request];
   return shape === undefined ? (LOOKS[kind] ?? UNKNOWN) : { family: 'raft', shape, reply: kind !== request };
 }
+
+/** What the shapes of each family mean, in a word. */
+const WORDS: Readonly<Record<Family, Partial<Record<Shape, string>>>> = {
+  client: { diamond: 'request' },
+  replication: { square: 'write', circle: 'read', triangle: 'forward' },
+  gossip: { dot: 'heartbeat', diamond: 'settings' },
+  membership: { diamond: 'join', circle: 'found', triangle: 'propose', square: 'layout', dot: 'release' },
+  raft: { dot: 'heartbeat', square: 'append', triangle: 'vote', circle: 'read', diamond: 'snapshot' },
+  handoff: { circle: 'compare', square: 'keys' },
+};
+
+/** The shapes of a family that these kinds of messages have, each with its word. Clients always have theirs. */
+export function legendOf(family: Family, kinds: readonly string[]): [Shape, string][] {
+  const shapes = kinds.map((kind) => lookOf(kind)).flatMap((look) => (look.family === family ? look.shape : []));
+  const all = Object.entries(WORDS[family]) as [Shape, string][];
+  return all.filter(([shape]) => family === 'client' || shapes.includes(shape));
+}

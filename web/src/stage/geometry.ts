@@ -41,12 +41,12 @@ export function planStage(width: number, height: number, nodes: number): Plan {
   const margin = Math.max(22, Math.min(width, height) * 0.05);
   const ringOuter = Math.max(60, Math.min(width, height) / 2 - margin);
   const ringInner = ringOuter - Math.max(6, ringOuter * 0.034);
-  const largest = ringOuter * 0.168;
+  const largest = ringOuter * 0.215;
   /** Half the distance from one node to the next on a circle of this radius. */
   const room = (radius: number) => (Math.PI * radius) / Math.max(nodes, 1);
-  const discOn = (radius: number) => Math.max(4, Math.min(largest, 42, room(radius) * 0.72));
+  const discOn = (radius: number) => Math.max(4, Math.min(largest, 60, room(radius) * 0.72));
   // Smaller discs can be further out, where there is more room for them.
-  const closest = ringInner - ringOuter * 0.095;
+  const closest = ringInner - Math.max(ringOuter * 0.075, 14);
   const orbit = closest - discOn(closest - largest);
   const disc = discOn(orbit);
   return {

@@ -8,6 +8,7 @@
 import { NO_OWNER, type Frame } from '../sim/frame';
 import { nodeName } from '../state/format';
 import { LINKS_UP_TO, nodePoint, ringSegments, segmentPath, toward, xy, type Plan, type Point } from './geometry';
+import type { SelectedNodes } from './nodes';
 import { make, onPress, set } from './svg';
 
 export interface LinkHandlers {
@@ -63,25 +64,27 @@ export class Links {
   }
 
   /** Shows the cuts, the owners of the partitions, and the partition of the selected key. */
-  update(frame: Frame, highlighted: number | null, key: { partition: number } | null): void {
+  update(frame: Frame, highlighted: number | null, { key, why }: SelectedNodes): void {
     if (this.plan === null) return;
     for (const link of this.links) {
       const { a, b } = link;
       const own = frame.hasOwnSettings(a, b) || frame.hasOwnSettings(b, a);
-      this.showLink(link, frame.isCut(a, b), frame.isCut(b, a), own);
+      const lit = why?.links.some(([from, to]) => from === a && to === b) ?? false;
+      this.showLink(link, frame.isCut(a, b), frame.isCut(b, a), own, lit);
     }
     this.showRing(frame, highlighted);
-    this.showKey(frame, key);
+    this.showKey(frame, key?.partition);
   }
 
-  private showLink({ a, b, group, wire, bars }: Link, aToB: boolean, bToA: boolean, own: boolean): void {
+  private showLink({ a, b, group, wire, bars }: Link, aToB: boolean, bToA: boolean, own: boolean, lit: boolean): void {
     const [p, q] = this.ends(a, b);
     const middle = { x: (p.x + q.x) / 2, y: (p.y + q.y) / 2 };
     const [left, right] = [toward(middle, p, GAP), toward(middle, q, GAP)];
     const cut = aToB || bToA;
     const state = `${linkText(a, b, aToB, bToA, own)}. ${cut ? 'Reconnect it' : 'Cut it'}`;
     set(group, {
-      class: (cut ? (aToB && bToA ? 'link cut' : 'link cut one-way') : 'link') + (own ? ' own' : ''),
+      class:
+        (cut ? (aToB && bToA ? 'link cut' : 'link cut one-way') : 'link') + (own ? ' own' : '') + (lit ? ' lit' : ''),
       'data-cut': aToB && bToA ? 'both' : aToB ? `${a}>${b}` : bToA ? `${b}>${a}` : 'none',
       'aria-label': `Link ${nodeName(a)} to ${nodeName(b)}, ${state}`,
     });
@@ -109,15 +112,15 @@ export class Links {
     for (const { owner, path } of this.segments) path.classList.toggle('owned', owner === highlighted);
   }
 
-  private showKey(frame: Frame, key: { partition: number } | null): void {
+  private showKey(frame: Frame, partition: number | undefined): void {
     const plan = this.plan!;
-    const shown = key !== null && frame.owners.length > 0;
+    const shown = partition !== undefined && frame.owners.length > 0;
     set(this.keyPointer, { visibility: shown ? 'visible' : 'hidden' });
     if (!shown) return;
-    const degrees = ((key.partition + 0.5) / frame.owners.length) * 360;
+    const degrees = ((partition + 0.5) / frame.owners.length) * 360;
     set(this.keyPointer, { transform: `rotate(${degrees.toFixed(2)} ${plan.centre.x} ${plan.centre.y})` });
-    const tip = { x: plan.centre.x, y: plan.centre.y - plan.ringOuter - 2 };
-    set(this.keyPointer.firstElementChild!, { d: `M${xy(tip)}l-7 -12h14Z` });
+    const top = { x: plan.centre.x, y: plan.centre.y - (plan.ringOuter + plan.ringInner) / 2 - 6 };
+    set(this.keyPointer.firstElementChild!, { d: `M${xy(top)}a6 6 0 0 0 0 12a6 6 0 0 0 0 -12` });
   }
 
   private ends(a: number, b: number): [Point, Point] {

@@ -13,6 +13,7 @@ import {
   along,
   angleOf,
   chord,
+  LINKS_UP_TO,
   nodePoint,
   polar,
   stopShare,
@@ -21,6 +22,7 @@ import {
   type Plan,
   type Point,
 } from './geometry';
+import { drawWords, type Word } from './words';
 
 export interface Palette {
   readonly families: Readonly<Record<Family, string>>;
@@ -38,6 +40,8 @@ export interface Scene {
   readonly hidden: ReadonlySet<Family>;
   /** The number of the selected message. */
   readonly selected: number | null;
+  /** The words on messages, by their numbers. */
+  readonly words: ReadonlyMap<number, string> | undefined;
   /** The real time, for effects that are not part of the simulation. */
   readonly nowMs: number;
 }
@@ -46,6 +50,8 @@ export interface Scene {
 const CLIENT_FLIGHT_US = 220_000;
 /** At high speeds, one of this many messages is drawn. */
 const SAMPLE = 4;
+/** At high speeds, the traffic of this many links is drawn. */
+const BUSIEST = 20;
 /** The radius of the clickable area around the dot of a message, in pixels. */
 const HIT_RADIUS = 8;
 /** How long the circle around a crashed node grows, in milliseconds of real time. */
@@ -78,6 +84,11 @@ export class Messages {
     this.pen.setTransform(sharp, 0, 0, sharp, 0, 0);
   }
 
+  /** Whether something moves even while the run is paused. */
+  get isAnimating(): boolean {
+    return this.shockwaves.length > 0;
+  }
+
   /** Marks a crash: a growing circle around the node. */
   showCrash(node: number, nowMs: number): void {
     this.shockwaves.push({ node, startedAtMs: nowMs });
@@ -103,7 +114,8 @@ export class Messages {
     pen.lineCap = 'round';
     pen.lineJoin = 'round';
     this.drawTimers(frame, scene);
-    if (!scene.reducedMotion) this.drawShockwaves(scene);
+    if (scene.reducedMotion) this.shockwaves = [];
+    this.drawShockwaves(scene);
     if (scene.speed > EVERY_MESSAGE_UP_TO) this.drawTraffic(frame, scene);
     this.drawMessages(frame, scene);
     if (!scene.hidden.has('client')) this.drawClients(frame, scene);
@@ -111,12 +123,17 @@ export class Messages {
   }
 
   private drawMessages(frame: Frame, scene: Scene): void {
+    const words: Word[] = [];
     for (let i = 0; i < frame.messages.count; i += 1) {
       const flight = this.flight(frame, scene, i);
       if (flight === null) continue;
       this.drawMessage(flight.path, flight.share, flight.style);
+      const text = scene.words?.get(flight.number);
+      if (text && flight.share < flight.style.stop)
+        words.push({ text, dot: dotOf(flight), colour: flight.style.colour });
       if (flight.number === scene.selected) this.drawSelection(flight);
     }
+    drawWords(this.pen, this.plan!, this.nodes, words, this.palette.background);
   }
 
   /** Where a message is and how it looks; null if it is not drawn. */
@@ -175,7 +192,7 @@ export class Messages {
       this.drawShape(along(path, Math.min(0.5, style.stop)), style);
       return;
     }
-    if (!style.small) this.drawTrail(path, share);
+    if (!style.small && this.nodes <= LINKS_UP_TO) this.drawTrail(path, share);
     // Fade in at the sender and out at the receiver.
     pen.globalAlpha = Math.min(1, share * 12, (1 - share) * 12 + 0.25);
     this.drawShape(along(path, share), style);
@@ -319,7 +336,7 @@ export class Messages {
     }
     pen.strokeStyle = palette.families.replication;
     pen.globalAlpha = 0.28;
-    for (const [link, count] of counts) {
+    for (const [link, count] of [...counts].sort(([, a], [, b]) => b - a).slice(0, BUSIEST)) {
       const { from, bend, to } = this.chordOf(Math.floor(link / this.nodes), link % this.nodes);
       pen.lineWidth = 1 + Math.log2(1 + count) * 1.8;
       pen.beginPath();

@@ -5,16 +5,16 @@
  * Shapes and words show the state of a node, never a hue. The outline is solid for a node that is up, dashed for a
  * suspected one, and dotted for one that is suspended or down. The leader of the metadata group has a double outline.
  * A solid triangle marks a candidate, and a hollow one a pre-candidate. Nodes that are cut off from most others are
- * shaded. The term that a node knows is below its disc.
+ * shaded. Candidates have their term below the disc.
  *
- * The owners of the selected key have a ring and a number. The ring is solid if the copy is current, dashed if it is
- * old, and dotted if it is missing.
+ * The owners of the selected key show their value as a chip, or a number if they are down or too small for that.
  */
-import type { OwnerObject } from 'kv-wasm';
+import type { KeyObject, WhyObject } from 'kv-wasm';
 import { NodeFlag, Role, type Frame } from '../sim/frame';
 import { count, nodeName } from '../state/format';
 import { roleOf } from '../state/raft';
 import { sidesOf } from '../state/sides';
+import { Chip, valueOf } from './chip';
 import { Envelopes, envelopesOf } from './envelopes';
 import { isNamed, LINKS_UP_TO, nodePoint, toward, type Plan } from './geometry';
 import { make, onPress, set, write } from './svg';
@@ -34,8 +34,9 @@ export interface SelectedNodes {
   readonly node: number | null;
   /** The nodes for one side of a partition that the user is preparing. */
   readonly side: readonly number[];
-  /** The owners of the selected key, in their order. */
-  readonly owners: readonly OwnerObject[];
+  readonly key: KeyObject | null;
+  /** The explanation whose chain lights up. */
+  readonly why: WhyObject | null;
 }
 
 /** The number of different shades for the sides of a partition. */
@@ -67,6 +68,7 @@ interface Parts {
   rankText: SVGTextElement;
   term: SVGTextElement;
   envelopes: Envelopes;
+  chip: Chip;
 }
 
 export class Nodes {
@@ -105,9 +107,12 @@ export class Nodes {
     const flags = frame.nodes.flags[node]!;
     const leads = (flags & NodeFlag.leader) !== 0;
     const inElection = isInElection(frame, node);
-    const rank = selected.owners.findIndex((owner) => owner.node === node);
+    const owners = selected.key?.owners ?? [];
+    const rank = owners.findIndex((owner) => owner.node === node);
     // The states of copies are older than the frame, so they may be those of a node that has crashed since.
-    const copy = state === 'up' || state === 'suspected' ? selected.owners[rank]?.copy : undefined;
+    const isRunning = state !== 'down' && state !== 'halted';
+    const copy = isRunning ? owners[rank]?.copy : undefined;
+    const value = isRunning ? valueOf(selected.key, node) : null;
     const note = noteOf(frame, node, state);
     const isUp = (flags & NodeFlag.up) !== 0;
     const classes = ['node', state];
@@ -116,20 +121,27 @@ export class Nodes {
     if ((flags & NodeFlag.behind) !== 0) classes.push('behind');
     if (selected.node === node) classes.push('selected');
     if (rank >= 0) classes.push('replica');
+    if (selected.why?.nodes.includes(node)) classes.push('lit');
     if (side > 0) classes.push('cut-off', `side-${1 + ((side - 1) % SHADES)}`);
     set(parts.group, { class: classes.join(' '), 'data-state': state, 'data-side': side, 'data-copy': copy ?? '' });
     const leading = leads ? `, leads in term ${frame.nodes.term[node]}` : '';
     const cutOff = side > 0 && selected.side.length === 0 ? ', cut off from most others' : '';
     // What the disc shows comes first, so that people who see it can also say it.
-    const copyText = copy ? `${copy} copy of the key, ` : '';
+    const copyText = copy ? `${value?.text}, ${copy} copy of the key, ` : '';
     const label = `${nodeName(node)}, ${copyText}${note}${leading}${cutOff}. ${isUp ? 'Crash it' : 'Restart it'}`;
     set(parts.body, { 'aria-label': label });
     set(parts.mark, { visibility: inElection ? 'visible' : 'hidden' });
-    write(parts.note, this.plan?.labelled ? (copy ?? note) : '');
-    set(parts.rank, { visibility: rank >= 0 ? 'visible' : 'hidden' });
+    const { labelled, disc } = this.plan!;
+    const hasChip = labelled && value !== null;
+    parts.chip.show(hasChip ? value : null, disc);
+    set(parts.name, { dy: hasChip ? '-0.6em' : labelled ? '0.05em' : '0.35em' });
+    write(parts.note, labelled && !hasChip ? note : '');
+    set(parts.rank, { visibility: rank >= 0 && !(value && this.plan?.labelled) ? 'visible' : 'hidden' });
     write(parts.rankText, String(rank + 1));
-    const hasTerm = isUp && this.plan?.labelled && frame.nodes.role[node] !== Role.none;
-    write(parts.term, hasTerm ? `t${frame.nodes.term[node]}` : '');
+    // The chip takes the place of the note. A note that matters moves below the disc.
+    const moved = hasChip && !/keys?$/.test(note) ? [note] : [];
+    const term = labelled && inElection ? [`term ${frame.nodes.term[node]}`] : [];
+    write(parts.term, [...moved, ...term].join(', '));
     const hasRoom = this.plan?.labelled && frame.nodes.count <= LINKS_UP_TO;
     parts.envelopes.show(hasRoom ? envelopesOf(frame, node) : []);
   }
@@ -185,6 +197,7 @@ function build(node: number): Parts {
   const circle = (name: string) => make('circle', { class: name });
   const [hit, halo, disc, inner] = [circle('hit'), circle('halo'), circle('disc'), circle('inner')];
   const mark = make('path', { class: 'mark', visibility: 'hidden' });
+  const chip = new Chip();
   const body = make(
     'g',
     { class: 'body', role: 'button', tabindex: 0 },
@@ -197,6 +210,7 @@ function build(node: number): Parts {
     // Separates the name from the note for screen readers.
     document.createTextNode(' '),
     note,
+    chip.root,
   );
   const letter = text('letter');
   write(letter, 'i');
@@ -219,7 +233,7 @@ function build(node: number): Parts {
   const term = make('text', { class: 'term', 'text-anchor': 'middle', 'aria-hidden': 'true' });
   const envelopes = new Envelopes();
   const group = make('g', { class: 'node down', 'data-node': node }, body, info, rank, term, envelopes.root);
-  return { group, body, hit, halo, disc, inner, mark, name, note, info, rank, rankText, term, envelopes };
+  return { group, body, hit, halo, disc, inner, mark, name, note, info, rank, rankText, term, envelopes, chip };
 }
 
 function place(parts: Parts, plan: Plan, { x, y }: { x: number; y: number }): void {
@@ -238,15 +252,14 @@ function place(parts: Parts, plan: Plan, { x, y }: { x: number; y: number }): vo
     // Names are wider than high, so they need more distance to the side.
     x: (1.5 * offset.x).toFixed(1),
     y: offset.y.toFixed(1),
-    'font-size': isInside ? Math.max(8, r * 0.5) : 11,
-    dy: plan.labelled ? '0.05em' : '0.35em',
+    'font-size': isInside ? Math.max(8, Math.min(13, r * 0.5), r * 0.38) : 11,
   });
-  set(parts.note, { 'font-size': Math.max(8.5, Math.min(12, r * 0.28)), dy: Math.max(11, r * 0.44) });
+  set(parts.note, { 'font-size': Math.max(8.5, Math.min(14, r * 0.28)), dy: Math.max(11, r * 0.44) });
   set(parts.info, {
     transform: `translate(${(r * 0.8).toFixed(1)} ${(-r * 0.8).toFixed(1)})`,
     visibility: plan.labelled ? 'visible' : 'hidden',
   });
-  set(parts.term, { y: (r + 16).toFixed(1) });
+  set(parts.term, { y: (r + 18).toFixed(1) });
   set(parts.rank, { transform: `translate(${(-r * 0.8).toFixed(1)} ${(-r * 0.8).toFixed(1)})` });
   parts.envelopes.place(plan, { x, y });
 }

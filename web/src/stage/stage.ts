@@ -2,12 +2,15 @@
  * The stage: nodes and links are interactive SVG elements, and messages are drawn on a canvas between them.
  *
  * `draw` must be called in every animation frame. The SVG elements change only with a new frame of the simulation, but
- * the canvas is always drawn. Does not depend on Svelte.
+ * the canvas whenever time moves. Does not depend on Svelte.
  */
+import type { Device } from 'kv-wasm';
+import './stage.css';
 import type { Frame } from '../sim/frame';
 import type { Clock } from '../state/clock';
+import { Devices, type DeviceHandlers } from './devices';
 import type { Family } from './families';
-import { planStage, type Plan } from './geometry';
+import { LINKS_UP_TO, planStage, type Plan } from './geometry';
 import { Links, type LinkHandlers } from './links';
 import { Messages, type Palette, type Scene } from './messages';
 import { Nodes, nodeState, type NodeHandlers, type SelectedNodes } from './nodes';
@@ -15,7 +18,8 @@ import { Nodes, nodeState, type NodeHandlers, type SelectedNodes } from './nodes
 /** What the pointer or the keyboard focus is on. */
 export type Hover = { kind: 'node'; node: number } | { kind: 'link'; from: number; to: number } | { kind: 'message' };
 
-export interface StageHandlers extends Pick<NodeHandlers, 'onNode' | 'onInspect'>, Pick<LinkHandlers, 'onLink'> {
+export interface StageHandlers
+  extends Pick<NodeHandlers, 'onNode' | 'onInspect'>, Pick<LinkHandlers, 'onLink'>, DeviceHandlers {
   /** The user clicked a message. This is possible only while the run is paused. */
   onMessage(number: number): void;
   onHover(hover: Hover | null): void;
@@ -23,7 +27,7 @@ export interface StageHandlers extends Pick<NodeHandlers, 'onNode' | 'onInspect'
 
 /** What the user has selected, for the stage to show. */
 export interface StageSelection extends SelectedNodes {
-  readonly key: { partition: number } | null;
+  readonly devices: readonly Device[];
   readonly hidden: ReadonlySet<Family>;
   /** The number of the selected message. */
   readonly message: number | null;
@@ -32,6 +36,7 @@ export interface StageSelection extends SelectedNodes {
 export class Stage {
   private readonly nodes: Nodes;
   private readonly links: Links;
+  private readonly devices: Devices;
   private readonly messages: Messages;
   private readonly reducedMotion = window.matchMedia('(prefers-reduced-motion: reduce)');
   private readonly darkScheme = window.matchMedia('(prefers-color-scheme: dark)');
@@ -61,8 +66,9 @@ export class Stage {
       },
     });
     this.links = new Links({ ...handlers, onHover: (hover) => handlers.onHover(hover && { kind: 'link', ...hover }) });
+    this.devices = new Devices(handlers);
     // The nodes come first in the tab order. CSS puts them on top.
-    host.append(this.nodes.root, this.links.root, this.messages.canvas);
+    host.append(this.nodes.root, this.devices.root, this.links.root, this.messages.canvas);
     const size = new ResizeObserver(() => this.place());
     size.observe(host);
     const theme = new MutationObserver(() => this.repaint());
@@ -77,20 +83,42 @@ export class Stage {
   }
 
   /** Draws the moment of the clock. */
-  draw(frame: Frame, { view, speed, playing }: Clock, selection: StageSelection, nowMs: number): void {
+  draw(
+    frame: Frame,
+    { view, speed, playing }: Clock,
+    selection: StageSelection,
+    nowMs: number,
+    words?: Scene['words'],
+  ): void {
     if (frame.nodes.count !== this.count) {
       this.count = frame.nodes.count;
       this.place();
     }
     if (this.plan === null) return;
-    if (this.shown?.frame !== frame || this.shown.selection !== selection) {
+    // A large cluster has so many elements that they are updated only with the selection, ten times a second.
+    const isDue = this.count <= LINKS_UP_TO && this.shown?.frame !== frame;
+    if (this.shown?.selection !== selection) {
+      this.devices.update(this.plan, this.count, selection.devices, selection.why);
+      this.host.classList.toggle('explaining', selection.why !== null);
+    }
+    if (isDue || this.shown?.selection !== selection) {
       this.showCrashes(frame, nowMs);
       this.nodes.update(frame, selection);
-      this.links.update(frame, this.hoveredNode, selection.key);
+      this.links.update(frame, this.hoveredNode, selection);
       this.shown = { frame, selection };
     }
     const { hidden, message: selected } = selection;
-    const scene = { view, speed, reducedMotion: this.reducedMotion.matches, hidden, selected, nowMs };
+    // While the run is paused, the canvas rarely changes.
+    const { drawn } = this;
+    const isSame =
+      drawn?.frame === frame
+      && drawn.playing === playing
+      && drawn.scene.view === view
+      && drawn.scene.speed === speed
+      && drawn.scene.hidden === hidden
+      && drawn.scene.selected === selected;
+    if (isSame && !this.messages.isAnimating) return;
+    const scene = { view, speed, reducedMotion: this.reducedMotion.matches, hidden, selected, nowMs, words };
     this.messages.draw(frame, scene);
     this.drawn = { frame, scene, playing };
   }
@@ -124,7 +152,7 @@ export class Stage {
   /** The message under the pointer while the run is paused. Nodes are above messages. */
   private messageAt(event: MouseEvent): number | null {
     const { drawn } = this;
-    if (drawn === null || drawn.playing || (event.target as Element).closest('.node') !== null) return null;
+    if (drawn === null || drawn.playing || (event.target as Element).closest('.node, .device') !== null) return null;
     const box = this.host.getBoundingClientRect();
     const point = { x: event.clientX - box.left, y: event.clientY - box.top };
     return this.messages.messageAt(drawn.frame, drawn.scene, point);
@@ -148,17 +176,22 @@ export class Stage {
     this.links.place(this.plan, this.count);
     this.messages.place(this.plan, this.count);
     this.shown = null;
+    this.drawn = null;
   }
 
   private repaint(): void {
+    this.drawn = null;
     this.messages.palette = readPalette(this.host);
   }
 }
 
 /** The colours of the current theme. */
 function readPalette(host: HTMLElement): Palette {
-  const style = getComputedStyle(host);
-  const colour = (name: string) => style.getPropertyValue(name).trim();
+  // A variable holds the colours of both themes. Only a property resolves it to one.
+  const colour = (name: string) => {
+    host.style.caretColor = `var(${name})`;
+    return getComputedStyle(host).caretColor;
+  };
   return {
     families: {
       client: colour('--client'),

@@ -2,7 +2,7 @@
 import type { RunConfig } from 'kv-wasm';
 
 /**
- * The default configuration: slow enough to watch, and with enough clients to be interesting. If the seed is
+ * The default configuration: slow enough to watch. Its clients wait until the prelude starts them. If the seed is
  * empty, the simulator chooses one at random.
  */
 export function defaultConfig(nodes = 5, seed = ''): RunConfig {
@@ -22,6 +22,6 @@ export function defaultConfig(nodes = 5, seed = ''): RunConfig {
     },
     sync_us: 8_000,
     settings: [],
-    workload: { clients: 40, per_second: 3, keys: 12, writes_per_mille: 550 },
+    workload: { clients: 40, per_second: 0, keys: 12, writes_per_mille: 550 },
   };
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { NodeFlag, Role, type Frame } from '../sim/frame';
 import { emptyFrame } from '../sim/sample';
-import { failoverStory, leaderToKill } from './failover';
+import { failoverStory, killedLeader } from './failover';
 
 const killed = { node: 0, term: 2, at: 5e6 };
 
@@ -24,9 +24,17 @@ const text = (shown: Frame, playing = true, electedAt: number | null = null) =>
   failoverStory(shown, killed, playing, electedAt)?.text;
 
 describe('killing the leader', () => {
-  it('is possible only if there is one', () => {
-    expect(leaderToKill(frame([follower, leader]))).toEqual({ node: 1, term: 2, at: 6e6 });
-    expect(leaderToKill(frame([follower, follower]))).toBeNull();
+  it('is recognized from the run alone', () => {
+    const leaders = [{ node: 0, term: 2, from: 1e6, to: 9e6 }];
+    const after = (text: string, now: number) =>
+      killedLeader([{ index: 0, at_us: 5e6, kind: 'fault', text }], leaders, now);
+    expect(after('crash n1', 6e6)).toEqual(killed);
+    expect(after('crash n1', 4e6)).toBeNull();
+    expect(after('crash n2', 6e6)).toBeNull();
+  });
+
+  it('names all candidates of a split vote', () => {
+    expect(text(frame([none, candidate, candidate]))).toContain('n2 and n3 are candidates');
   });
 
   it('is followed by a story of the election', () => {

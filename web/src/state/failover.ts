@@ -1,13 +1,14 @@
 /**
- * The story after "Kill the leader": how the metadata group elects a new leader.
+ * The story after a crash of the leader: how the metadata group elects a new leader.
  *
- * It replaces the normal story until the killed node is running again, or until the user goes back to a moment
+ * It replaces the normal story until the next fault or repair, or until the user goes back to a moment
  * before the crash.
  */
+import type { Mark } from 'kv-wasm';
 import { NodeFlag, Role, type Frame } from '../sim/frame';
 import { formatSpan, nodeName } from './format';
-import { leaderOf } from './raft';
-import { nodesDown, type Story } from './story';
+import { leaderOf, type LeaderPeriod } from './raft';
+import { listed, nodesDown, type Story } from './story';
 
 /** A leader of the metadata group that the user killed. */
 export interface KilledLeader {
@@ -18,10 +19,16 @@ export interface KilledLeader {
   readonly at: number;
 }
 
-/** The current leader, to be killed now; null if there is none. */
-export function leaderToKill(frame: Frame): KilledLeader | null {
-  const node = leaderOf(frame);
-  return node === null ? null : { node, term: frame.nodes.term[node]!, at: frame.now };
+/** The leader that the latest fault up to a moment has killed; null if that fault was something else. */
+export function killedLeader(
+  marks: readonly Mark[],
+  leaders: readonly LeaderPeriod[],
+  now: number,
+): KilledLeader | null {
+  const fault = marks.findLast(({ kind, at_us }) => kind === 'fault' && at_us <= now);
+  const leader = fault && leaders.findLast(({ from }) => from <= fault.at_us);
+  if (!fault || !leader || fault.text !== `crash ${nodeName(leader.node)}`) return null;
+  return { node: leader.node, term: leader.term, at: fault.at_us };
 }
 
 /** The story of the election; null if it is over. `electedAt` is when the current leader was elected. */
@@ -42,6 +49,10 @@ export function failoverStory(
   if (leader !== null && frame.nodes.term[leader]! > killed.term) {
     return { text: newLeaderText(frame, leader, killed, electedAt), suggestion };
   }
+  const rivals = [...frame.nodes.role].flatMap((role, node) => (role === Role.candidate ? nodeName(node) : []));
+  if (rivals.length > 1) {
+    return { text: `${listed(rivals)} are candidates at once. If the votes split, a new term begins.`, suggestion };
+  }
   const candidate = [...frame.nodes.role].findIndex((role) => role === Role.candidate || role === Role.preCandidate);
   if (candidate >= 0) {
     const standing = nodeName(candidate);
@@ -58,8 +69,7 @@ export function failoverStory(
   }
   const hint = playing ? '' : ' Press play.';
   return {
-    text:
-      `${crash} Reads and writes continue. Watch the arcs: the first node whose timer runs out asks for votes.` + hint,
+    text: `${crash} Watch the arcs: the first node whose timer runs out asks for votes.` + hint,
     suggestion,
   };
 }

@@ -52,6 +52,12 @@ export function count(number: number, one: string, many = `${one}s`): string {
   return `${number} ${number === 1 ? one : many}`;
 }
 
+/** A text with at most this many characters. */
+export function shortened(text: string, most: number): string {
+  const characters = [...text];
+  return characters.length <= most ? text : `${characters.slice(0, most - 1).join('')}…`;
+}
+
 /** The name of the node with this index. */
 export function nodeName(index: number): string {
   return `n${index + 1}`;
@@ -64,6 +70,6 @@ export function nodeIndex(name: string): number {
 
 /** Turns the name of a setting into a label, without its unit. */
 export function label(name: string): string {
-  const text = name.replace(/_(ms|bytes)(?=_|$)/, '').replaceAll('_', ' ');
+  const text = name.replace(/_(ms|bytes(?!_per))(?=_|$)/, '').replaceAll('_', ' ');
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -5,11 +5,9 @@ import { nodeName } from './format';
 import { nodesDown } from './story';
 
 /** The hint for what the pointer is on. */
-export function hint(hover: Hover | null, frame: Frame | null, playing: boolean): string {
+export function hint(hover: Hover | null, frame: Frame | null): string {
   if (hover === null || frame === null) {
-    return playing
-      ? 'Click a node to crash it, or a link to cut it. Press ? for keyboard shortcuts.'
-      : 'Click a node to crash it, a link to cut it, or a message to drop or delay it.';
+    return 'Click a node to crash it, or a link to cut it. Pause to catch a message.';
   }
   if (hover.kind === 'message') return 'Click this message to drop or delay it.';
   if (hover.kind === 'node') {

@@ -13,6 +13,7 @@ const verdict = (property: string, checked: number, result: VerdictObject['resul
   at_us: 0,
   operations: [],
   more: 0,
+  why: undefined,
 });
 
 it('shows properties that were checked or violated', () => {

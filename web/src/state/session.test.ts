@@ -10,6 +10,7 @@ const hex = readFileSync(new URL('../../../kv-wasm/tests/frame.hex', import.meta
 const bytes = Uint8Array.from(hex.replace(/\s/g, '').match(/../g) ?? [], (byte) => parseInt(byte, 16));
 const update = (): Update => ({
   reached: true,
+  words: [],
   frame: bytes.slice().buffer,
   kinds: ['store', 'heartbeats'],
   tracks: Float64Array.of(0, -1, 0, 9e6, 1),

@@ -4,10 +4,19 @@
  * `pump` is called once per animation frame. It moves the clock and lets the simulator follow, with at most one
  * such call at a time. Each result replaces the frame. Does not depend on the DOM or on Svelte.
  */
-import type { Mark, RunConfig, SettingRow, SettingValue } from 'kv-wasm';
+import type { Mark, RunConfig, SettingRow, SettingValue, WhyObject } from 'kv-wasm';
 import { Crashed, Refused, type Simulator } from '../sim/client';
 import { decodeFrame, type Frame } from '../sim/frame';
-import type { CallName, Calls, CheckResult, Details, DetailsRequest, StartedRun, Update } from '../sim/protocol';
+import type {
+  CallName,
+  Calls,
+  CheckResult,
+  Details,
+  DetailsRequest,
+  StartedRun,
+  Subject,
+  Update,
+} from '../sim/protocol';
 import { setTo, stopped, tick, type Clock } from './clock';
 import { brokenLink, replayedLink, unplayableLink, type LinkContents, type LinkStatus } from './share-link';
 import { firstTrack, readTracks, type Tracks } from './tracks';
@@ -16,8 +25,6 @@ import { firstTrack, readTracks, type Tracks } from './tracks';
 const BUDGET_MS = 8;
 /** The same while the simulator looks for a moment, when nothing else waits for it. */
 const SEEK_BUDGET_MS = 30;
-/** The real time after which a new run is shown, however far it has come. */
-const PRELUDE_BUDGET_MS = 400;
 
 /** Why the simulator crashed. */
 export interface Halt {
@@ -29,6 +36,10 @@ export interface Halt {
 export class Session {
   clock: Clock = stopped;
   frame: Frame | null = null;
+  /** The frame of the twin at the same moment, if there is one. */
+  twinFrame: Frame | null = null;
+  /** The words on the messages of the frame, by their numbers. */
+  words: ReadonlyMap<number, string> = new Map();
   config: RunConfig | null = null;
   /** The settings table of the core. */
   table: SettingRow[] = [];
@@ -45,7 +56,8 @@ export class Session {
 
   private simulator: Simulator;
   private isAdvancing = false;
-  private isSeeking = false;
+  /** The search for the target, while there is one. */
+  private seeking: Promise<void> | null = null;
   /** The real time of the last call of `pump`. */
   private pumpedAtMs: number | null = null;
   /** The latest call that lets the simulator follow the clock. */
@@ -59,13 +71,13 @@ export class Session {
     this.simulator = start();
   }
 
-  /** Starts a new run and shows it from a time on. Returns the error message of the core, or null. */
-  async begin(config: RunConfig, fromUs = 0): Promise<string | null> {
+  /** Starts a new run and shows it after its prelude. Returns the error message of the core, or null. */
+  async begin(config: RunConfig, prelude?: (simulator: Simulator) => Promise<Update>): Promise<string | null> {
     this.reset();
     const run = this.run;
     return this.attempt(async () => {
       const started = await this.simulator.call('start', config);
-      const update = fromUs > 0 ? await this.simulator.call('advance', fromUs, PRELUDE_BUDGET_MS) : started.update;
+      const update = prelude ? await prelude(this.simulator) : started.update;
       if (run === this.run) this.showRun({ ...started, update });
     });
   }
@@ -147,13 +159,24 @@ export class Session {
   }
 
   /** Pauses and goes to a moment of a branch. A later call replaces the target of an earlier one. */
-  seek(branch: number, at: number): void {
+  async seek(branch: number, at: number): Promise<void> {
     const end = this.tracks.all[branch]?.end;
     if (end === undefined || this.frame === null) return;
     this.target = { branch, at: Math.max(0, Math.min(at, end)) };
     this.clock = { ...this.clock, playing: false };
     this.changed();
-    void this.findTarget();
+    await (this.seeking ??= this.findTarget());
+  }
+
+  /** Answers "Why?" at the moment shown; null if there is no answer. */
+  async why(subject: Subject): Promise<WhyObject | null> {
+    return this.ask('why', subject);
+  }
+
+  /** Starts a twin with one setting changed, or ends it. Returns the error message of the core, or null. */
+  async setTwin(change: SettingValue | null): Promise<string | null> {
+    const run = this.run;
+    return this.attempt(async () => this.show(await this.simulator.call('twin', change), run));
   }
 
   /** The actions on a branch since it left its parent; null if the call failed. */
@@ -202,8 +225,6 @@ export class Session {
 
   /** Looks for the target, and then for the next one if it has changed in the meantime. */
   private async findTarget(): Promise<void> {
-    if (this.isSeeking) return;
-    this.isSeeking = true;
     const run = this.run;
     while (run === this.run && this.target !== null) {
       const wanted = this.target;
@@ -216,7 +237,7 @@ export class Session {
       });
       if (run === this.run && (this.target === wanted || error !== null)) this.target = null;
     }
-    if (run === this.run) this.isSeeking = false;
+    if (run === this.run) this.seeking = null;
     this.changed();
   }
 
@@ -248,7 +269,9 @@ export class Session {
       this.simulator = this.start();
     }
     this.isAdvancing = false;
-    this.isSeeking = false;
+    this.seeking = null;
+    this.frame = null;
+    this.twinFrame = null;
     this.target = null;
     this.tracks = firstTrack;
     this.halt = null;
@@ -267,6 +290,8 @@ export class Session {
   private show(update: Update, run: number): void {
     if (run !== this.run) return;
     this.frame = decodeFrame(update.frame, update.kinds);
+    this.twinFrame = update.twinFrame ? decodeFrame(update.twinFrame, update.kinds) : null;
+    this.words = new Map(update.words);
     this.tracks = readTracks(update.tracks);
     // While paused, the clock follows the simulator, so that the effect of an action is visible at once.
     if (!this.clock.playing) this.clock = setTo(this.clock, this.frame.now);

@@ -18,6 +18,16 @@ export function runText(fragment: string): string | null {
   return fragment.startsWith(PREFIX) ? fragment.slice(PREFIX.length) : null;
 }
 
+/** The build that made a link; null if the text is damaged. Every format begins with its number and the build. */
+export function buildOf(text: string): string | null {
+  try {
+    const bytes = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
+    return bytes.slice(2, 2 + bytes.charCodeAt(1));
+  } catch {
+    return null;
+  }
+}
+
 /** The contents of a share link, and the build of the core that replays it. */
 export interface LinkContents {
   readonly link: LinkObject;

@@ -285,7 +285,7 @@ function names(nodes: readonly number[]): string {
 }
 
 /** Joins texts as in a sentence, such as "n1, n2 and n3". */
-function listed(texts: readonly string[]): string {
+export function listed(texts: readonly string[]): string {
   return texts.length < 2 ? texts.join() : `${texts.slice(0, -1).join(', ')} and ${texts.at(-1)}`;
 }
 

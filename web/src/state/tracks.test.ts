@@ -3,7 +3,7 @@ import type { Mark } from 'kv-wasm';
 import { describe, expect, it } from 'vitest';
 import { extent, firstTrack, marksOf, readTracks, sameTime, trackText } from './tracks';
 
-const mark = (at_us: number): Mark => ({ at_us, kind: 'fault', text: `at ${at_us}` });
+const mark = (at_us: number): Mark => ({ index: 0, at_us, kind: 'fault', text: `at ${at_us}` });
 
 describe('tracks', () => {
   // Branch 2 left branch 1 at 5 s, branch 3 left branch 2 at 7 s.

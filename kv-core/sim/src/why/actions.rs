@@ -40,7 +40,8 @@ impl Why<'_> {
         }
         let mut later = self.world.actions().iter().filter(|later| later.at > *at);
         let repair = later.find(|later| ends(&later.action, action));
-        let until = repair.map_or(self.world.now(), |repair| repair.at).min(*at + REACTION_TIME);
+        let until =
+            repair.map_or_else(|| self.world.now(), |repair| repair.at).min(*at + REACTION_TIME);
         let (mut kinds, mut reactions, mut last) = (Vec::new(), Vec::new(), *at);
         for entry in self.events(*at, until).filter(|entry| self.is_reaction(entry, action)) {
             let kind = entry.event.kind.name();

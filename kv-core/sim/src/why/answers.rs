@@ -4,8 +4,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use kv_core::model::auth::Keyspace;
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
+use kv_core::model::request::Reply;
 use kv_core::model::time::Mono;
 use kv_core::node::metadata::METADATA;
 use kv_core::{hash, text};
@@ -18,7 +20,7 @@ use crate::checker::{Kind, Operation};
 
 impl Why<'_> {
     pub(super) fn explain_answer(&self, record: &OperationRecord) -> Explanation {
-        let key = (!record.operation.is_strong()).then(|| text::of_bytes(record.operation.key()));
+        let key = Some((record.operation.keyspace(), text::of_bytes(record.operation.key())));
         let mut chain = Explanation { key, ..Explanation::default() };
         let reason = match (missed_write(self.world, record), finding(self.world, record)) {
             (Some(missed), _) => self.why_old(&mut chain, record, &missed),
@@ -90,7 +92,12 @@ impl Why<'_> {
         }
         chain.nodes.extend(replicas.iter().copied());
         let key = text::of_bytes(record.operation.key());
-        let need = format!("{key} needs a quorum of {}", names(&replicas));
+        let need = match record.operation.keyspace() {
+            Keyspace::Causal => format!("{key} needs a replica with all that the client has seen"),
+            Keyspace::Eventual | Keyspace::Strong => {
+                format!("{key} needs a quorum of {}", names(&replicas))
+            }
+        };
         match (&record.outcome, election) {
             _ if !own.is_empty() && (faults == own || replicas.is_empty()) => {
                 format!("it asked {}, but {}", name(record.node), listed(&own))
@@ -98,23 +105,20 @@ impl Why<'_> {
             _ if !faults.is_empty() => format!("{need}, but {}", listed(&faults)),
             (Some((_, Err(error))), _) => error.to_string(),
             (_, Some(election)) => format!("it waited until {election}"),
-            _ => format!("{need}, and their messages take time"),
+            _ => format!("{need}, and messages take time"),
         }
     }
 
-    /// The nodes that store the key of an operation, in the latest layout that a running node knows.
     fn replicas(&self, record: &OperationRecord) -> Vec<u16> {
-        let layouts = (0..self.world.nodes()).filter_map(|node| self.world.view(node)?.layout);
-        let Some(layout) = layouts.max_by_key(|layout| layout.epoch) else { return Vec::new() };
-        let key = record.operation.key();
-        self.indices(&match layout.shard_of(key).filter(|_| record.operation.is_strong()) {
-            Some(shard) => layout.holders(shard).collect(),
-            None => layout.owners(layout.ring.partition_of(key)),
-        })
+        self.world.replicas(record.operation.keyspace(), record.operation.key())
     }
 
     /// On whose word a successful operation was answered.
     fn quorum(&self, record: &OperationRecord) -> String {
+        if let Some((_, Ok(Reply::Causal(reply)))) = &record.outcome {
+            let replica = names(&self.indices(&[reply.replica]));
+            return format!("in the causal keyspace, the word of {replica} was enough");
+        }
         let Some(receipt) = receipt(record) else {
             return format!("a majority of {} agreed", names(&self.replicas(record)));
         };
@@ -166,7 +170,7 @@ impl Why<'_> {
     }
 
     fn end(&self, record: &OperationRecord) -> Mono {
-        record.outcome.as_ref().map_or(self.world.now(), |(at, _)| *at)
+        record.outcome.as_ref().map_or_else(|| self.world.now(), |(at, _)| *at)
     }
 }
 

@@ -13,7 +13,7 @@ use kv_core::model::version::Dot;
 use kv_core::text;
 
 use super::listed;
-use crate::{OperationRecord, World};
+use crate::{CausalOperation, ClientOperation, OperationRecord, World};
 
 /// What is wrong with an answer, if anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +62,11 @@ pub fn answer(record: &OperationRecord) -> Option<String> {
             text::of_bytes(&found.value)
         }
         Ok(Reply::Read { .. } | Reply::Strong(StrongReply::Value { .. })) => "nothing".into(),
+        Ok(Reply::Causal(reply))
+            if matches!(record.operation, ClientOperation::Causal(CausalOperation::Get { .. })) =>
+        {
+            reply.value().map_or_else(|| "nothing".into(), |value| text::of_bytes(value))
+        }
         Err(RequestError::Unknown(_)) => "no answer".into(),
         Err(_) | Ok(Reply::Strong(StrongReply::Unmet { .. })) => "refused".into(),
         Ok(_) if record.operation.value().is_some() => "saved".into(),

@@ -1,8 +1,8 @@
 /** The faults that the user injects into nodes and links, and their repair. */
 import { NodeFlag } from '../sim/frame';
 import type { Ends } from '../sim/protocol';
-import { leaderToKill, type KilledLeader } from '../state/failover';
 import { nodeName } from '../state/format';
+import { leaderOf } from '../state/raft';
 import { nodesDown } from '../state/story';
 import type { Playback } from './playback.svelte';
 import type { Selection } from './selection.svelte';
@@ -15,9 +15,6 @@ export type Direction = 'both' | 'forward' | 'backward';
 type Perform = (...commands: string[]) => Promise<boolean>;
 
 export class Faults {
-  /** The leader of the metadata group that the user killed last. */
-  killed = $state.raw<KilledLeader | null>(null);
-
   private readonly playback: Playback;
   private readonly selection: Selection;
   private readonly toast: Toast;
@@ -46,14 +43,12 @@ export class Faults {
   /** Crashes the leader of the metadata group. Returns whether that worked. */
   async killLeader(): Promise<boolean> {
     const { frame } = this.playback.session;
-    const leader = frame && leaderToKill(frame);
+    const leader = frame && leaderOf(frame);
     if (leader === null) {
       this.toast.show('The metadata group has no leader right now. Wait for an election.');
       return false;
     }
-    if (!(await this.act(`crash ${nodeName(leader.node)}`))) return false;
-    this.killed = leader;
-    return true;
+    return this.act(`crash ${nodeName(leader)}`);
   }
 
   /** Cuts a link or, if it is cut in any direction, reconnects it. `oneWay` means only the direction from `from`. */

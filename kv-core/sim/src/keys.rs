@@ -1,0 +1,68 @@
+//! Follows one key of any keyspace through a world: the nodes that store it, and the messages about it.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::auth::Keyspace;
+use kv_core::model::causality;
+use kv_core::model::id::NodeId;
+use kv_core::model::message::Message;
+use kv_core::model::message::anti_entropy::AntiEntropy;
+use kv_core::model::message::causal::CausalMessage;
+use kv_core::model::request::Request;
+use kv_core::model::version::Object;
+use kv_core::text;
+
+use crate::World;
+
+impl World {
+    /// The nodes that should store a key, in the latest layout that a running node knows.
+    #[must_use]
+    pub fn replicas(&self, keyspace: Keyspace, key: &[u8]) -> Vec<u16> {
+        let layouts = (0..self.nodes()).filter_map(|node| self.view(node)?.layout);
+        let Some(layout) = layouts.max_by_key(|layout| layout.epoch) else { return Vec::new() };
+        let ids: Vec<NodeId> = match (keyspace, layout.shard_of(key)) {
+            (Keyspace::Eventual, _) => layout.owners(layout.ring.partition_of(key)),
+            (Keyspace::Strong, Some(shard)) => layout.holders(shard).collect(),
+            (Keyspace::Strong, None) => Vec::new(),
+            (Keyspace::Causal, _) => layout.causal.replicas(causality::partition_of(key)).collect(),
+        };
+        (0..self.nodes()).filter(|node| ids.contains(&self.node_id(*node))).collect()
+    }
+
+    /// The numbers of the messages under way that name a key, each with a word such as "save eggs". Replies
+    /// name no key.
+    pub fn messages_about(&self, key: &[u8]) -> impl Iterator<Item = (u64, String)> {
+        let all = self.network.contents();
+        all.filter_map(move |(info, envelope)| Some((info.number, word(&envelope.message, key)?)))
+    }
+}
+
+fn word(message: &Message, wanted: &[u8]) -> Option<String> {
+    let question = || format!("{}?", text::of_bytes(wanted));
+    let stored =
+        |object: &Object| save(object.siblings().filter_map(|(_, one)| one.value.as_ref()));
+    Some(match message {
+        Message::Fetch { key, .. } if key == wanted => question(),
+        Message::Store { key, object, .. } if key == wanted => stored(object),
+        Message::Forward { request, .. } => match &**request {
+            Request::Get { key, .. } if key == wanted => question(),
+            Request::Put { key, value, .. } if key == wanted => save([value]),
+            _ => return None,
+        },
+        Message::AntiEntropy(AntiEntropy::Objects(objects)) => {
+            stored(&objects.iter().find(|(key, _)| key == wanted)?.1)
+        }
+        Message::Causal(CausalMessage::Updates(updates)) => {
+            save(&updates.iter().rfind(|update| update.key == wanted)?.version.value)
+        }
+        _ => return None,
+    })
+}
+
+fn save<'a>(values: impl IntoIterator<Item = &'a Bytes>) -> String {
+    let texts: Vec<String> = values.into_iter().map(|value| text::of_bytes(value)).collect();
+    if texts.is_empty() { "delete".into() } else { format!("save {}", texts.join(" | ")) }
+}
