@@ -143,7 +143,6 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let default = Settings::default().get(Setting::Replicas);
     let replicas = layout.as_ref().map_or(default, |layout| layout.replicas);
     let settings = document.values(replicas);
-    store.set_level_0_tables(settings.get(Setting::CompactionTables));
     let sizes = (boot.partitions, boot.shards);
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
@@ -179,6 +178,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
 impl Node {
     /// Continues as a member, or takes the first step towards becoming one.
     fn resume(&mut self, now: Now, at: LogPosition, disk: &mut impl Disk) -> Result<(), OpenError> {
+        self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
         let promise = read(&mut self.store, &*disk, PROMISE, "the promise to a founder")?;
         self.cluster.promise_read(promise, at);
         self.cluster.layout_read(at);
