@@ -2,6 +2,10 @@
 //! that form no cluster, and through a node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use kv_tests::cluster::Cluster;
@@ -248,4 +252,94 @@ fn servers_that_cannot_be_used_are_named() {
         assert_eq!(answer.json()[0]["keys_failed"], json!([string("key0"), string("key1")]));
         assert!(answer.header("kv-error").contains(reason), "{answer:?}");
     }
+}
+
+#[test]
+fn a_server_that_is_listed_twice_counts_once_and_all_keys_fail_without_it() {
+    let mut cluster = Cluster::start_separately(1);
+    let (proxy, keys) = (proxy(&cluster, &[0, 0]), keys(10));
+    set(&proxy, &keys, "old").is(200).unwrap();
+    assert_eq!(all(&proxy).len(), 10);
+    cluster.nodes[0].kill();
+    for path in ["/fetch", "/query"] {
+        let (status, values) = ask(&proxy, path, &keys);
+        assert_eq!((status, values.values().filter(|value| value.is_null()).count()), (206, 10));
+    }
+    assert_eq!(set(&proxy, &keys, "new").is(206).unwrap().json()[0]["keys_added"], 0);
+}
+
+#[test]
+fn other_programs_are_not_taken_for_servers() {
+    let folder = tempfile::tempdir().unwrap();
+    for greeting in ["HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n[]", "SSH-2.0\r\n", ""] {
+        let other = serve(move |mut stream| {
+            while stream.read(&mut [0; 4_096])? > 0 {
+                stream.write_all(greeting.as_bytes())?;
+            }
+            Ok(())
+        });
+        let mut proxy = NodeProcess::proxy(folder.path(), &[&other]);
+        proxy.start();
+        eventually("the program is named", || {
+            let error = proxy.get("/health").is(503)?.text();
+            if error.contains(&other) { Ok(()) } else { Err(error) }
+        });
+        assert_eq!(set(&proxy, &keys(1), "v").is(206).unwrap().json()[0]["keys_added"], 0);
+    }
+}
+
+#[test]
+fn a_move_does_not_hide_a_newer_value_if_its_client_disconnects() {
+    let cluster = Cluster::start_separately(2);
+    let (old, home) = (&cluster.nodes[0], &cluster.nodes[1]);
+    // The proxy reaches the home through a relay, which holds back the write of a move.
+    let (target, (hold, held)) = (home.address.clone(), mpsc::channel());
+    let relay = serve(move |mut from| {
+        let mut to = TcpStream::connect(&target)?;
+        let (mut answers, mut back) = (to.try_clone()?, from.try_clone()?);
+        thread::spawn(move || io::copy(&mut answers, &mut back));
+        let mut bytes = [0; 4_096];
+        while let count @ 1.. = from.read(&mut bytes)? {
+            if bytes[..count].starts_with(b"PUT /v1/") {
+                let (release, released) = mpsc::channel::<()>();
+                hold.send(release).unwrap();
+                released.recv().unwrap();
+            }
+            to.write_all(&bytes[..count])?;
+        }
+        Ok(())
+    });
+    let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&old.address, &relay]);
+    proxy.start().wait_healthy();
+    let moves =
+        |key: &String| proxy.get(&format!("/locate?key={key}")).json()["servers"][0] == *relay;
+    let key = [keys(100).into_iter().find(moves).unwrap()];
+    set(old, &key, "old").is(200).unwrap();
+
+    let (mut client, list) =
+        (TcpStream::connect(&proxy.address).unwrap(), json!([string(&key[0])]).to_string());
+    let head = "POST /fetch HTTP/1.1\r\nhost: localhost\r\ncontent-length";
+    write!(client, "{head}: {}\r\n\r\n{list}", list.len()).unwrap();
+    let release = held.recv_timeout(Duration::from_secs(60)).unwrap();
+    set(home, &key, "new").is(200).unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+    assert_eq!(client.read(&mut [0]).unwrap_or(0), 0, "the proxy gives up the request");
+    release.send(()).unwrap();
+    eventually("the move ends", || {
+        if stored(old).is_empty() { Ok(()) } else { Err("not yet".into()) }
+    });
+    assert_eq!(ask(&proxy, "/fetch", &key).1[&key[0]], "new");
+}
+
+/// Handles each connection to a new address in a thread of its own. Returns the address.
+fn serve(handle: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let handle = handle.clone();
+            thread::spawn(move || handle(stream));
+        }
+    });
+    address
 }

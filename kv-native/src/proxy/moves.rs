@@ -75,12 +75,18 @@ impl RemotePairs {
 
     async fn move_home(&self, key: Bytes, placement: &Placement, position: usize) {
         let server = |position| placement.servers_of(&key, position).pop();
-        if let (Some(home), Some(other)) = (server(0), server(position))
-            && let Err(failure) = self.move_key(&key, &other, &home).await
-        {
-            // The next client that reads the key tries again.
-            debug!("a key stays on {}: {}", other.address, failure.message());
-        }
+        let (Some(home), Some(other)) = (server(0), server(position)) else { return };
+        // A task of its own goes on if the client disconnects. Half a move could leave the moved value beside a
+        // newer one, and hide it.
+        let pairs = self.clone();
+        let moving = tokio::spawn(async move {
+            if let Err(failure) = pairs.move_key(&key, &other, &home).await {
+                // The next client that reads the key tries again.
+                debug!("a key stays on {}: {}", other.address, failure.message());
+            }
+        });
+        // The task fails only if the proxy stops.
+        let _ = moving.await;
     }
 
     async fn move_key(
