@@ -46,6 +46,10 @@ const RETRY: Micros = Micros::from_millis(300);
 /// The slot of the timer for [`RETRY`].
 const RETRY_TIMER: usize = 0;
 
+/// How long a member of a large cluster waits before it reports its part of a move, for each member. Every
+/// report reaches all members, and the next node that joins makes it worthless.
+const REPORT_DELAY: Micros = Micros::from_millis(30);
+
 /// How long a change of the cluster may take before the client is told that its outcome is unknown.
 const CHANGE_TIMEOUT: Micros = Micros::from_millis(10_000);
 
@@ -69,6 +73,8 @@ pub struct Cluster {
     pending: Map<RequestId, (PendingChange, Mono)>,
     /// The stage of a move that this node has finished, named by the epoch in which the stage began.
     done: Option<Epoch>,
+    /// The earliest time to report that, or to repeat the report.
+    report_at: Mono,
     /// The shards led by this node that have reached their placement, with the epoch of that placement.
     settled: Map<ShardId, Epoch>,
     /// The leader of the metadata group, as far as this node knows.
@@ -153,6 +159,7 @@ impl Cluster {
             linked: Map::new(),
             pending: Map::new(),
             done: None,
+            report_at: now.mono,
             settled: Map::new(),
             leader: None,
             electorate: Arc::default(),
@@ -462,7 +469,8 @@ impl Cluster {
         if self.done != Some(since) {
             self.done = Some(since);
             self.update_retry_timer(now.mono);
-            self.report_done(out);
+            self.delay_report(now.mono);
+            self.report_done(now.mono, out);
         } // Otherwise it was reported before, and the retry timer repeats that.
     }
 
@@ -579,7 +587,7 @@ impl Cluster {
             // cannot be reached.
             let _ = self.propose(command, out);
         }
-        self.report_done(out);
+        self.report_done(now.mono, out);
         self.report_settled(out);
         self.release_drained(out);
     }
@@ -599,14 +607,22 @@ impl Cluster {
     }
 
     /// Reports that this node has done its part of a stage, unless the layout already says so.
-    fn report_done(&mut self, out: &mut Outbox) {
+    fn report_done(&mut self, now: Mono, out: &mut Outbox) {
         let moving = self.layout.as_ref().and_then(|layout| layout.moving.as_ref());
         let since = moving.filter(|moving| !moving.done.contains(&self.me.node)).map(|m| m.since);
-        if let Some(since) = self.done.filter(|done| Some(*done) == since) {
+        if let Some(since) = self.done.filter(|done| Some(*done) == since && self.report_at <= now)
+        {
+            self.delay_report(now);
             let command = ClusterCommand::MoveDone { node: self.me.node, since };
             // If the leader cannot be reached, the report is repeated until the stage is over.
             let _ = self.propose(command, out);
         }
+    }
+
+    fn delay_report(&mut self, now: Mono) {
+        let large = self.layout.as_ref().filter(|layout| layout.is_large());
+        let members = large.map_or(0, |layout| layout.members.len() as u64);
+        self.report_at = now + Micros(members * REPORT_DELAY.0);
     }
 
     /// Whether this member was started with another address, weight or zone than the layout contains.

@@ -10,8 +10,13 @@
 //! that time against the others. A new member starts out as trusted. A shorter allowed time applies only to
 //! silence that begins after the change. In a large cluster, heartbeats get extra time to spread.
 //!
+//! In a large cluster, each member gossips to fixed [`partners`] instead of random ones. In case the links
+//! between partners are cut, it also gossips to members that show that they have not heard of it lately.
+//!
 //! If a heartbeat shows that two nodes have different settings, they exchange their whole settings
 //! documents. Left out: indirect probes and adaptive thresholds.
+
+mod partners;
 
 use alloc::vec::Vec;
 
@@ -30,6 +35,12 @@ use crate::timers::TimerTable;
 /// The number of members that a node gossips to per interval.
 const FAN_OUT: u64 = 3;
 
+/// After this many intervals without news of a partner, a node gossips around it.
+const PARTNER_SILENCE: u64 = 3;
+
+/// For how many rounds a node gossips to a member that has not heard of it.
+const EXTRA_ROUNDS: u64 = 10;
+
 /// The slot of the heartbeat timer.
 const HEARTBEAT_TIMER: usize = 0;
 
@@ -47,6 +58,11 @@ pub struct Gossip {
     /// The members to which a link is up, in ascending order.
     others: Vec<NodeId>,
     reachable: Set<NodeId>,
+    /// All members in ascending order, if the cluster is large.
+    large: Option<Vec<NodeId>>,
+    /// The members that have sent an outdated heartbeat of this node lately, each with the round of this node in
+    /// which it did.
+    uninformed: Pairs<NodeId, u64>,
     document: SettingsDocument,
     document_at: LogPosition,
 }
@@ -94,6 +110,8 @@ impl Gossip {
             linked: Set::new(),
             others: Vec::new(),
             reachable: Set::new(),
+            large: None,
+            uninformed: Pairs::default(),
             document,
             document_at: LogPosition::START,
         }
@@ -110,6 +128,7 @@ impl Gossip {
             let (renewed, allowed) = (now.mono, Micros(0));
             self.peers.get_or_insert(node, Peer { latest, renewed, allowed, alive: true });
         }
+        self.large = layout.is_large().then(|| layout.members.keys().copied().collect());
         if !self.timers.is_set(HEARTBEAT_TIMER) {
             self.last_heartbeat = now.mono;
             let phase = self.rng.below(settings.span(Setting::GossipIntervalMs).0);
@@ -166,9 +185,38 @@ impl Gossip {
         self.me.version += 1;
         self.suspect_silent_members(now.mono, settings, out);
         let message = self.heartbeats(epoch, settings);
-        for node in self.rng.draw(&mut self.others.clone(), FAN_OUT) {
+        for node in self.choose_receivers(now.mono, interval) {
             out.send(node, None, self.document_at, message.clone());
         }
+    }
+
+    /// The members to gossip to in this round.
+    fn choose_receivers(&mut self, now: Mono, interval: Micros) -> Vec<NodeId> {
+        let Some(members) = &self.large else {
+            return self.rng.draw(&mut self.others.clone(), FAN_OUT);
+        };
+        let is_heard = |peer: &Peer| (now - peer.renewed).0 <= PARTNER_SILENCE * interval.0;
+        let is_up =
+            |node| self.reachable.contains(&node) && self.peers.get(node).is_some_and(is_heard);
+        let mut partners = partners::of(self.me.node, members, is_up);
+        partners.retain(|node| self.linked.contains(node));
+        self.uninformed.retain(|node, round| {
+            self.me.version <= round + EXTRA_ROUNDS && !partners.contains(&node)
+        });
+        // Silent partners are drawn apart from the others, so that they cannot crowd them out.
+        let (mut up, mut silent) = partners.into_iter().partition(|node| is_up(*node));
+        let mut receivers = self.rng.draw(&mut up, 2 * FAN_OUT);
+        receivers.extend(self.rng.draw(&mut silent, FAN_OUT));
+        receivers.extend(self.rng.draw(&mut self.uninformed.keys().collect(), FAN_OUT));
+        receivers
+    }
+
+    /// Whether these heartbeats lack one of this node that has had enough time to spread.
+    fn is_missing_from(&self, beats: &[Heartbeat]) -> bool {
+        let Some(members) = &self.large else { return false };
+        let own = beats.iter().find(|beat| (beat.node, beat.boot) == (self.me.node, self.me.boot));
+        let rounds = self.me.version.saturating_sub(own.map_or(0, |beat| beat.version));
+        rounds > u64::from(members.len().ilog2())
     }
 
     /// Sends the latest heartbeats to one node now.
@@ -224,6 +272,9 @@ impl Gossip {
         }
         if has_changed {
             self.refresh_reachable();
+        }
+        if self.is_missing_from(beats) {
+            self.uninformed.insert(from, self.me.version);
         }
         if digest.settings != self.document.digest() {
             self.send_settings(from, true, out);

@@ -402,7 +402,7 @@ impl Node {
                 strong.mark_lost_changes(env.store);
             });
             self.transfer_to_first_listed(now);
-            self.timers.set(REVIEW_TIMER, now.mono + REVIEW);
+            self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
         }
         self.groups.tick(now.mono);
         if self.timers.take_due(SCRUB_TIMER, now.mono) {
@@ -425,10 +425,10 @@ impl Node {
         self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
         self.gossip.settings_changed(now, &self.settings);
         let settings = &self.settings;
-        let shards = self.cluster.layout().map_or(1, |layout| layout.shards.len());
+        let layout = self.cluster.layout();
         self.groups.set_limits(|group| match group {
-            metadata::METADATA => metadata::limits(settings),
-            _ => strong::limits(settings, shards),
+            metadata::METADATA => metadata::limits(settings, layout),
+            _ => strong::limits(settings, layout),
         });
     }
 
@@ -519,6 +519,7 @@ impl Node {
             self.with_eventual(now, disk, |eventual, env| eventual.on_link_up(env, node));
         }
         if !up {
+            self.groups.doubt_leader(now.mono, node);
             self.with_eventual(now, disk, |eventual, env| eventual.on_link_down(env, node));
             self.with_strong(now, disk, |strong, env| strong.on_link_down(env, node));
             self.with_causal(now, disk, |causal, env| causal.on_link_down(env, node));

@@ -35,7 +35,7 @@
 //!
 //! If the node's log is damaged, the store does not open, so the replica cannot vote.
 //!
-//! Left out: leader leases, quiescence, and snapshots from several sources at once.
+//! Left out: leader leases, and snapshots from several sources at once.
 
 mod candidate;
 mod core;
@@ -102,6 +102,8 @@ pub struct Limits {
     /// How many applied entries compaction keeps for replicas that are slightly behind. It keeps fewer if
     /// they take more than half of `log_bytes_max`.
     pub trailing_entries: u64,
+    /// Whether the leader sends heartbeats only rarely while the group has nothing to do.
+    pub may_sleep: bool,
 }
 
 impl Default for Limits {
@@ -117,6 +119,7 @@ impl Default for Limits {
             chunks_in_flight: 4,
             log_bytes_max: 16 << 20,
             trailing_entries: 5_000,
+            may_sleep: false,
         }
     }
 }
@@ -336,6 +339,15 @@ impl Group {
         if !self.is_leader() && self.may_campaign() {
             self.start_election(now, false);
             self.settle_role(now);
+        }
+    }
+
+    /// Reports that the leader may be down. If the group sleeps, the election timeout begins now instead of
+    /// after the pause.
+    pub fn doubt_leader(&mut self, now: Mono) {
+        if now < self.core.last_contact {
+            self.core.last_contact = now;
+            self.core.draw_deadline(now);
         }
     }
 

@@ -4,13 +4,14 @@
 
 use alloc::vec::Vec;
 
-use super::Node;
 use super::metadata::METADATA;
+use super::{Node, REVIEW};
 use crate::model::event::{EventKind, raft};
 use crate::model::id::Replica;
 use crate::model::message::raft::RaftMessage;
-use crate::model::time::Now;
-use crate::raft::RaftEvent;
+use crate::model::ring::layout::Layout;
+use crate::model::time::{Micros, Now};
+use crate::raft::{Group, RaftEvent};
 use crate::storage::disk::Disk;
 
 impl Node {
@@ -26,6 +27,17 @@ impl Node {
     pub(super) fn drop_raft(&mut self, from: Replica) {
         let event = RaftEvent::Dropped { from, reason: raft::DropReason::Misdirected };
         self.out.event(EventKind::Raft { group: METADATA, event });
+    }
+
+    /// The time until the next review. It is urgent only for leaders, and most members of a large cluster lead
+    /// nothing.
+    pub(super) fn review_interval(&self) -> Micros {
+        let is_large = self.cluster.layout().is_some_and(Layout::is_large);
+        if is_large && !self.groups.iter().any(Group::is_leader) {
+            Micros(10 * REVIEW.0)
+        } else {
+            REVIEW
+        }
     }
 
     /// Whether the Raft groups have no work of their own.

@@ -38,12 +38,13 @@ const TRAILING_ENTRIES: u64 = 200;
 const FOUNDING_TERM: Term = Term(2);
 
 /// The timeouts and limits of the metadata group.
-pub(super) fn limits(settings: &Settings) -> Limits {
+pub(super) fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
     Limits {
         election_timeout: settings.span(Setting::ElectionTimeoutMs),
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
         log_bytes_max: LOG_BYTES_MAX,
         trailing_entries: TRAILING_ENTRIES,
+        may_sleep: layout.is_some_and(Layout::is_large),
         ..Limits::default()
     }
 }
@@ -60,7 +61,8 @@ impl Node {
             Some(opened) => opened,
             None => self.empty_group(),
         };
-        let group = Group::open(opened, limits(&self.settings), self.rng.any(), now.mono);
+        let limits = limits(&self.settings, self.cluster.layout());
+        let group = Group::open(opened, limits, self.rng.any(), now.mono);
         self.groups.insert(group);
         Ok(())
     }
@@ -77,7 +79,8 @@ impl Node {
             opened =
                 Opened::starting_after(METADATA, me, first, Membership::of([me]), self.store.end());
         }
-        let mut group = Group::open(opened, limits(&self.settings), self.rng.any(), now.mono);
+        let mut group =
+            Group::open(opened, limits(&self.settings, Some(layout)), self.rng.any(), now.mono);
         if founded {
             group.campaign(now.mono);
         }

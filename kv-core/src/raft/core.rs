@@ -38,6 +38,7 @@ pub(super) struct Core {
     /// The leader, as far as this replica knows.
     pub(super) leader: Option<Replica>,
     /// When this replica last heard from the leader.
+    /// While the group sleeps, this is the end of the pause.
     pub(super) last_contact: Mono,
     /// When this replica starts an election, unless it hears from a leader first.
     pub(super) deadline: Mono,
@@ -256,6 +257,11 @@ impl Core {
         let min = self.limits.election_timeout;
         let extra = self.rng.below(min.0.max(1));
         self.deadline = now + min + Micros(extra);
+    }
+
+    /// The time between two heartbeats while the group sleeps.
+    pub(super) fn sleep_pause(&self) -> Micros {
+        Micros(self.limits.election_timeout.0.saturating_mul(2))
     }
 
     /// Whether this replica heard from a leader within the minimum election timeout. It then helps nobody

@@ -82,6 +82,16 @@ impl Groups {
         unknown
     }
 
+    /// Reports that a node may be down, to the groups that it leads. See [`Group::doubt_leader`].
+    pub fn doubt_leader(&mut self, now: Mono, node: NodeId) {
+        for (id, group) in self.groups.iter_mut() {
+            if group.leader().is_some_and(|leader| leader.node == node) {
+                group.doubt_leader(now);
+                self.touched.insert(*id);
+            }
+        }
+    }
+
     /// Handles the timers that have expired.
     pub fn tick(&mut self, now: Mono) {
         while let Some(&(deadline, id)) = self.deadlines.first()

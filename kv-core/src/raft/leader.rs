@@ -8,6 +8,7 @@
 mod change;
 mod reads;
 mod replicate;
+mod sleep;
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -43,6 +44,10 @@ pub(super) struct Leader {
     snapshot: Option<(u64, Arc<Manifest>)>,
     heartbeat_at: Mono,
     quorum_at: Mono,
+    /// When the group last had something to do.
+    active_at: Mono,
+    /// When the current pause began, if the group sleeps.
+    asleep_since: Option<Mono>,
 }
 
 /// What happens to the leader after an input.
@@ -69,6 +74,8 @@ impl Leader {
             snapshot: None,
             heartbeat_at: now + core.limits.heartbeat,
             quorum_at: now + core.limits.election_timeout,
+            active_at: now,
+            asleep_since: None,
         };
         for peer in core.log.membership().1.clone().replicas().filter(|peer| *peer != core.me) {
             leader.peers.insert(peer, Progress::new(first, now));
@@ -79,6 +86,7 @@ impl Leader {
 
     /// Appends an entry of its term.
     pub(super) fn append(&mut self, core: &mut Core, now: Mono, payload: Payload) -> Index {
+        self.wake(core, now);
         let index = core.append(payload).index;
         let bytes = core.log.get(index).map_or(0, Entry::bytes);
         self.uncommitted.push_back((index, bytes));
@@ -149,16 +157,7 @@ impl Leader {
         if self.quorum_at <= now {
             self.quorum_at = now + core.limits.election_timeout;
             let since = Mono(now.0.saturating_sub(core.limits.election_timeout.0));
-            let is_connected = |replica: Replica| {
-                replica == core.me
-                    || self
-                        .peers
-                        .get(&replica)
-                        .is_some_and(|progress| since <= progress.last_contact)
-            };
-            if !quorum::reached(core.membership(), is_connected)
-                && !is_injected(Bug::LeaderWithoutQuorum)
-            {
+            if !self.has_heard_quorum(core, since) && !is_injected(Bug::LeaderWithoutQuorum) {
                 return Leadership::StepsDown;
             }
         }
@@ -166,7 +165,10 @@ impl Leader {
         if self.heartbeat_at <= now {
             let last = core.log.last().index;
             self.peers.values_mut().for_each(|progress| progress.check_stalled(last));
-            self.send_heartbeats(core, now);
+            if !self.try_to_sleep(core, now) {
+                self.asleep_since = None;
+                self.send_heartbeats(core, now);
+            }
         }
         Leadership::Leads
     }
@@ -210,11 +212,15 @@ impl Leader {
     /// Sends a heartbeat to every peer, with the commit index and the current round of reads.
     pub(super) fn send_heartbeats(&mut self, core: &mut Core, now: Mono) {
         self.heartbeat_at = now + core.limits.heartbeat;
+        self.send_to_peers(core, |commit, read| RaftBody::Heartbeat { commit, read });
+    }
+
+    fn send_to_peers(&mut self, core: &mut Core, heartbeat: fn(Index, u64) -> RaftBody) {
         let read = self.reads.round();
         for (peer, progress) in self.peers.iter_mut() {
             let commit = core.commit.min(progress.matched);
             progress.sent_commit = progress.sent_commit.max(commit);
-            core.send(*peer, After::Nothing, RaftBody::Heartbeat { commit, read });
+            core.send(*peer, After::Nothing, heartbeat(commit, read));
         }
     }
 }

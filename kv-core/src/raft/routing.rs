@@ -65,6 +65,7 @@ impl Group {
             }
             RaftBody::Append { .. }
             | RaftBody::Heartbeat { .. }
+            | RaftBody::Sleep { .. }
             | RaftBody::Commit { .. }
             | RaftBody::Offer(_)
             | RaftBody::Chunk { .. } => self.core.send(from, After::State, RaftBody::Stale),
@@ -110,6 +111,7 @@ impl Group {
             }
             RaftBody::Append { .. }
             | RaftBody::Heartbeat { .. }
+            | RaftBody::Sleep { .. }
             | RaftBody::Commit { .. }
             | RaftBody::Offer(_)
             | RaftBody::Chunk { .. } => self.on_leader(now, from, body),
@@ -173,15 +175,16 @@ impl Group {
             self.follow(now, Some(from));
             self.core.event(RaftEvent::Follows { leader: from, term: self.core.term });
         }
-        self.core.last_contact = now;
-        self.core.draw_deadline(now);
+        let sleeps = matches!(body, RaftBody::Sleep { .. });
+        self.core.last_contact = if sleeps { now + self.core.sleep_pause() } else { now };
+        self.core.draw_deadline(self.core.last_contact);
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
         match body {
             RaftBody::Append { prev, entries, commit } => {
                 follower.on_append(core, from, prev, entries, commit);
             }
-            RaftBody::Heartbeat { commit, read } => {
+            RaftBody::Heartbeat { commit, read } | RaftBody::Sleep { commit, read } => {
                 follower.on_commit(core, from, commit);
                 core.send(from, After::State, RaftBody::HeartbeatReply { read });
                 if core.awaits_snapshot {
@@ -219,6 +222,9 @@ impl Group {
         if is_removed && has_leader {
             self.core.send(from, After::State, RaftBody::Removed);
             return;
+        }
+        if let Role::Leader(leader) = &mut self.role {
+            leader.wake(&self.core, now); // The sender misses its heartbeats.
         }
         let granted =
             !has_leader && self.core.term <= term && may_vote(&self.core, from, term, last);

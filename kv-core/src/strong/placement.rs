@@ -17,7 +17,7 @@ use crate::codec;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
 use crate::model::message::raft::{EntryId, Membership};
-use crate::model::ring::layout::FOUNDED_AT;
+use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
 use crate::raft::{Group, Limits, OpenError, Opened, RaftEvent};
 use crate::storage::disk::Disk;
@@ -36,14 +36,16 @@ const LOG_BYTES_MIN: u64 = 4 << 20;
 /// How much a command may exceed the maximum size of a value, in bytes: for keys, conditions and names.
 const COMMAND_EXTRA: u64 = 1 << 20;
 
-/// The timeouts and limits of the shards' Raft groups, if there are this many shards.
+/// The timeouts and limits of the shards' Raft groups.
 #[must_use]
-pub fn limits(settings: &Settings, shards: usize) -> Limits {
+pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
+    let shards = layout.map_or(1, |layout| layout.shards.len());
     Limits {
         election_timeout: settings.span(Setting::ElectionTimeoutMs),
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
         log_bytes_max: (LOGS_BYTES_MAX / shards.max(1) as u64).max(LOG_BYTES_MIN),
         command_bytes_max: settings.get(Setting::ValueBytesMax) + COMMAND_EXTRA,
+        may_sleep: layout.is_some_and(Layout::is_large),
         ..Limits::default()
     }
 }
@@ -303,7 +305,7 @@ fn create_shard<D>(
 }
 
 fn open_group<D>(env: &mut Env<'_, D>, opened: Opened) -> Group {
-    let limits = limits(env.settings, env.layout.shards.len());
+    let limits = limits(env.settings, Some(env.layout));
     Group::open(opened, limits, env.rng.any(), env.now.mono)
 }
 

@@ -162,6 +162,14 @@ pub enum RaftBody {
         /// The last entry that the state machine has applied. An older snapshot is useless.
         applied: Index,
     },
+    /// A [`RaftBody::Heartbeat`] that also announces a long pause before the next one, because the group has
+    /// nothing to do.
+    Sleep {
+        /// The commit index, at most the last entry that the receiver has acknowledged.
+        commit: Index,
+        /// The number of the latest round of reads, which the reply confirms.
+        read: u64,
+    },
 }
 
 /// The result of an [`RaftBody::Append`].
@@ -346,6 +354,7 @@ impl RaftBody {
             Self::Stale => "stale",
             Self::Removed => "removed",
             Self::StateLost { .. } => "state_lost",
+            Self::Sleep { .. } => "sleep",
         }
     }
 }

@@ -126,6 +126,9 @@ pub const FOUNDED_AT: Index = Index(1);
 /// The range for the number of shards of a cluster.
 pub const SHARDS: core::ops::RangeInclusive<u32> = 1..=1_024;
 
+/// The most members of a cluster that is not [large](Layout::is_large).
+const SMALL_MAX: usize = 12;
+
 impl ShardId {
     /// The Raft group of the shard. Group 0 is the metadata group.
     #[must_use]
@@ -285,6 +288,13 @@ impl Layout {
         }
         collections::sort(&mut view);
         view.into_iter().map(|(.., node)| node).collect()
+    }
+
+    /// Whether the cluster has so many members that it saves messages and connections while it is idle, at the
+    /// price of noticing some failures later.
+    #[must_use]
+    pub fn is_large(&self) -> bool {
+        self.members.len() > SMALL_MAX
     }
 
     /// The shard of a key in the strong keyspace, or `None` if there are no shards.

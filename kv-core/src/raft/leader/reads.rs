@@ -44,7 +44,7 @@ impl Reads {
         self.number
     }
 
-    fn is_in_progress(&self) -> bool {
+    pub(super) fn is_in_progress(&self) -> bool {
         !self.in_round.is_empty()
     }
 }
@@ -72,6 +72,7 @@ impl Leader {
         if !is_due || !(self.knows_commit(core) || is_injected(Bug::ReadBeforeFirstCommit)) {
             return;
         }
+        self.wake(core, now);
         self.reads.number += 1;
         let index = core.commit;
         let waiting = core::mem::take(&mut self.reads.waiting);

@@ -22,6 +22,7 @@ impl Leader {
         // The replicas that a round was waiting for may have left the group.
         self.confirm_reads(core, now);
         self.begin_reads(core, now);
+        self.wake_for_work(core, now);
         let mut needs_snapshot = false;
         for (&peer, progress) in self.peers.iter_mut() {
             while progress.next <= core.log.last().index

@@ -89,6 +89,7 @@ impl Profile {
             chunks_in_flight: rng.between(1, 4) as u32,
             log_bytes_max: rng.between(200, 4_000),
             trailing_entries: rng.below(12),
+            may_sleep: false,
         };
         match self {
             Self::Compaction => Limits {

@@ -1,0 +1,133 @@
+//! Large clusters send little while they are idle, and still recover from faults that begin then.
+
+use std::collections::BTreeSet;
+
+use kv_core::model::time::Micros;
+use kv_core::raft::RoleView;
+use kv_sim::{Action, InFlight, SimConfig, World};
+
+const NODES: u16 = 20;
+
+fn idle_cluster(seed: u64) -> World {
+    let mut world = World::new(SimConfig { nodes: NODES, seed, ..SimConfig::default() }).unwrap();
+    pass(&mut world, 12_000 + 330 * seed);
+    world
+}
+
+fn pass(world: &mut World, millis: u64) {
+    world.run_until(world.now() + Micros::from_millis(millis), u64::MAX);
+}
+
+/// The messages of one kind that are sent in the next four seconds.
+fn messages(world: &mut World, kind: &str) -> Vec<InFlight> {
+    let mut sent = Vec::new();
+    for _ in 0..4_000 {
+        let since = world.now();
+        pass(world, 1);
+        sent.extend(world.in_flight().filter(|it| it.kind == kind && since < it.sent).cloned());
+    }
+    sent
+}
+
+/// The directions in which members gossip.
+fn gossip(world: &mut World) -> BTreeSet<(u16, u16)> {
+    messages(world, "heartbeats").iter().map(|it| (it.from, it.to)).collect()
+}
+
+/// The leaders of the metadata group and of the shard, with their terms.
+fn leaders(world: &World) -> Vec<(u16, u64)> {
+    let led_by = |node| {
+        let groups = world.view(node).into_iter().flat_map(|view| view.groups);
+        groups.filter(|group| group.role == RoleView::Leader).map(move |group| (node, group.term.0))
+    };
+    (0..NODES).flat_map(led_by).collect()
+}
+
+/// The members that a node trusts, including itself.
+fn trusted(world: &World, node: u16) -> usize {
+    1 + world.view(node).unwrap().peers.iter().filter(|peer| peer.alive).count()
+}
+
+#[test]
+fn an_idle_cluster_uses_few_links_and_its_groups_sleep() {
+    let mut world = idle_cluster(1);
+    let before = leaders(&world);
+    assert!((40..=60).contains(&gossip(&mut world).len()));
+    // Each of the 21 followers gets two heartbeats and answers them. Awake, they would get forty.
+    let raft = messages(&mut world, "heartbeat_reply").len();
+    assert!((19..=42).contains(&raft), "{raft}");
+    assert_eq!(leaders(&world), before);
+}
+
+#[test]
+fn a_sleeping_leader_is_replaced_if_it_crashes_or_is_cut_off() {
+    for seed in 1..=6 {
+        let idle = idle_cluster(seed);
+        let (node, _) = leaders(&idle)[0];
+        let groups = (0..NODES).map(|other| u8::from(other == node)).collect();
+        for (fault, millis) in
+            [(Action::Crash { node }, 2_200), (Action::Partition { groups }, 5_200)]
+        {
+            let mut world = idle.clone();
+            world.act(fault).unwrap();
+            // A split vote would take another election timeout.
+            pass(&mut world, millis + 2_000);
+            let now = leaders(&world);
+            assert!(
+                now.len() == 2 && now.iter().all(|(leader, _)| *leader != node),
+                "seed {seed}: {now:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn followers_that_restart_do_not_depose_a_sleeping_leader() {
+    let mut world = idle_cluster(1);
+    let before = leaders(&world);
+    for node in (0..NODES).filter(|node| before.iter().all(|(leader, _)| leader != node)) {
+        world.act(Action::Crash { node }).unwrap();
+        world.act(Action::Restart { node }).unwrap();
+        pass(&mut world, 3_100);
+        assert!(world.view(node).unwrap().groups.iter().all(|group| group.leader.is_some()));
+    }
+    assert_eq!(leaders(&world), before);
+}
+
+#[test]
+fn members_on_the_same_side_of_a_partition_trust_each_other() {
+    let idle = idle_cluster(1);
+    for sides in [2, 4, 5] {
+        let mut world = idle.clone();
+        let groups = (0..sides).cycle().take(NODES.into()).collect();
+        world.act(Action::Partition { groups }).unwrap();
+        pass(&mut world, 10_000);
+        for node in 0..NODES {
+            assert_eq!(
+                trusted(&world, node),
+                usize::from(NODES) / usize::from(sides),
+                "{node} of {sides} sides"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_member_that_is_cut_off_from_its_partners_finds_others() {
+    let mut idle = idle_cluster(1);
+    let directions = gossip(&mut idle);
+    for (outgoing, incoming) in [(true, false), (false, true), (true, true)] {
+        let mut world = idle.clone();
+        for &(from, to) in &directions {
+            if (outgoing && from == 7) || (incoming && to == 7) {
+                world.act(Action::Cut { from, to }).unwrap();
+            }
+        }
+        pass(&mut world, 10_000);
+        for _ in 0..40 {
+            pass(&mut world, 500);
+            let all_trust = (0..NODES).all(|node| trusted(&world, node) == usize::from(NODES));
+            assert!(all_trust, "outgoing: {outgoing}, incoming: {incoming}");
+        }
+    }
+}
