@@ -57,6 +57,10 @@ done
 printf %s "$down" | each restart
 # The first node founds the cluster, and the others join it.
 if [ "$(echo "$known" | wc -l)" -le 1 ]; then
+    # Each node needs several partitions for an even share of the keys.
+    partitions=64
+    while [ "$partitions" -lt $((4 * count)) ]; do partitions=$((2 * partitions)); done
+    export KV_PARTITIONS="${KV_PARTITIONS:-$partitions}"
     server -c start -h "127.0.0.1:$first"
     new=$(printf %s "$new" | tail -n +2)
 fi

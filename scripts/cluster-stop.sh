@@ -16,9 +16,7 @@ command -v "$KV" >/dev/null || {
     exit 1
 }
 
-failed=0
 list=$("$KV" mgmt -r server -c list)
-for address in $(echo "$list" | awk 'NR > 1 && $3 != "down" { print $2 }'); do
-    "$KV" mgmt -r server -c stop -h "$address" || failed=1
-done
-exit $failed
+# All at once, so that the last nodes do not keep dialling the first.
+echo "$list" | awk 'NR > 1 && $3 != "down" { print $2 }' |
+    xargs -P 100 -I ADDRESS "$KV" mgmt -r server -c stop -h ADDRESS || exit 1

@@ -315,7 +315,7 @@ fn keys_text(status: &Value) -> String {
     let names: Vec<String> = keys.iter().map(text).collect();
     let old: Vec<String> = list(&status["peers"])
         .iter()
-        .filter(|peer| peer["linked"] == true && peer["key"] != *first)
+        .filter(|peer| peer["key"].is_string() && peer["key"] != *first)
         .map(|peer| text(&peer["name"]))
         .collect();
     let links = match old.is_empty() {

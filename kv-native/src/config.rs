@@ -22,7 +22,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kv_core::io::Founding;
-use kv_core::model::ring::{Placement, WEIGHT_MAX};
+use kv_core::model::ring::{PARTITIONS, Placement, WEIGHT_MAX};
 
 /// The default address to listen on.
 pub const LISTEN: &str = "127.0.0.1:7101";
@@ -98,6 +98,10 @@ pub struct NodeArgs {
         conflicts_with = "join"
     )]
     pub cluster: Vec<String>,
+    /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose
+    /// at least four for each member that you expect
+    #[arg(long, env = "KV_PARTITIONS", value_name = "N", default_value_t = 64, value_parser = partitions)]
+    pub partitions: u16,
     /// Number of shards of the strong keyspace, if this node founds a cluster; fixed from then on
     #[arg(long, env = "KV_SHARDS", value_name = "N", default_value_t = 1)]
     pub shards: u32,
@@ -145,6 +149,8 @@ pub struct NodeConfig {
     pub data: Option<PathBuf>,
     /// How the node finds its cluster when its data folder is new.
     pub founding: Founding,
+    /// The number of partitions, if this node founds a cluster.
+    pub partitions: u16,
     /// The number of shards of the `strong` keyspace, if this node founds a cluster.
     pub shards: u32,
     /// The first shards of the `causal` keyspace, and the format of its API.
@@ -224,6 +230,7 @@ impl NodeConfig {
             advertise,
             data,
             founding,
+            partitions: args.partitions,
             shards,
             causal: args.causal.resolved(&listed, &variable)?,
             placement,
@@ -412,6 +419,14 @@ impl fmt::Display for Misuse {
 }
 
 impl std::error::Error for Misuse {}
+
+/// Parses the number of partitions.
+fn partitions(text: &str) -> Result<u16, String> {
+    let is_valid = |count: &u16| count.is_power_of_two() && PARTITIONS.contains(count);
+    let (least, most) = PARTITIONS.into_inner();
+    let count = text.parse().ok().filter(is_valid);
+    count.ok_or_else(|| format!("choose a power of two from {least} to {most}"))
+}
 
 #[cfg(test)]
 mod tests {

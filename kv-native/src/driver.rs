@@ -52,6 +52,8 @@ use queues::{AnswerSender, ClientRequest, Queues};
 
 /// The most items taken from one queue before the others get their turn.
 const TURN: usize = 256;
+/// How often the driver looks for unused links, at most.
+const REVIEW_LINKS: Duration = Duration::from_secs(2);
 /// How long a stopping node waits for open requests and syncs.
 const STOP_WAIT: Duration = Duration::from_secs(3);
 
@@ -74,6 +76,7 @@ pub(crate) struct Driver {
     clock: Clock,
     queues: Queues,
     links: Links,
+    links_reviewed: Instant,
     /// The inputs that notify the node of links lost while outputs were delivered.
     lost_links: VecDeque<Input>,
     clients: BTreeMap<RequestId, AnswerSender>,
@@ -101,6 +104,7 @@ pub(crate) fn start(
     let workers = Workers::start(&disk, handle.reporter())?;
     let mut driver = Driver {
         links: Links::default(),
+        links_reviewed: Instant::now(),
         own: node.hello().node,
         node,
         disk,
@@ -137,6 +141,7 @@ impl Driver {
             self.take_turns();
             if self.node.next_deadline().is_some_and(|deadline| deadline <= self.clock.now().mono) {
                 self.handle(Input::Timer);
+                self.review_links();
             }
         }
     }
@@ -197,22 +202,46 @@ impl Driver {
                 self.handle(input);
             }
             Control::Disconnected(connection) => {
-                if let Some(down) = self.links.remove(connection) {
-                    self.handle(down);
-                    self.status_stale = true;
-                }
+                self.change_links(|links| links.remove(connection))
             }
-            Control::Unlink(peer) => {
-                if let Some(down) = self.links.take_down(peer) {
-                    self.handle(down);
-                    self.status_stale = true;
-                }
+            Control::Unused(connection) => {
+                self.change_links(|links| links.closed_as_unused(connection, Instant::now().into()))
             }
+            Control::DialFailed(peer) => self.change_links(|links| links.dial_failed(peer)),
+            Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
             }
             Control::Stop => self.stop_at = Some(Instant::now() + STOP_WAIT),
             Control::Refuse(reason) => self.refused = Some(reason),
+        }
+    }
+
+    /// Changes the links, and notifies the node if one goes down.
+    fn change_links(&mut self, change: impl FnOnce(&mut Links) -> Option<Input>) {
+        if let Some(down) = change(&mut self.links) {
+            self.handle(down);
+            self.status_stale = true;
+        }
+    }
+
+    /// Closes the unused connections of a large cluster, and gives up dormant links that do not wake. It needs
+    /// no timer, because gossip wakes the driver regularly.
+    fn review_links(&mut self) {
+        let now = Instant::now();
+        if now < self.links_reviewed + REVIEW_LINKS {
+            return;
+        }
+        self.links_reviewed = now;
+        let status = Arc::clone(&self.status.borrow());
+        let Some(layout) = &status.layout else { return };
+        let is_member = |peer: &Hello| layout.is_member(peer.node, peer.incarnation);
+        if layout.is_large() && status.is_member() {
+            self.links.close_unused(now.into(), |peer| self.own < peer.node && is_member(peer));
+        }
+        self.status_stale |= status.dormant != self.links.dormant_count();
+        for peer in self.links.overdue(now.into(), is_member) {
+            self.change_links(|links| links.take_down(peer));
         }
     }
 
@@ -228,7 +257,7 @@ impl Driver {
                 let _ = verdict.send(decision);
             }
             Arrival::Message { connection, envelope, room } => {
-                if self.links.is_current(connection) {
+                if self.links.is_current(envelope.from, connection) {
                     self.handle(Input::Message(envelope));
                 }
                 drop(room);
@@ -282,6 +311,7 @@ impl Driver {
         while let Some(output) = self.node.poll() {
             match output {
                 Output::Send { lane, envelope } => {
+                    self.status_stale |= self.links.is_dormant(envelope.to);
                     if let Some(down) = self.links.send(lane, &envelope) {
                         self.lost_links.push_back(down);
                         self.status_stale = true;

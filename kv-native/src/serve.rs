@@ -31,9 +31,6 @@ use crate::log::{self, AuditLog};
 use crate::secure::{Reach, Security, is_local_name};
 use crate::transport::{Transport, keep_dialling};
 
-/// The number of partitions of a new cluster: enough for a dozen nodes to share evenly, and few enough to
-/// show in one table.
-const PARTITIONS: u16 = 64;
 /// How long open connections may take to finish at a stop.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
@@ -115,7 +112,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         name: setup.name.clone(),
         address: setup.advertise.to_string(),
         entropy: entropy()?,
-        partitions: PARTITIONS,
+        partitions: config.partitions,
         shards: config.shards,
         founding: config.founding.clone(),
         placement: config.placement.clone(),

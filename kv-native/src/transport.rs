@@ -22,16 +22,16 @@ use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream, StreamExt};
 use kv_core::codec::{self, DecodeError};
 use kv_core::model::message::{Envelope, Hello, Lane};
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;
 use tracing::{debug, warn};
 
@@ -49,8 +49,8 @@ const READ_BYTES: usize = 16 << 10;
 const ARRIVED_BYTES_MAX: u32 = 256 << 20;
 /// The most frames that may wait on one lane of one link.
 const LANE: usize = 16_384;
-/// How often each side sends a ping.
-const PING_EVERY: Duration = Duration::from_secs(1);
+/// Each side sends a ping when it has sent nothing else for this long.
+const PING_AFTER: Duration = Duration::from_secs(4);
 /// A connection is closed after this time without a complete frame.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The close reason for a peer that has the same name as another node.
@@ -61,6 +61,8 @@ pub(crate) const SAME_NAME: &str =
 pub(crate) const COPIED: &str = "another process runs on this data folder or on a copy of it";
 /// The close reason for a process whose data folder is older than one seen before. The process then stops.
 pub(crate) const OUTDATED: &str = "this data folder is an old copy of that of the node";
+/// The close reason for a connection whose link becomes dormant.
+const UNUSED: &str = "the connection is not needed at the moment";
 /// How long the peer may take to send its hello.
 const HELLO_WAIT: Duration = Duration::from_secs(5);
 
@@ -76,6 +78,10 @@ pub(crate) struct Pings {
     pub(crate) sent: AtomicU64,
     /// The number of the last ping that was answered.
     pub(crate) answered: AtomicU64,
+    /// Asks for a ping at once.
+    pub(crate) wanted: Notify,
+    /// Whether more than pings has arrived since the driver last looked, if only a part of a message.
+    pub(crate) has_received: AtomicBool,
 }
 
 /// Opens and runs the connections of one node. Cheap to clone.
@@ -220,7 +226,8 @@ impl Transport {
             bulk,
             large,
             bulk_bytes: Arc::clone(&bulk_bytes),
-            _open: open,
+            open,
+            used: Instant::now(),
         };
         self.handle.arrived(true, Arrival::Connected { connection, verdict }).await;
         match decision.await {
@@ -249,10 +256,10 @@ impl Transport {
     async fn run(
         &self,
         running: Running,
-        sink: impl Sink<Out, Error = String> + Unpin,
+        mut sink: impl Sink<Out, Error = String> + Unpin,
         stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
     ) {
-        let Running { id, peer, key, lanes, closed } = running;
+        let Running { id, peer, key, lanes, mut closed } = running;
         if let Some(key) = &key {
             self.peer_keys().insert(id, (peer.name.clone(), key.clone()));
         }
@@ -260,17 +267,30 @@ impl Transport {
         let stream = stream.inspect(move |frame| {
             if let Ok(Frame::Pong(number)) = frame {
                 pings.answered.fetch_max(*number, Ordering::Relaxed);
+            } else if let Ok(Frame::Binary(_)) = frame {
+                pings.has_received.store(true, Ordering::Relaxed);
             }
         });
+        let mut is_unused = false;
         let error = tokio::select! {
             error = self.read(id, &peer, stream) => error,
-            error = write(lanes, sink) => error,
-            _ = closed => ConnectionError::Lost("this node closed the link".into()),
+            error = write(lanes, &mut sink) => error,
+            unused = &mut closed => {
+                is_unused = unused.is_ok();
+                ConnectionError::Lost("this node closed the link".into())
+            }
             () = self.security.retired(key.as_ref()) => ConnectionError::SecretRetired,
         };
         self.peer_keys().remove(&id);
-        self.handle.control(Control::Disconnected(id));
-        self.report(&peer.name, &error);
+        if is_unused || closed.try_recv().is_ok() {
+            // If the reason does not arrive, the peer takes the link down and dials again.
+            let _ = timeout(SILENCE_MAX, sink.send(Out::Close(UNUSED))).await;
+        } else if matches!(&error, ConnectionError::Refused(reason) if reason == UNUSED) {
+            self.handle.control(Control::Unused(id));
+        } else {
+            self.handle.control(Control::Disconnected(id));
+            self.report(&peer.name, &error);
+        }
     }
 
     /// Passes on received frames until the connection fails. Returns the error.
@@ -358,14 +378,13 @@ async fn write(
     mut lanes: Lanes,
     mut sink: impl Sink<Out, Error = String> + Unpin,
 ) -> ConnectionError {
-    let mut ping = interval(PING_EVERY);
-    ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let ping = || Some(Out::Ping(lanes.pings.sent.fetch_add(1, Ordering::Relaxed) + 1));
     let mut unflushed = false;
     loop {
         let next = tokio::select! {
             biased;
             frame = lanes.urgent.recv() => frame.map(Out::Binary),
-            _ = ping.tick() => Some(Out::Ping(lanes.pings.sent.fetch_add(1, Ordering::Relaxed) + 1)),
+            () = lanes.pings.wanted.notified() => ping(),
             frame = next_bulk(&mut lanes.bulk) => frame.map(|(frame, bytes)| {
                 lanes.bulk_bytes.fetch_sub(bytes as u64, Ordering::Relaxed);
                 Out::Binary(frame)
@@ -377,6 +396,7 @@ async fn write(
                     Err(error) => return ConnectionError::Lost(error),
                 }
             }
+            () = sleep(PING_AFTER) => ping(),
         };
         let Some(out) = next else {
             return ConnectionError::Lost("this node closed the link".into());

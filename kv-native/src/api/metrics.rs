@@ -64,6 +64,11 @@ async fn metrics(app: App) -> Result<Response, Failure> {
     for (name, help, value) in [
         ("kv_members", "Members of the cluster.", members),
         ("kv_peers_linked", "Other members with a link.", linked),
+        (
+            "kv_links_dormant",
+            "Links without a connection, because nothing is sent on them.",
+            app.handle.status().dormant as u64,
+        ),
         ("kv_peers_alive", "Other members that are not suspected.", alive),
         ("kv_requests_open", "Client requests in progress.", view.requests_open),
         ("kv_connections_open", "Incoming connections.", usage.open),

@@ -79,9 +79,12 @@ fn check_view(app: &App) -> Result<(), Failure> {
 async fn health(app: App) -> Result<Json<Value>, Failure> {
     check_view(&app)?;
     let status = app.handle.status();
-    // A link exists only while something is heard on it every few seconds.
-    let linked =
-        |node: NodeId| if status.linked.contains_key(&node) { "success" } else { "failure" };
+    // A dormant link stays up when its peer dies, so gossip counts, too.
+    let view = app.handle.view().await.map_err(|error| Failure::of(Style::Detail, &error))?;
+    let linked = |node: NodeId| {
+        let is_up = view.peers.iter().any(|peer| peer.node == node && peer.linked && peer.alive);
+        if is_up { "success" } else { "failure" }
+    };
     let health: BTreeMap<String, &str> =
         others(&status).into_iter().map(|(url, node)| (url, linked(node))).collect();
     Ok(Json(json!(health)))

@@ -61,6 +61,10 @@ pub(crate) struct NodeStatus {
     pub(crate) addresses: Vec<(NodeId, String)>,
     /// The linked nodes, each with its hello.
     pub(crate) linked: BTreeMap<NodeId, Hello>,
+    /// The linked nodes that must be dialled, because their dormant links are needed.
+    pub(crate) waking: Vec<NodeId>,
+    /// The number of links without a connection.
+    pub(crate) dormant: usize,
 }
 
 impl NodeStatus {
@@ -72,6 +76,8 @@ impl NodeStatus {
             layout: view.layout,
             addresses: node.addresses(),
             linked: links.hellos(),
+            waking: links.waking().collect(),
+            dormant: links.dormant_count(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The links to other nodes, each over exactly one connection.
+//! The links to other nodes, each over exactly one connection unless it is [`dormant`].
 //!
 //! A link connects two node ids. Both nodes may dial at once, and one may dial again before the other
 //! notices that the old connection is dead. Then both must keep the same connection. [`replaces`] decides
@@ -8,6 +8,8 @@
 //! old process has ended, or the folder was copied. If the old process answers a ping that was
 //! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]). A folder
 //! with a lower boot count than seen before is an old copy, and is refused as well.
+
+mod dormant;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,8 +58,10 @@ pub(crate) struct Connection {
     pub(crate) large: mpsc::Sender<Bytes>,
     /// The bytes waiting on the bulk lane. The writer subtracts what it has sent.
     pub(crate) bulk_bytes: Arc<AtomicU64>,
-    /// Dropping it ends the connection at once.
-    pub(crate) _open: oneshot::Sender<()>,
+    /// Dropping it ends the connection at once. Sending on it first tells the peer that it was unused.
+    pub(crate) open: oneshot::Sender<()>,
+    /// When the connection was last seen to carry a message.
+    pub(crate) used: Instant,
 }
 
 /// The decision about a new connection.
@@ -84,6 +88,7 @@ struct Challenge {
 #[derive(Default)]
 pub(crate) struct Links {
     links: BTreeMap<NodeId, Connection>,
+    dormant: BTreeMap<NodeId, dormant::Dormant>,
     challenges: BTreeMap<NodeId, Challenge>,
     /// The data folder of each node linked so far, and its boot count.
     seen: BTreeMap<NodeId, (Incarnation, BootCount)>,
@@ -96,6 +101,9 @@ impl Links {
         let Hello { node, incarnation, boot, .. } = new.peer;
         if self.seen.get(&node).is_some_and(|seen| seen.0 == incarnation && boot < seen.1) {
             return (Verdict::Refused(OUTDATED), inputs);
+        }
+        if let Some(link) = self.dormant.remove(&node) {
+            return self.wake(link, new, own);
         }
         if let Some(old) = self.links.get(&node) {
             if incarnation != old.peer.incarnation {
@@ -130,21 +138,23 @@ impl Links {
 
     /// Takes down the link to a node, and returns the input that notifies the node.
     pub(crate) fn take_down(&mut self, peer: NodeId) -> Option<Input> {
-        let link = self.links.remove(&peer)?;
+        let dormant = self.dormant.remove(&peer).map(|link| link.peer);
+        let hello = self.links.remove(&peer).map(|link| link.peer).or(dormant)?;
         self.challenges.remove(&peer);
-        Some(Input::Link { peer: link.peer, up: false })
+        Some(Input::Link { peer: hello, up: false })
     }
 
-    /// Whether a connection is currently a link.
-    pub(crate) fn is_current(&self, connection: ConnectionId) -> bool {
-        self.links.values().any(|link| link.id == connection)
+    /// Whether a connection is currently the link to a node.
+    pub(crate) fn is_current(&self, peer: NodeId, connection: ConnectionId) -> bool {
+        self.links.get(&peer).is_some_and(|link| link.id == connection)
     }
 
     /// Queues a message. If its lane is full, the link is taken down, because a link must not skip
     /// messages; the returned input notifies the node. Without a link the message is lost, as in any
     /// network.
     pub(crate) fn send(&mut self, lane: Lane, envelope: &Envelope) -> Option<Input> {
-        let link = self.links.get(&envelope.to)?;
+        let Some(link) = self.links.get_mut(&envelope.to) else { return self.hold(lane, envelope) };
+        link.used = Instant::now();
         match link.queue(lane, envelope) {
             Ok(()) => None,
             Err(Overflow::Closed) => self.take_down(envelope.to),
@@ -169,7 +179,9 @@ impl Links {
 
     /// The hello of every linked node.
     pub(crate) fn hellos(&self) -> BTreeMap<NodeId, Hello> {
-        self.links.iter().map(|(node, link)| (*node, link.peer.clone())).collect()
+        let dormant = self.dormant.values().map(|link| &link.peer);
+        let peers = self.links.values().map(|link| &link.peer).chain(dormant);
+        peers.map(|peer| (peer.node, peer.clone())).collect()
     }
 }
 
@@ -222,6 +234,7 @@ fn challenge(
     if challenge.after < old.pings.answered.load(Ordering::Relaxed) {
         return Some(Verdict::Refused(COPIED));
     }
+    old.pings.wanted.notify_one();
     (challenge.since.elapsed() < PONG_WAIT).then_some(Verdict::Duplicate)
 }
 
@@ -241,7 +254,12 @@ mod tests {
     use kv_core::model::message::Message;
     use kv_core::model::ring::Placement;
 
-    fn connection(id: ConnectionId, peer: u64, boot: u64, dialled_by_peer: bool) -> Connection {
+    pub(super) fn connection(
+        id: ConnectionId,
+        peer: u64,
+        boot: u64,
+        dialled_by_peer: bool,
+    ) -> Connection {
         let peer = Hello {
             node: NodeId(peer),
             name: format!("n{peer}"),
@@ -264,7 +282,8 @@ mod tests {
             large: bulk.clone(),
             bulk,
             bulk_bytes: Arc::default(),
-            _open: open,
+            open,
+            used: Instant::now(),
         }
     }
 
@@ -319,7 +338,7 @@ mod tests {
         pings.answered.store(6, Ordering::Relaxed);
         let verdict = links.admit(connection(3, 9, 2, true), NodeId(1)).0;
         assert_eq!(verdict, Verdict::Refused(COPIED));
-        assert!(links.is_current(1));
+        assert!(links.is_current(NodeId(9), 1));
     }
 
     #[test]
@@ -339,7 +358,7 @@ mod tests {
         second.peer.incarnation = Incarnation(77);
         let (verdict, inputs) = links.admit(second, NodeId(1));
         assert_eq!((verdict, inputs), (Verdict::Refused(SAME_NAME), Vec::new()));
-        assert!(links.is_current(1));
+        assert!(links.is_current(NodeId(9), 1));
     }
 
     #[test]

@@ -17,6 +17,10 @@ pub(crate) enum Control {
     Input(Input),
     /// A connection has closed.
     Disconnected(ConnectionId),
+    /// The peer has closed a connection because it was unused.
+    Unused(ConnectionId),
+    /// This member could not be dialled.
+    DialFailed(NodeId),
     /// The link to this node is useless and must be taken down.
     Unlink(NodeId),
     /// Requests the state of the node.

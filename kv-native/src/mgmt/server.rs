@@ -173,7 +173,17 @@ fn seeds(home: &Home) -> Result<Vec<String>, Exit> {
     let registry = Registry::load(home)?;
     let mut seeds = Vec::new();
     let mut clusters = std::collections::BTreeSet::new();
-    for (entry, status) in registry.nodes.iter().zip(list::fetch_all(&registry.nodes)) {
+    let mut first = registry.nodes;
+    let mut others = first.split_off(SEEDS.min(first.len()));
+    let mut statuses = list::fetch_all(&first);
+    if statuses.iter().flatten().filter(|status| status.cluster.is_some()).count() == SEEDS {
+        // There are enough seeds, and the members that they know need not be asked for their cluster.
+        others.retain(|entry| {
+            !statuses.iter().flatten().any(|seed| seed.peers.contains(&entry.name))
+        });
+    }
+    statuses.extend(list::fetch_all(&others));
+    for (entry, status) in first.iter().chain(&others).zip(statuses) {
         if let Some(cluster) = status.and_then(|status| status.cluster) {
             clusters.insert(cluster.cluster);
             seeds.push(entry.address.reachable().to_string());

@@ -31,7 +31,7 @@ use tracing::{debug, info, warn};
 
 use super::{ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
 use crate::api::LINK;
-use crate::driver::NodeStatus;
+use crate::driver::{Control, NodeStatus};
 use crate::secure::{Key, tls_error};
 
 /// How long a dial may take until the WebSocket connection is open.
@@ -68,6 +68,9 @@ impl Transport {
         let result = self.dial_once(address, expected).await;
         if result.is_err() {
             self.counters.dials_failed.fetch_add(1, Ordering::Relaxed);
+            if let Some(member) = expected {
+                self.handle.control(Control::DialFailed(member));
+            }
         }
         result
     }
@@ -191,12 +194,17 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
     let mut dials = JoinSet::new();
     loop {
         let now = Instant::now();
-        let wanted = wanted(&status.borrow_and_update(), &seeds, &targets);
+        let current = Arc::clone(&status.borrow_and_update());
+        let wanted = wanted(&current, &seeds, &targets);
         targets.retain(|address, target| wanted.contains_key(address) || target.is_remembered(now));
         for (address, expected) in wanted {
+            // Nodes that start together should not dial each other at the same moment, but messages that wait
+            // for a dormant link are urgent.
+            let is_urgent = expected.is_some_and(|node| current.waking.contains(&node));
+            let first = || if is_urgent { now } else { now + with_jitter(FIRST_PAUSE) };
             let target = targets
                 .entry(address.clone())
-                .or_insert_with(|| Target::new(seeds.contains(&address)));
+                .or_insert_with(|| Target::new(seeds.contains(&address), first()));
             if target.dial.is_some() || target.next > now || target.is_self {
                 continue;
             }
@@ -244,7 +252,7 @@ fn wanted(
         }
     }
     for (node, address) in &status.addresses {
-        if !status.linked.contains_key(node) {
+        if !status.linked.contains_key(node) || status.waking.contains(node) {
             wanted.insert(address.clone(), Some(*node));
         }
     }
@@ -270,9 +278,7 @@ struct Target {
 }
 
 impl Target {
-    fn new(is_seed: bool) -> Self {
-        // Nodes that start together should not dial each other at the same moment.
-        let next = Instant::now() + with_jitter(FIRST_PAUSE);
+    fn new(is_seed: bool, next: Instant) -> Self {
         Self {
             is_seed,
             dial: None,

@@ -23,8 +23,15 @@ use super::registry::Entry;
 use crate::cli::Exit;
 
 /// The environment variables that a node inherits. Everything else is in its command line.
-const VARIABLES: [&str; 6] =
-    ["KV_ALLOW_HOST", "KV_INSECURE", "KV_LOG", "KV_PLAIN_HTTP_FROM", "PATH", "RUST_BACKTRACE"];
+const VARIABLES: [&str; 7] = [
+    "KV_ALLOW_HOST",
+    "KV_INSECURE",
+    "KV_LOG",
+    "KV_PARTITIONS",
+    "KV_PLAIN_HTTP_FROM",
+    "PATH",
+    "RUST_BACKTRACE",
+];
 
 /// Inherited variables that name a file. They are made absolute, because the node runs in another folder.
 const FILES: [&str; 3] = ["KV_SECRET_FILE", "KV_TLS_CERT", "KV_TLS_KEY"];

@@ -19,6 +19,8 @@ pub(super) struct NodeStatus {
     pub(super) name: String,
     /// The cluster it is a member of, if any.
     pub(super) cluster: Option<Membership>,
+    /// The names of the other members.
+    pub(super) peers: Vec<String>,
     /// The Raft groups it takes part in.
     pub(super) groups: Vec<Group>,
 }
@@ -70,7 +72,9 @@ impl NodeStatus {
             })
         };
         let groups = status["groups"].as_array()?.iter().map(group).collect::<Option<_>>()?;
-        Some(Self { name, cluster, groups })
+        let peers = status["peers"].as_array().into_iter().flatten();
+        let peers = peers.filter_map(|peer| Some(peer["name"].as_str()?.to_owned())).collect();
+        Some(Self { name, cluster, peers, groups })
     }
 
     /// Whether each Raft group has the voters it should have in a cluster of at least `members` members.
