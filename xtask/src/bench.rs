@@ -43,6 +43,12 @@ pub(crate) enum Bench {
     },
     /// The Raft implementation compared with raft-rs, both in memory.
     Raft,
+    /// How costs grow from 1 to 100 nodes and up to 10 million keys: the tables of docs/scaling.md.
+    Scaling {
+        /// Measure only a part, such as `--nodes 100` or `--keys 1000,1000000`.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// The simulator's events per second, natively and in WebAssembly, and the speed of the checkers.
     Sim,
     /// The strong keyspace compared with etcd, with three nodes each on this machine, and the cost of idle
@@ -86,6 +92,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
             clusters("eventual", quick, &options)
         }
         Bench::Raft => raft(),
+        Bench::Scaling { options } => scaling(&options),
         Bench::Sim => simulator(),
         Bench::Strong { quick, secure, mut options } => {
             if secure {
@@ -102,6 +109,21 @@ fn raft() -> Result<()> {
         let mut cargo = workspace::cargo();
         cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
         cargo.args(["--package", "kv-bench-raft"]);
+        cargo.env("CARGO_TARGET_DIR", workspace::target_folder()?.join("bench"));
+        shell::run(&mut cargo)
+    })
+}
+
+fn scaling(options: &[String]) -> Result<()> {
+    if !options.is_empty() {
+        return clusters("eventual", false, options);
+    }
+    let all = ["--nodes=1,3,10,30,100", "--keys=1000,10000,100000,1000000,10000000"];
+    clusters("eventual", false, &all.map(String::from))?;
+    shell::step("simulate clusters", "latency and recovery in simulated time", || {
+        let mut cargo = workspace::cargo();
+        cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
+        cargo.args(["--package", "kv-bench-memory", "--bin", "kv-bench-scaling"]);
         cargo.env("CARGO_TARGET_DIR", workspace::target_folder()?.join("bench"));
         shell::run(&mut cargo)
     })

@@ -28,6 +28,7 @@
 //! | `causal.rs` | compares kv's causal keyspace with its other two |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
 //! | `repair.rs` | measures anti-entropy with a million keys |
+//! | `scaling.rs` | measures how costs grow with the numbers of nodes and keys |
 //! | `secure.rs` | measures the cost of a cluster secret and TLS |
 //! | `watchers.rs` | measures the cost of a thousand idle watchers |
 //! | `table.rs` | shows medians and ratios, and compares them with goals |
@@ -42,6 +43,7 @@ mod measure;
 mod proxy;
 mod repair;
 mod rounds;
+mod scaling;
 mod secure;
 mod servers;
 mod table;
@@ -127,6 +129,12 @@ struct Options {
     /// Measure only anti-entropy, with a million keys in the eventual keyspace
     #[arg(long)]
     repair: bool,
+    /// Measure only the costs of kv clusters with these numbers of nodes
+    #[arg(long, value_delimiter = ',')]
+    nodes: Vec<u16>,
+    /// Measure only the costs of one kv node with these numbers of keys, in ascending order
+    #[arg(long, value_delimiter = ',')]
+    keys: Vec<u64>,
     /// Measure only this system, for example with a profiler
     #[arg(long, value_enum)]
     only: Option<System>,
@@ -163,6 +171,10 @@ impl Options {
         }
     }
 
+    fn is_scaling(&self) -> bool {
+        !self.nodes.is_empty() || !self.keys.is_empty()
+    }
+
     /// What to measure. Systems that are not installed are left out.
     fn plan(&self) -> Plan {
         let (systems, operations) = match self.keyspace {
@@ -177,7 +189,11 @@ impl Options {
                 (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
             }
         };
-        let only = if self.secure || self.proxy { Some(System::Kv) } else { self.only };
+        let only = if self.secure || self.proxy || self.is_scaling() {
+            Some(System::Kv)
+        } else {
+            self.only
+        };
         let mut systems = only.map_or(systems, |only| vec![only]);
         systems.retain(|system| self.is_installed(*system));
         let (clients, rounds, seconds) =
@@ -254,6 +270,9 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     if options.proxy {
         print!("{}", proxy::run(plan, options).await?);
         return Ok(());
+    }
+    if options.is_scaling() {
+        return scaling::run(options).await;
     }
     if options.repair {
         print!("{}", repair::run(options).await?);

@@ -1,7 +1,8 @@
-//! Measures the processor time of processes, and the sync rate of the disk.
+//! Measures the processor time and memory of processes, their traffic, and the sync rate of the disk.
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,36 @@ fn ticks(process: u32) -> Result<u64> {
     let times: Vec<u64> = fields.split_whitespace().skip(11).take(4).flat_map(str::parse).collect();
     anyhow::ensure!(times.len() == 4, "{path} contains no processor times");
     Ok(times.iter().sum())
+}
+
+/// The memory of these processes in MiB. Pages that they share count once.
+pub(crate) fn memory_mib(processes: &[u32]) -> Result<f64> {
+    let kib = |process| number_after(&format!("/proc/{process}/smaps_rollup"), "Pss:");
+    Ok(processes.iter().map(kib).sum::<Result<f64>>()? / 1_024.0)
+}
+
+/// The bytes that all programs have sent over the loopback interface so far, with the headers of TCP and IP.
+pub(crate) fn loopback_bytes() -> Result<f64> {
+    number_after("/proc/net/dev", "lo:")
+}
+
+/// The number of established TCP connections to these ports.
+pub(crate) fn connections(ports: &Range<u16>) -> Result<usize> {
+    let port = |line: &str| {
+        let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        u16::from_str_radix(local.rsplit(':').next()?, 16).ok()
+    };
+    let table = fs::read_to_string("/proc/net/tcp")?;
+    Ok(table.lines().filter_map(port).filter(|port| ports.contains(port)).count())
+}
+
+fn number_after(path: &str, label: &str) -> Result<f64> {
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    let rest = text.lines().find_map(|line| line.trim_start().strip_prefix(label));
+    let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+    number.with_context(|| format!("{path} has no number after {label}"))
 }
 
 /// Measures how many small writes per second the disk can sync at the end of a file.

@@ -17,8 +17,8 @@ pub(crate) fn ensure() -> Result<PathBuf> {
     let packages = workspace::root().join(PACKAGES);
     let list = fs::read_to_string(&packages)?;
     let entry = cache::ensure_in(&workspace::target_folder()?, &name(&list), |folder| {
-        let why = "it tests the gRPC API with an independent client";
-        shell::step("install grpcio for Python", why, || {
+        let why = "they test the gRPC API and the manifest for Kubernetes";
+        shell::step("install packages for Python", why, || {
             environment(folder)?;
             let mut pip = Command::new(interpreter(folder));
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);

@@ -1,0 +1,90 @@
+//! Growing beyond a few nodes: the dormant links of a large cluster, and the manifest for Kubernetes as far as
+//! it can be tested without Kubernetes.
+
+use std::fs;
+use std::process::Command;
+
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, command, eventually, free_port, kv, python};
+use saphyr::{LoadableYamlNode, Yaml};
+
+const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernetes/kv.yaml");
+
+/// The sum of a metric over all nodes.
+fn total(cluster: &Cluster, name: &str) -> u64 {
+    let of = |node: &NodeProcess| -> u64 {
+        let text = node.get("/metrics").is(200).unwrap().text();
+        text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+    };
+    cluster.nodes.iter().map(of).sum()
+}
+
+#[test]
+fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
+    let cluster = Cluster::start_each(14, |_| Vec::new());
+    eventually("all links are up, and many are dormant", || {
+        let [linked, dormant] =
+            ["kv_peers_linked", "kv_links_dormant"].map(|name| total(&cluster, name));
+        if linked == 14 * 13 && dormant >= 20 {
+            Ok(())
+        } else {
+            Err(format!("{dormant} of {linked}"))
+        }
+    });
+    let opened = total(&cluster, "kv_links_total");
+    for (number, node) in cluster.nodes.iter().cycle().take(140).enumerate() {
+        let path = format!("/v1/eventual/keys/key{number}?w=3");
+        eventually("all owners store the key", || node.put(&path, b"value").is(200));
+    }
+    assert!(total(&cluster, "kv_links_total") > opened);
+}
+
+#[test]
+fn the_manifest_matches_the_schema_of_kubernetes() {
+    let mut validate = Command::new(python());
+    let output =
+        validate.args(["-m", "kubernetes_validate", "--strict", MANIFEST]).output().unwrap();
+    // An unknown kind causes only a warning.
+    let valid = String::from_utf8_lossy(&output.stdout).matches("passed for").count();
+    assert!(output.status.success() && valid == 4, "{output:?}");
+}
+
+#[test]
+fn the_command_of_the_pods_founds_a_cluster_that_a_fourth_pod_joins() {
+    let documents = Yaml::load_from_str(&fs::read_to_string(MANIFEST).unwrap()).unwrap();
+    let container = &documents.last().unwrap()["spec"]["template"]["spec"]["containers"][0];
+    let folder = tempfile::tempdir().unwrap();
+    let secret = folder.path().join("secret").display().to_string();
+    assert!(command(&["secret", &secret]).status().unwrap().success());
+    let pods = [0, 1, 2, 3].map(|pod| (format!("kv-{pod}"), format!("127.0.0.1:{}", free_port())));
+    let start = |(name, address): &(String, String)| {
+        // Replace the names and volumes of the pods with addresses and folders of this machine.
+        let volumes = folder.path().join(name);
+        fs::create_dir_all(volumes.join("private")).unwrap();
+        let mut script = container["args"][0].as_str().unwrap().replace("$KV_NAME", name);
+        for (name, address) in &pods {
+            script = script.replace(&format!("{name}.kv-nodes:7101"), address);
+        }
+        let script = script
+            .replace("/mnt/secret/cluster", "\"$SECRET\"")
+            .replace("/mnt", "\"$VOLUMES\"")
+            .replace("exec kv", "exec \"$0\"");
+        let mut node = NodeProcess::with_program(kv(), folder.path(), name, address);
+        node.start_through("sh", &["-ec", &script]);
+        let volumes = volumes.display().to_string();
+        for (variable, value) in
+            [("KV_NAME", name), ("KV_LISTEN", address), ("SECRET", &secret), ("VOLUMES", &volumes)]
+        {
+            node.set(variable, value);
+        }
+        node.start();
+        node
+    };
+    let mut cluster = Cluster { nodes: pods.iter().map(start).collect(), folder };
+    cluster.wait_settled(4);
+    let probe = container["readinessProbe"]["httpGet"]["path"].as_str().unwrap();
+    for node in &cluster.nodes {
+        eventually("the pod is ready", || node.get(probe).is(200));
+        assert_eq!(node.get("/v1/status").json()["cluster"]["partitions"], 256);
+    }
+}
