@@ -187,7 +187,7 @@ test('a clicker drives the projected form', async ({ page, open }) => {
   await expect(page.locator('.takeaway')).toBeInViewport({ ratio: 1 });
   expect(await seriousFindings(page)).toEqual([]);
   await page.keyboard.press('PageDown');
-  await expect(page.getByRole('heading')).toHaveText('Why two out of three?');
+  await expect(page.getByRole('heading')).toHaveText('Are two out of three enough?');
   await page.keyboard.press('PageUp');
   await expect(page.getByRole('heading')).toHaveText('Can a read be wrong?');
   await page.keyboard.press('b');

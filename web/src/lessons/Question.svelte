@@ -67,7 +67,9 @@
   {#if isPage}
     <div class="action"><MainButton {runner} {text} /></div>
     {#if runner.index === 0 && !isDone}
-      <p class="small">Or click any server or cable to break it. The next lessons explain the sliders.</p>
+      <p class="small">
+        Guess, then press the button. Or click any server or cable to break it. Lesson 2 explains the sliders.
+      </p>
     {/if}
   {/if}
 </article>
