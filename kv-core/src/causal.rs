@@ -47,6 +47,9 @@ use state::State;
 /// The maximum number of requests that wait on a node.
 pub const OPERATIONS_MAX: usize = 10_000;
 
+/// How many of these are reserved for changes of the sharding.
+const CHANGES_MAX: usize = 100;
+
 /// How often a node repeats its questions and checks deadlines while anything waits.
 const BUSY_TICK: Micros = Micros::from_millis(100);
 

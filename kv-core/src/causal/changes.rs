@@ -5,9 +5,10 @@
 
 use alloc::string::String;
 
-use super::{Causal, Env, OPERATIONS_MAX};
+use super::{CHANGES_MAX, Causal, Env};
+use crate::collections::Set;
 use crate::model::error::RequestError;
-use crate::model::id::{Generation, LogPosition, RequestId};
+use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::request::Reply;
 use crate::model::request::causal::CausalFailure;
 use crate::model::ring::sharding::{Progress, SHARD_NODES_MIN, ShardingChange};
@@ -31,12 +32,21 @@ impl Causal {
         timeout: Micros,
     ) {
         let nodes = env.layout.view(env.reachable);
-        if (1..=nodes.len() / SHARD_NODES_MIN).contains(&(count as usize)) {
-            let shards = env.layout.causal.divide(&nodes, count as usize);
-            self.request_change(env, id, ShardingChange::Assign(shards), timeout);
+        let sharding = &env.layout.causal;
+        // The new replicas of its partitions would have nobody to copy from.
+        let is_down = |shard: &Set<NodeId>| {
+            shard.is_disjoint(env.reachable)
+                && shard.iter().any(|node| env.layout.members.contains_key(node))
+        };
+        let failure = if !(1..=nodes.len() / SHARD_NODES_MIN).contains(&(count as usize)) {
+            CausalFailure::TooFewNodes
+        } else if sharding.shards.iter().any(is_down) {
+            CausalFailure::ShardDown
         } else {
-            env.out.reply(id, LogPosition::START, Err(CausalFailure::TooFewNodes.into()));
-        }
+            let shards = sharding.divide(&nodes, count as usize);
+            return self.request_change(env, id, ShardingChange::Assign(shards), timeout);
+        };
+        env.out.reply(id, LogPosition::START, Err(failure.into()));
     }
 
     pub(super) fn request_change<D>(
@@ -46,7 +56,7 @@ impl Causal {
         change: ShardingChange,
         timeout: Micros,
     ) {
-        if self.operations() >= OPERATIONS_MAX {
+        if self.changes.len() >= CHANGES_MAX {
             return env.out.reply(id, LogPosition::START, Err(RequestError::Busy));
         }
         let deadline = env.now.mono + timeout;

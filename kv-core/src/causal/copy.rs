@@ -1,4 +1,5 @@
 //! Copying partitions, page by page. Afterwards, a replica has everything that the source had at the first page.
+//! Its writes are visible earlier. That is safe, because their contexts make a reader wait for their causes.
 //!
 //! In a new generation, each replica copies from *all* members, and these answer only once they are in that
 //! generation themselves. By then, they take no more writes in earlier ones. So after the last copy, the replica
@@ -43,6 +44,11 @@ impl Causal {
         if self.actor.is_some() && !self.copies.contains_key(&source) {
             self.begin_page(env, source, Cursor::at(self.span().start), None);
         }
+    }
+
+    /// Whether this node is in the middle of copying several pages from a member.
+    pub(super) fn is_far_behind(&self, source: NodeId) -> bool {
+        self.copies.get(&source).is_some_and(|copying| copying.theirs.is_some())
     }
 
     fn begin_page<D>(

@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Causal, Env, OPERATIONS_MAX, send};
+use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
 use crate::model::causality::{PARTITIONS, partition_of};
 use crate::model::error::RequestError;
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
@@ -19,6 +19,12 @@ use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::disk::Disk;
+
+/// The size of the values in waiting requests from which on large ones are refused, in bytes.
+const BYTES_MAX: u64 = 64 << 20;
+
+/// How long a forwarded request waits at most. The replica does not learn when its client gives up.
+const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
 
 /// A request that has not been answered yet.
 #[derive(Clone, Debug)]
@@ -57,9 +63,8 @@ impl Causal {
         timeout: Micros,
     ) {
         let partition = match &request {
-            CausalRequest::Key { key, access, .. } => {
-                let value = if let Access::Put(value) = access { value.len() } else { 0 };
-                check_sizes(key, value as u64, env.settings).map(|()| partition_of(key))
+            CausalRequest::Key { key, .. } => {
+                check_sizes(key, value_bytes(&request), env.settings).map(|()| partition_of(key))
             }
             // A backup should not start a keyspace that nobody uses.
             CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
@@ -71,8 +76,7 @@ impl Causal {
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return,
         };
         let partition = match partition {
-            Ok(partition) if self.operations() < OPERATIONS_MAX => partition,
-            Ok(_) => return origin.fail(env.out, RequestError::Busy),
+            Ok(partition) => partition,
             Err(error) => return origin.fail(env.out, error),
         };
         if env.layout.causal.shards.is_empty() && self.operations.is_empty() {
@@ -98,29 +102,41 @@ impl Causal {
         let token = self.new_token();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == self.me);
-        operation.awaits = if self.ready && self.state.serving.contains(partition) {
+        let replica = if self.ready && self.state.serving.contains(partition) {
             match self.serve(env, &operation.request, partition) {
                 Ok(Some((reply, after))) => return origin.answer(env.out, after, Ok(reply)),
-                Ok(None) => Awaited::Writes,
+                // A long copy should not keep clients waiting for what its source already has.
+                Ok(None) => {
+                    self.peers(env, partition).into_iter().find(|peer| self.is_far_behind(*peer))
+                }
                 Err(error) => return origin.fail(env.out, error),
             }
-        } else if sharding.shards.is_empty() {
-            Awaited::Shards
         } else {
-            match (origin, self.choose_replica(env, partition, is_replica)) {
-                (Origin::Client(_), Some(replica)) => operation.forward(env, replica, token),
-                _ if is_replica => Awaited::Writes,
-                (Origin::Client(_), None) => {
-                    return origin.fail(env.out, CausalFailure::ShardDown.into());
-                }
-                (Origin::Member(node, token), _) => {
-                    let answer = CausalMessage::Answer { token, result: None };
-                    return send(env.out, node, LogPosition::START, answer);
-                }
+            self.choose_replica(env, partition, is_replica)
+        };
+        operation.awaits = match (origin, replica) {
+            _ if !self.has_room(&operation) => return origin.fail(env.out, RequestError::Busy),
+            _ if sharding.shards.is_empty() => Awaited::Shards,
+            (Origin::Client(_), Some(replica)) => operation.forward(env, replica, token),
+            _ if is_replica => Awaited::Writes,
+            (Origin::Client(_), None) => {
+                return origin.fail(env.out, CausalFailure::ShardDown.into());
+            }
+            (Origin::Member(node, token), _) => {
+                let answer = CausalMessage::Answer { token, result: None };
+                return send(env.out, node, LogPosition::START, answer);
             }
         };
         self.operations.insert(token, operation);
         self.tick_soon(env.now);
+    }
+
+    /// Whether another operation may wait. Those that can be served at once need no room.
+    fn has_room(&self, operation: &Operation) -> bool {
+        let bytes = |operation: &Operation| value_bytes(&operation.request);
+        let is_small = bytes(operation) <= BYTES_MAX / OPERATIONS_MAX as u64;
+        self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
+            && (is_small || self.operations.values().map(bytes).sum::<u64>() < BYTES_MAX)
     }
 
     /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
@@ -191,7 +207,8 @@ impl Causal {
 impl Operation {
     fn forward<D>(&self, env: &mut Env<'_, D>, replica: NodeId, token: Token) -> Awaited {
         // The replica gives up a little earlier, so that the client learns that nothing was changed.
-        let timeout = Micros((self.deadline - env.now.mono).0 / 8 * 7);
+        let left = self.deadline - (env.now.mono + BUSY_TICK);
+        let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
         let request = Box::new(self.request.clone());
         send(
             env.out,
@@ -239,5 +256,12 @@ impl Origin {
 
     fn fail(self, out: &mut Outbox, error: RequestError) {
         self.answer(out, LogPosition::START, Err(error));
+    }
+}
+
+fn value_bytes(request: &CausalRequest) -> u64 {
+    match request {
+        CausalRequest::Key { access: Access::Put(value), .. } => value.len() as u64,
+        _ => 0,
     }
 }

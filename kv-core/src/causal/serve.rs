@@ -52,11 +52,6 @@ impl Causal {
         };
         let existed = found.as_ref().is_some_and(|found| found.value.is_some());
         let (version, after) = if *access == Access::Get {
-            // A copy arrives in the order of the keys, so its writes stay hidden until it is complete.
-            if found.as_ref().is_some_and(|found| !self.state.seen.at(partition).covers(found.dot))
-            {
-                return Ok(None);
-            }
             (found, found_at)
         } else {
             let replaced = found.map(|found| found.context.stamp).unwrap_or_default();

@@ -208,9 +208,9 @@ impl Causal {
         }
     }
 
-    /// The only replica of a shard keeps reporting its damage, because nobody could replace what it would drop.
+    /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
     fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
-        if self.actor.is_none_or(|actor| env.layout.causal.replicas(actor.span.start).count() > 1) {
+        if self.actor.is_none_or(|actor| !self.peers(env, actor.span.start).is_empty()) {
             self.give_up_claims(env);
         }
     }

@@ -24,7 +24,7 @@ pub(crate) enum Caller {
 impl Handle {
     /// Refuses a request that the caller has no right to make. Before `kv auth enable`, everyone may do
     /// everything.
-    pub(super) fn check(&self, request: &Request) -> Result<(), RequestError> {
+    pub(crate) fn check(&self, request: &Request) -> Result<(), RequestError> {
         self.check_rights(|rights| request.is_allowed_by(rights))
     }
 

@@ -179,6 +179,12 @@ impl Handle {
         duration(self.status().settings.span(Setting::RequestTimeoutMs))
     }
 
+    /// Logs a change of the cluster, and sends it without trying again.
+    pub(crate) async fn request_logged(&self, request: Request) -> Result<Reply, RequestError> {
+        self.log_change(&request);
+        self.request_once(request).await
+    }
+
     /// Sends a request without trying again.
     pub(crate) async fn request_once(&self, request: Request) -> Result<Reply, RequestError> {
         let (sender, answer) = oneshot::channel();

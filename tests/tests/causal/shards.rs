@@ -135,6 +135,8 @@ fn competing_and_interrupted_reshards_lose_nothing() {
 
     cluster.nodes[1].kill();
     wait_for_view(&cluster, &[2, 3]);
+    let refused = put(&cluster.nodes[2], "reshard", json!({ "shard-count": 1 }));
+    assert_eq!(refused, error(503, "Main instance is down", "PUT"));
     let mut answers =
         (0..40).map(|key| ask(&cluster.nodes[2], "GET", &format!("/key-value-store/key{key}"), ""));
     assert_eq!(

@@ -123,7 +123,7 @@ impl From<CausalFailure> for RequestError {
                  changed. Try again later",
             )),
             CausalFailure::ShardDown => Self::Unavailable(String::from(
-                "no replica of the key's shard can be reached; nothing was changed. Try again later",
+                "no replica of a required shard can be reached; nothing was changed. Try again later",
             )),
             CausalFailure::TooFewNodes => Self::Invalid(String::from(
                 "there must be at least one shard, and two running nodes for each; nothing was changed",

@@ -241,7 +241,7 @@ impl Call {
 
     async fn change(&self, request: CausalRequest) -> Result<(), Failure> {
         let request = Request::Causal { request, timeout: Some(WAIT) };
-        if self.app.handle.request(request).await.map_err(failure)? == Reply::InProgress {
+        if self.app.handle.request_logged(request).await.map_err(failure)? == Reply::InProgress {
             let problem = "the shards have changed, but keys are still being copied. Repeat the request to wait for the end, and start the nodes that are down";
             return Err(Failure::new(Style::Error, StatusCode::GATEWAY_TIMEOUT, problem));
         }

@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 
 use super::{context, dot_text, failure, key_reply, shards};
 use crate::api::{self, Api, App, Failure, Operation, Style, body, query};
+use crate::driver::Caller;
 
 /// The most characters in a key.
 const KEY_CHARACTERS_MAX: usize = 50;
@@ -88,7 +89,18 @@ async fn carry_out(
         return Ok((status, Json(success(app, &reply, message, ("replaced", reply.existed))))
             .into_response());
     }
-    let found = ask(app, key.clone(), Access::Get, context).await?;
+    let mut reader = app.clone();
+    if method == Method::DELETE {
+        // Whoever may delete a key may learn whether it exists.
+        let request = CausalRequest::Key {
+            key: key.clone(),
+            access: Access::Delete,
+            context: context.clone(),
+        };
+        app.handle.check(&Request::Causal { request, timeout: None }).map_err(failure)?;
+        reader.handle = app.handle.on_behalf_of(Caller::Node);
+    }
+    let found = ask(&reader, key.clone(), Access::Get, context).await?;
     let Some(value) = found.value() else {
         let mut answer = error("Key does not exist", method);
         answer["doesExist"] = false.into();
