@@ -68,7 +68,7 @@ enum Command {
     },
     /// Print the keys of the cluster with their values, separated by tabs
     Scan(ScanArgs),
-    /// Print changes of keys as they happen, one JSON object per line
+    /// Print changes to keys as they happen, one JSON object per line
     Watch(WatchArgs),
     /// Save all keys and values of the cluster in a folder
     ///

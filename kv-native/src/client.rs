@@ -116,7 +116,7 @@ fn call_key(
     mut headers: Vec<Header>,
 ) -> Result<Answer, Exit> {
     let unusable =
-        |error: io::Error| Exit::misuse(format!("the file of --context cannot be used: {error}"));
+        |error: io::Error| Exit::misuse(format!("the --context file cannot be used: {error}"));
     if let Some(path) = &args.context {
         if args.keyspace != "causal" {
             return Err(Exit::misuse("--context needs --keyspace causal; nothing was changed"));

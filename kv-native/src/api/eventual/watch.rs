@@ -60,7 +60,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (400, "The id is malformed, or an option is not supported"),
             (410, "The changes after that id are no longer known"),
-            (503, "No owner of some keys can be reached, or the node is busy"),
+            (503, "Some keys have no reachable owner, or the node is busy"),
         ],
     };
     api.on(operation, watch)
@@ -148,7 +148,7 @@ impl Watch {
                 Some(_) => (StatusCode::GONE, MISSED),
                 None => (
                     StatusCode::SERVICE_UNAVAILABLE,
-                    "no owner of some keys can be reached. Try again later",
+                    "some keys have no reachable owner. Try again later",
                 ),
             };
             return Err(Failure::new(Style::Error, status, message));
