@@ -1,5 +1,5 @@
 //! Code that several tests share: it runs nodes as processes, sends HTTP requests, reads event streams, puts
-//! load on both keyspaces, and derives batches for stores.
+//! load on `eventual` and `strong`, and derives batches for stores.
 
 pub mod batches;
 pub mod cluster;

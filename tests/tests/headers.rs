@@ -18,7 +18,7 @@ const READS: [&str; 10] = [
     "/openapi.json",
 ];
 
-/// The same key in both keyspaces.
+/// The same key in `eventual` and `strong`.
 const KEYS: [&str; 2] = ["/v1/strong/keys/k", "/v1/eventual/keys/k"];
 
 /// One write for each API, with its body. A refused write must not change anything.

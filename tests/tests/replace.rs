@@ -27,7 +27,7 @@ fn with_names(arguments: &[String], names: &[(&str, &str)]) -> Vec<String> {
     arguments.iter().map(name).collect()
 }
 
-/// Writes keys in both keyspaces, through all nodes in turn, until `stop` is set. Returns the paths of all
+/// Writes keys in `eventual` and `strong`, through all nodes in turn, until `stop` is set. Returns the paths of all
 /// acknowledged keys.
 fn write(
     writer: usize,

@@ -223,7 +223,7 @@ impl Operation {
         let error = match self.awaits {
             Awaited::Shards => RequestError::Unavailable(String::from(
                 "the members have not agreed on the shards yet; nothing was changed. Make sure \
-                 that most of them are running, and try again",
+                 that a majority is running, and try again",
             )),
             Awaited::Writes => CausalFailure::DependenciesMissing.into(),
             Awaited::Answer(_) if self.is_write() => {

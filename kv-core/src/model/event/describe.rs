@@ -15,7 +15,7 @@ impl EventKind {
         match self {
             Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
             Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
-            Self::CausalDamaged => "cannot read all causal keys and copies them again".into(),
+            Self::CausalDamaged => "cannot read some causal keys, and copies them again".into(),
             Self::ShardDamaged(shard) => {
                 format!(
                     "cannot read all of shard {} and requests a snapshot from its leader",

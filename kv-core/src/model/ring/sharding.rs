@@ -109,7 +109,7 @@ impl Sharding {
                     } else if replicas.remove(&node) {
                         require(
                             replicas.len() >= SHARD_NODES_MIN,
-                            "the node's own shard needs it",
+                            "the node's shard would have too few members left",
                         )?;
                     }
                 }
