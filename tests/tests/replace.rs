@@ -27,8 +27,8 @@ fn with_names(arguments: &[String], names: &[(&str, &str)]) -> Vec<String> {
     arguments.iter().map(name).collect()
 }
 
-/// Writes keys in `eventual` and `strong`, through all nodes in turn, until `stop` is set. Returns the paths of all
-/// acknowledged keys.
+/// Writes keys in `eventual` and `strong`, through all nodes in turn, until `stop` is set. Returns the
+/// paths of all acknowledged keys.
 fn write(
     writer: usize,
     addresses: &Mutex<Vec<String>>,

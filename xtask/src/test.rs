@@ -17,7 +17,11 @@ pub(crate) fn run() -> Result<()> {
     let browser = Browser::ensure()?;
     let python = setup::ensure_python()?;
     setup::ensure_networks()?;
-    let kv = page::kv(Profile::Debug)?;
+    // One build for both: kv alone needs other features of its dependencies, so all would be compiled twice.
+    shell::step("build kv and the native tests", "tests start kv as real nodes", || {
+        shell::run(workspace::cargo().args(["build", "--workspace", "--bins", "--tests"]))
+    })?;
+    let kv = page::kv_path(Profile::Debug)?;
     shell::step("run the native tests", "units, simulations, real clusters", || {
         let mut cargo = workspace::cargo();
         shell::run(cargo.args(["test", "--workspace"]).env("KV_BIN", &kv).env("KV_PYTHON", &python))
