@@ -4,7 +4,7 @@ use kv_core::model::time::{Micros, Mono};
 use kv_sim::{SimConfig, Workload, World};
 
 /// The simulated time that a cluster gets to start before the measurement.
-const WARM_UP: Micros = Micros::from_millis(5_000);
+const WARM_UP: Micros = Micros::from_millis(20_000);
 
 /// A complete cluster under load.
 pub struct Cluster(World);
