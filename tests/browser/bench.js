@@ -34,7 +34,7 @@ try {
 }
 
 async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limitMs }) {
-  const [shown, moving, sizes] = [[], [], []];
+  const [shown, moving, live, early, sizes] = [[], [], [], [], []];
   let [sent, freeAt] = [0, 0];
   // The server does the throttling, so that it applies to workers too. All responses share one line.
   const line = await servePage(PAGE, (bytes) => {
@@ -48,14 +48,24 @@ async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limi
     sent = 0;
     await page.goto(line.url, { waitUntil: 'commit' });
     shown.push(await timeOf(page, '.lessons h1'));
-    moving.push(await timeOf(page, '.lessons[data-live=true]'));
+    moving.push(await timeOf(page, '.lessons[data-started=true]'));
+    const underWay = freeAt > performance.now() ? ((freeAt - performance.now()) * bitsPerSecond) / 8_000 : 0;
+    early.push((sent - underWay) / 1_000);
+    live.push(await timeOf(page, '.lessons[data-live=true]'));
     sizes.push(sent / 1_000);
     await page.context().close();
   }
   line.close();
   print(`first lesson on screen, ${name}`, percentile(shown, 0.5), 'ms', limitMs);
   print(`first lesson moves, ${name}`, percentile(moving, 0.5), 'ms', limitMs);
-  print('sent until then', percentile(sizes, 0.5), 'kB', 450);
+  print('sent until then', percentile(early, 0.5), 'kB', 450);
+  print(
+    `the core takes over, ${name}`,
+    percentile(live, 0.5),
+    'ms',
+    limitMs,
+    `, ${percentile(sizes, 0.5).toFixed(0)} kB in all`,
+  );
 }
 
 /** The time from the start of the navigation until an element exists. */

@@ -70,7 +70,7 @@ test('the effect of an action is visible while the run is paused', async ({ play
 test('the replicas of a key are shown with their values', async ({ playground }) => {
   await playground.ask('n2', 'Put', 'found', 'here');
   const replicas = playground.panel('Clients').locator('.replicas');
-  await expect(replicas).toContainText(/found is in partition \d+, on n\d, n\d, n\d/);
+  await expect(replicas).toContainText(/found is in partition \d+,\s+on n\d, n\d, n\d/);
   await expect(replicas.getByRole('listitem').filter({ hasText: /here \[n\d:\d+\]/ })).toHaveCount(3);
   await expect(playground.page.locator('.node.replica')).toHaveCount(3);
 });

@@ -75,6 +75,7 @@ test('the first screen stands before the core has loaded, and then moves by itse
   await expect(page.getByRole('heading')).toHaveText('Pull a plug. Does anybody notice?');
   await expect(button(page, /has milk/)).toHaveCount(3);
   await expect(page.locator('.lessons')).toHaveAttribute('data-live', 'false');
+  await expect(page.locator('.lessons')).toHaveAttribute('data-started', 'true');
   release();
   await expect(sentence(page)).toContainText(/The phone got .*“milk”/);
 });

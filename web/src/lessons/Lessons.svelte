@@ -65,7 +65,12 @@
 <svelte:head><title>{title} · kv</title></svelte:head>
 <svelte:window onhashchange={() => runner.enter()} {onkeydown} {onmessage} />
 
-<div class="lessons {mode}" data-live={runner.isLive} data-phase={scene?.text.phase} bind:this={root}>
+<div
+  class="lessons {mode}"
+  data-live={runner.isLive}
+  data-started={Boolean(scene?.frame)}
+  data-phase={scene?.text.phase}
+  bind:this={root}>
   {#if mode === 'page'}<Header {runner} />{/if}
   {#if runner.error}
     <main class="notice">

@@ -1,5 +1,5 @@
 /** The state of the lessons: which step is open, its current scene, and what the reader can do. */
-import still from 'virtual:first-scene';
+import recording from 'virtual:first-scene';
 import { parseAddress, parseMode, unpack } from './address';
 import { LESSONS, loadFinished, saveFinished } from './catalog';
 import { Engine } from './engine';
@@ -18,7 +18,7 @@ export class Runner {
   scene = $state.raw<Scene | null>(null);
   /** The last frame to which the reader can go. */
   length = $state(0);
-  /** Whether the scene is the core's for the current address. Until then, it is a still. */
+  /** Whether the scene is the core's for the current address. Until then, it is recorded. */
   isLive = $state(false);
   isPaused = $state(false);
   isEditing = $state(false);
@@ -41,6 +41,8 @@ export class Runner {
   private isSkipping = false;
   private wantedFrame: number | null = null;
   private playedUntilMs = 0;
+  /** The recorded frame that is shown while the core loads. */
+  private recordedFrame: number | null = null;
 
   /** The address of the current step. */
   get fragment(): string {
@@ -77,13 +79,14 @@ export class Runner {
       this.engine = new Engine();
     }
     this.isLive = this.isEditing = false;
+    this.recordedFrame = null;
     [this.error, this.source, this.guess, this.index] = ['', '', null, -1];
     try {
       if (address.kind === 'learn') {
         this.index = LESSONS.findIndex(({ name }) => name === address.name || address.name === '');
         const lesson = LESSONS[this.index];
         if (lesson === undefined) throw new Error(`there is no lesson named “${address.name}”`);
-        if (this.index === 0) this.scene = still;
+        if (this.index === 0) this.showRecorded(0);
         [this.base, this.source] = [`#learn/${lesson.name}`, lesson.source];
       } else if (address.kind !== 'lab') {
         const source = await (address.kind === 'draft'
@@ -101,11 +104,13 @@ export class Runner {
 
   /** Moves the lesson on. Must be called in every animation frame in which it can be seen. */
   pump(nowMs: number): void {
-    if (!this.isLive || this.engine.isBusy) return;
+    if (this.recordedFrame === null && (!this.isLive || this.engine.isBusy)) return;
     const frameMs = 1_000 / FRAMES_PER_SECOND;
     const due = Math.round((nowMs - this.playedUntilMs) / frameMs);
     this.playedUntilMs = due > CATCH_UP_MAX ? nowMs : this.playedUntilMs + due * frameMs;
-    if (this.wantedFrame !== null) {
+    if (this.recordedFrame !== null) {
+      if (!this.isPaused) this.showRecorded(this.recordedFrame + Math.min(due, CATCH_UP_MAX));
+    } else if (this.wantedFrame !== null) {
       void this.show(this.engine.call('seek', this.wantedFrame));
       this.wantedFrame = null;
     } else if (due > 0 && this.scene?.moving && !this.isPaused) {
@@ -161,7 +166,17 @@ export class Runner {
 
   private open(step: number): Promise<void> {
     this.resume();
-    return this.show(this.engine.call('open', this.source, step));
+    const opened = this.engine.call('open', this.source, step).then((view) => {
+      // The core continues where the recording is, unless the reader has done something in the meantime.
+      const frames = this.engine.isBusy || step > 0 ? null : this.recordedFrame;
+      return frames ? this.engine.call('play', frames) : view;
+    });
+    return this.show(opened);
+  }
+
+  private showRecorded(index: number): void {
+    const frame = recording.frames[index];
+    if (frame) [this.scene, this.recordedFrame] = [{ ...frame, text: recording.text }, index];
   }
 
   private resume(): void {
@@ -173,12 +188,12 @@ export class Runner {
     const visit = this.visit;
     const view = await call.catch(messageOf);
     if (visit !== this.visit) return;
+    this.recordedFrame = null;
     if (typeof view === 'string') {
       if (refused) refused(view);
       else [this.error, this.isLive] = [view, false];
       return;
     }
-    if (!this.isLive) performance.mark('lesson-moves');
     [this.scene, this.length, this.isLive] = [view.scene, view.length, true];
     const { phase, step, steps } = view.scene.text;
     this.isSkipping &&= phase === 'playing';
