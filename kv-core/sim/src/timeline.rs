@@ -476,7 +476,7 @@ mod tests {
             timeline.branches[0].checkpoints.len()
         };
         assert!((33..=64).contains(&checkpoints(9, 120_000_000)));
-        assert!((5..=8).contains(&checkpoints(100, 2_000_000)));
+        assert!((5..=8).contains(&checkpoints(100, 10_000_000)));
     }
 
     #[test]
