@@ -148,7 +148,7 @@ impl Eventual {
     /// was ever removed, because then the objects alone say enough.
     pub(super) fn learned(&self, partition: PartitionId) -> (Clock, LogPosition) {
         match self.clocks.get(partition) {
-            Some((_, at)) => (self.seen(partition), at),
+            Some((_, at)) => (self.seen(partition), at.max(self.leases.position(partition))),
             None => (Clock::default(), LogPosition::START),
         }
     }

@@ -16,7 +16,7 @@ use crate::codec;
 use crate::collections::Map;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Incarnation, PartitionId};
+use crate::model::id::{Incarnation, LogPosition, PartitionId};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
@@ -35,6 +35,8 @@ struct Lease {
     end: u64,
     /// How often the node has become a new actor in this partition.
     renewals: u64,
+    /// The log must be durable up to here before others may learn of its counters.
+    at: LogPosition,
 }
 
 impl Leases {
@@ -51,7 +53,7 @@ impl Leases {
             };
             let reused = if is_injected(Bug::DotsReused) { LEASE } else { 0 };
             let used = u64::saturating_sub(end, reused);
-            leases.0.insert(partition, Lease { used, end, renewals });
+            leases.0.insert(partition, Lease { used, end, renewals, at: item.at });
         }
         Ok(Some(leases))
     }
@@ -92,18 +94,24 @@ impl Leases {
     }
 
     /// Marks a counter as used, once its batch is in the log.
-    pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64) {
+    pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
         let lease = self.0.entry(partition).or_default();
         debug_assert!(counter == lease.used + 1, "counters are used in order");
         lease.used = counter;
         if counter > lease.end {
             lease.end += LEASE;
+            lease.at = at;
         }
     }
 
     /// The last counter of a partition that was used, or may have been.
     pub(super) fn used(&self, partition: PartitionId) -> u64 {
         self.lease(partition).used
+    }
+
+    /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.
+    pub(super) fn position(&self, partition: PartitionId) -> LogPosition {
+        self.lease(partition).at
     }
 
     fn lease(&self, partition: PartitionId) -> Lease {
@@ -166,7 +174,7 @@ mod tests {
                     "one lease covers many counters"
                 );
                 store.apply(&batch, &mut disk).unwrap();
-                leases.confirm(PartitionId(7), counter);
+                leases.confirm(PartitionId(7), counter, LogPosition::START);
                 assert_eq!(leases.used(PartitionId(7)), counter);
             }
             assert_eq!(leases.used(PartitionId(6)), 0);
@@ -184,7 +192,7 @@ mod tests {
             let mut batch = Batch::default();
             let counter = leases.next(partition, &mut batch);
             store.apply(&batch, &mut disk).unwrap();
-            leases.confirm(partition, counter);
+            leases.confirm(partition, counter, LogPosition::START);
             let mut batch = Batch::default();
             leases.renew(partition, &mut batch);
             store.apply(&batch, &mut disk).unwrap();

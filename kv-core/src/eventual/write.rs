@@ -188,7 +188,7 @@ impl Eventual {
             StoreError::Busy => RequestError::Busy,
             StoreError::Failed(error) => RequestError::Unknown(format!("{error}")),
         })?;
-        self.leases.confirm(partition, counter);
+        self.leases.confirm(partition, counter, at);
         for (key, _) in &objects {
             self.cancel_restore(key);
             env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });

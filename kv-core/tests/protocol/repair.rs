@@ -298,3 +298,19 @@ fn partitions_move_at_the_rate_that_is_set() {
     set(&mut net, &[(Setting::MoveBytesPerSecond, 1 << 30)]);
     assert_eq!(net.view(1).repairs.owned_keys, 30);
 }
+
+/// After a crash, such a counter would name another write, which the context would then claim to have seen.
+#[test]
+fn a_context_does_not_reveal_a_counter_whose_lease_is_not_durable() {
+    let mut net = Net::cluster(1);
+    // Once this tombstone is removed, contexts contain the partition clock.
+    assert!(is_written(Some(&net.ask(0, delete("{t}a")))));
+    net.run(25_000);
+    // The first write after a restart needs a new lease.
+    net.crash(0);
+    net.start(0);
+    net.stuck_disks = true;
+    net.request(0, put("{t}b", "v"));
+    let read = net.request(0, get("{t}c"));
+    assert_eq!(net.answer(0, read), None);
+}
