@@ -45,8 +45,9 @@ fn nodes_that_join_together_share_a_few_layout_changes() {
     let mut world = world(SimConfig { nodes: NODES, ..SimConfig::default() });
     let (mut seen, mut layouts) = (0, 0);
     let changes = |kind: &EventKind| matches!(kind, EventKind::LayoutChanged { .. });
-    while world.now() < Mono(2 * SECOND) {
-        world.run_until(Mono(2 * SECOND), 100);
+    // In a cluster of this size, members delay their reports by 1.5 s in each of the two stages of the move.
+    while world.now() < Mono(6 * SECOND) {
+        world.run_until(Mono(6 * SECOND), 100);
         layouts += world.trace_since(seen).filter(|entry| changes(&entry.event.kind)).count();
         seen = world.trace_len();
     }
