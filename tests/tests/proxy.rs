@@ -242,7 +242,7 @@ fn servers_that_cannot_be_used_are_named() {
     let mut second = NodeProcess::proxy(folder.path(), &[&proxy.address]);
     proxy.start();
     second.start();
-    for (proxy, reason) in [(&proxy, nobody.as_str()), (&second, "List only kv nodes")] {
+    for (proxy, reason) in [(&proxy, nobody.as_str()), (&second, "a proxy, not a node")] {
         eventually("the reason is known", || {
             let error = proxy.get("/health").is(503)?.text();
             if error.contains(reason) { Ok(()) } else { Err(error) }
