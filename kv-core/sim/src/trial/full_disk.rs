@@ -53,7 +53,9 @@ impl Trial {
             }
             self.pass(ANSWER_LIMIT);
         }
-        let nodes = self.world.nodes();
+        // A member that is leaving has handed over its shards, so it is not a replica any more.
+        let layout = self.world.view(full).and_then(|view| view.layout);
+        let nodes = layout.map_or(0, |layout| layout.staying().count());
         let failed =
             self.history.records().filter(|record| first <= record.number).find_map(|record| {
                 let reason = failure(record, nodes)?;
@@ -70,7 +72,7 @@ impl Trial {
 }
 
 /// Why the outcome of a request is wrong in a cluster of this size, if it is.
-fn failure(record: &OperationRecord, nodes: u16) -> Option<String> {
+fn failure(record: &OperationRecord, nodes: usize) -> Option<String> {
     let reads = matches!(record.operation, ClientOperation::Strong(StrongOperation::Get { .. }));
     match record.outcome.as_ref().map(|(_, outcome)| outcome) {
         Some(Ok(_)) => None,
