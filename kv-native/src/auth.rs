@@ -14,6 +14,6 @@ use kv_core::model::auth::Hidden;
 pub(crate) fn new_key() -> Result<Hidden<[u8; 32]>, String> {
     let mut key = [0; 32];
     getrandom::fill(&mut key)
-        .map_err(|error| format!("the system provides no random numbers: {error}"))?;
+        .map_err(|error| format!("cannot get random bytes from the OS: {error}"))?;
     Ok(Hidden(key))
 }

@@ -72,7 +72,7 @@ enum Command {
     Watch(WatchArgs),
     /// Save all keys and values of the cluster in a folder
     ///
-    /// Clients can write meanwhile; a key that changes during the backup is saved with its old or its new
+    /// Clients can keep writing; a key that changes during the backup is saved with its old or its new
     /// value. Settings, members, users and roles are not saved.
     Backup {
         #[command(flatten)]
@@ -338,7 +338,7 @@ pub(crate) struct KeyArgs {
     /// Longest time to wait for the answer
     #[arg(long, value_name = "MILLISECONDS")]
     pub(crate) timeout_ms: Option<u64>,
-    /// File that remembers what you have seen, so that no node shows you less; it is created and updated
+    /// File that remembers what you have seen, so that no node shows older data; created and updated
     /// (causal only)
     #[arg(long, value_name = "FILE")]
     pub(crate) context: Option<PathBuf>,

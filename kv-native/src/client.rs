@@ -158,7 +158,7 @@ pub(crate) fn settings(at: &AtArgs, name: Option<&str>, value: Option<&str>) -> 
         Some(name) => match rows.iter().find(|row| row["name"] == name) {
             Some(row) => output(setting_text(row).as_bytes()),
             None => {
-                Err(Exit::failed(format!("there is no setting {name:?}; kv settings lists all")))
+                Err(Exit::failed(format!("there is no setting {name:?}; kv settings lists them")))
             }
         },
     }
@@ -287,7 +287,7 @@ fn members_table(members: &Value) -> Table {
             (true, false) => "no link",
             (false, _) => "suspected",
         };
-        let leaving = if member["leaving"] == true { ", is being removed" } else { "" };
+        let leaving = if member["leaving"] == true { ", being removed" } else { "" };
         let last_contact = match member["silent_ms"].as_u64() {
             Some(silent) => format!("{silent} ms ago"),
             None if member["this_node"] == true => String::new(),
@@ -357,8 +357,8 @@ fn repairs_text(repairs: &Value) -> String {
     let keys = number("unowned_keys");
     let copies = number("differences");
     let waiting = [
-        writes.map(|writes| format!("{writes} writes wait for owners that missed them")),
-        keys.map(|keys| format!("{keys} keys wait for their owners")),
+        writes.map(|writes| format!("{writes} writes waiting for owners that missed them")),
+        keys.map(|keys| format!("{keys} keys waiting for their owners")),
         copies
             .map(|copies| format!("{copies} copies on other nodes differ, for up to {seconds} s")),
         number("under_replicated_keys")
@@ -459,7 +459,7 @@ mod tests {
             json!({ "missed_writes": 12, "differences": 2, "oldest_difference_ms": 4_200 });
         assert_eq!(
             repairs_text(&waiting),
-            "repairs  12 writes wait for owners that missed them; 2 copies on other nodes differ, for up to 4 s\n"
+            "repairs  12 writes waiting for owners that missed them; 2 copies on other nodes differ, for up to 4 s\n"
         );
     }
 }

@@ -76,7 +76,7 @@ pub struct NodeArgs {
     /// Name of the node, unique in its cluster and the same at every start [default: HOSTNAME-PORT]
     #[arg(long, env = "KV_NAME", value_name = "NAME")]
     pub name: Option<String>,
-    /// Address to listen on, for clients and nodes alike; repeatable [default: that of this node in
+    /// Address to listen on, for clients and nodes alike; repeatable [default: this node's address in
     /// --cluster, else 127.0.0.1:7101]
     #[arg(long, env = "KV_LISTEN", value_name = "HOST:PORT", value_delimiter = ',')]
     pub listen: Vec<String>,
@@ -118,7 +118,7 @@ pub struct NodeArgs {
         value_parser = clap::value_parser!(u8).range(1..=i64::from(WEIGHT_MAX))
     )]
     pub weight: u8,
-    /// Name of the rack, building or region of this machine; each replica of a key is stored in another zone,
+    /// Name of the rack, building or region of this machine; a key's replicas are stored in different zones,
     /// if there are enough
     #[arg(long, env = "KV_ZONE", value_name = "NAME")]
     pub zone: Option<String>,

@@ -22,7 +22,7 @@ pub(crate) struct MgmtArgs {
     /// Role of the command: server or client
     #[arg(short = 'r', long, value_name = "ROLE")]
     role: Option<String>,
-    /// Command to run; kv mgmt without options lists all
+    /// Command to run; kv mgmt without options lists them all
     #[arg(short = 'c', long, value_name = "COMMAND")]
     command: Option<String>,
     /// Address of the node

@@ -49,7 +49,7 @@ const START_WAIT: Duration = Duration::from_secs(2);
 /// Options of `kv proxy`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ProxyArgs {
-    /// Addresses of the servers: members of one cluster, or nodes that form no cluster
+    /// Addresses of the servers: members of one cluster, or standalone nodes
     #[arg(required = true, value_name = "HOST:PORT")]
     servers: Vec<String>,
     /// Port to listen on, for programs on this machine

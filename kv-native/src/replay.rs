@@ -178,7 +178,7 @@ fn read_file(name: &str) -> Result<Option<Vec<u8>>, Exit> {
         File::open(name).and_then(|file| file.take(journal::BYTES_MAX + 1).read_to_end(&mut bytes));
     match read {
         Ok(_) if bytes.len() as u64 > journal::BYTES_MAX => Err(Exit::misuse(format!(
-            "{name} is larger than a journal can be ({} bytes); nothing was replayed",
+            "{name} exceeds the maximum journal size ({} bytes); nothing was replayed",
             journal::BYTES_MAX
         ))),
         Ok(_) => Ok(Some(bytes)),

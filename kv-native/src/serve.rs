@@ -211,7 +211,7 @@ impl NodeSetup {
         let advertise = match (&config.advertise, listening.first()) {
             (Some(address), _) => address.clone(),
             (None, Some(first)) => first.reachable(),
-            (None, None) => return Err(Exit::misuse("give at least one --listen HOST:PORT")),
+            (None, None) => return Err(Exit::misuse("specify at least one --listen HOST:PORT")),
         };
         if config.advertise.is_none() && listening.iter().any(Address::is_any) {
             info!(
@@ -277,7 +277,7 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
 
 fn entropy() -> Result<u64, Exit> {
     getrandom::u64()
-        .map_err(|error| Exit::failed(format!("the system provides no random numbers: {error}")))
+        .map_err(|error| Exit::failed(format!("cannot get random bytes from the OS: {error}")))
 }
 
 /// The HTTP servers, one for each address, with a common router.
@@ -301,7 +301,7 @@ impl Servers {
                 if let Err(error) =
                     axum::serve(listener, service).with_graceful_shutdown(closing).await
                 {
-                    error!("an HTTP server ended: {error}");
+                    error!("an HTTP server stopped: {error}");
                 }
             })
         };

@@ -446,10 +446,10 @@ async fn next_binary(
 fn reason_to_stop(reason: &str) -> Option<&'static str> {
     match reason {
         COPIED => Some(
-            "another process already uses this data folder or a copy of it. This node must not serve, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
+            "another process already uses this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
         ),
         OUTDATED => Some(
-            "this data folder is an old copy: other nodes have seen a newer one. This node must not serve, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
+            "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
         ),
         _ => None,
     }

@@ -77,7 +77,7 @@ fn every_key_is_restored_in_the_same_and_in_a_new_cluster() {
     assert_eq!(KEYS.map(|path| value(first, path)), saved);
 
     let folder = cluster.folder.path().join("backups/1");
-    let totals = "6 keys of eventual and 1,004 of strong";
+    let totals = "6 keys in eventual and 1,004 in strong";
     let message = format!("kv: saved {totals} in {}\n", folder.display());
     assert_eq!(kv(second, "backup", &folder), (Some(0), message));
 

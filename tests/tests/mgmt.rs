@@ -126,7 +126,7 @@ fn any_node_serves_keys_while_a_majority_is_running() {
         assert!(error.contains("A majority of the nodes must be running"), "{command}: {error}");
     }
     let error = refused("read -k alone", alive[0]);
-    assert!(error.contains("does not answer"), "{error}");
+    assert!(error.contains("is not responding"), "{error}");
 
     mgmt.server(&format!("restart -h {}", alive[0]));
     mgmt.server(&format!("restart -h {first_leader}"));
@@ -179,7 +179,7 @@ fn errors_say_what_to_do() {
         (format!("-r client -c read -h {nowhere} -k {long}"), "1 to 1024 bytes"),
         (format!("-r client -c read -h {nowhere} -k="), "1 to 1024 bytes"),
         (format!("-r client -c read -h {nowhere}"), "-c list shows which nodes are running"),
-        (format!("-r client -c write -h {nowhere} -k a -v b"), "does not answer"),
+        (format!("-r client -c write -h {nowhere} -k a -v b"), "is not responding"),
     ] {
         let error = mgmt.fails(&arguments);
         assert!(error.contains(expected), "{arguments}: {error}");

@@ -249,7 +249,7 @@ fn invalid_arguments_are_refused_with_an_error() {
         (&["replay", "AQECAwQF"], "format 1"),
         (&["replay", "no-such.link"], "no file has this name"),
         (&["replay", "/dev/null"], "kv: /dev/null: the link is damaged or incomplete"),
-        (&["replay", "/dev/zero"], "larger than a journal can be (67108864 bytes)"),
+        (&["replay", "/dev/zero"], "exceeds the maximum journal size (67108864 bytes)"),
     ];
     for (arguments, message) in cases {
         let (code, _, err) = run_kv(arguments);

@@ -48,7 +48,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
              sequence of events that rarely happens by chance, so handwritten scripts show\n\
              them.\n\n{bugs}\n\
              ## Injected Raft bugs\n\n\
-             Scripts notice each of these bugs, and random attacks on replicas find it. The attacks for rare\n\
+             Both scripts and random attacks on replicas detect each of these bugs. The attacks for rare\n\
              bugs use a profile that makes the necessary events more likely.\n\n{raft_bugs}",
             today()?,
             commit()?,

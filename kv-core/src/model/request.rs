@@ -261,7 +261,7 @@ pub struct Receipt {
 pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
     if !KEY_BYTES.contains(&key.len()) {
         return Err(RequestError::Invalid(format!(
-            "a key must have {} to {} bytes, not {}; nothing was changed",
+            "a key must be {} to {} bytes long, not {}; nothing was changed",
             KEY_BYTES.start(),
             KEY_BYTES.end(),
             key.len()

@@ -288,7 +288,7 @@ fn check_key(key: &[u8]) -> Result<(), RequestError> {
         return Ok(());
     }
     Err(RequestError::Invalid(format!(
-        "a key must have {} to {} bytes, not {}; nothing was changed",
+        "a key must be {} to {} bytes long, not {}; nothing was changed",
         KEY_BYTES.start(),
         KEY_BYTES.end(),
         key.len()

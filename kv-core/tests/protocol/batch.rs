@@ -46,7 +46,7 @@ fn a_batch_that_is_refused_changes_no_key() {
         ("{t}full", "concurrent values"),
         ("{t}a", "repeats a key"),
         ("other", "different partitions"),
-        ("", "a key must have"),
+        ("", "a key must be"),
     ] {
         let error = net.ask(0, batch(&[("{t}a", "v"), (second, "v")], &unseen)).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");

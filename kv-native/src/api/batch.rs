@@ -26,7 +26,7 @@ pub(super) fn parse<T: DeserializeOwned, W>(
     };
     let batch: Batch<T> = serde_json::from_slice(body).map_err(|error| {
         let example = r#"{"operations": [{"action": "put", "key": "foo", "value": "bar"}]}"#;
-        refused(format!("the body must be like {example}: {error}"))
+        refused(format!("the body must look like {example}: {error}"))
     })?;
     let one = |(number, operation)| {
         convert(operation).map_err(|message| refused(format!("operation {number}: {message}")))

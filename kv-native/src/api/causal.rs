@@ -42,7 +42,7 @@ pub(crate) fn register(api: Api) -> Api {
         summary: "Keys with their values, page by page, as one replica of each shard has them",
         query: &[
             ("prefix", "only keys with this prefix"),
-            ("after", "the field next of the previous page"),
+            ("after", "the previous page's `next` field"),
             ("limit", "the maximum number of records; a page may have fewer, or none"),
             ("timeout_ms", "how long to wait"),
         ],
@@ -53,7 +53,7 @@ pub(crate) fn register(api: Api) -> Api {
                 200,
                 "{\"records\": [{\"key\", \"value_base64\"}], \"next\"}; next is null at the end",
             ),
-            (503, "No replica of a shard answers"),
+            (503, "No replica of a shard answered"),
         ],
     };
     shards::register(store::register(api))
@@ -71,13 +71,13 @@ fn operation(method: Method, summary: &'static str) -> Operation {
             ("timeout_ms", "how long to wait for the writes in the context"),
             ("receipt", "1: the header KV-Receipt names the replica, the shard and the dot"),
         ],
-        headers: &[("KV-Context", "from the client's previous answer, whatever its key")],
+        headers: &[("KV-Context", "from the client's previous answer, for any key")],
         body: if method == Method::PUT { super::Body::Bytes } else { super::Body::None },
         answers: &[
             (200, "The value, or {\"dot\"} once the write is on one disk; with a new KV-Context"),
             (400, "The context or an option is invalid; nothing was changed"),
-            (404, "A read has found no value; with a new KV-Context"),
-            (503, "No replica answers, or it lacks writes in the context; nothing was changed"),
+            (404, "The read found no value; includes a new KV-Context"),
+            (503, "No replica answered, or it lacks writes in the context; nothing was changed"),
             (504, "It is unknown whether the write took effect"),
         ],
         method,
@@ -131,7 +131,7 @@ async fn scan(app: App, uri: Uri) -> Result<Json<Value>, Failure> {
         Options::of(&uri, &["prefix", "after", "limit", "timeout_ms"])?;
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
     let start = start.ok_or_else(|| {
-        let message = "after must be the field next of the previous page";
+        let message = "after must be the previous page's `next` field";
         Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
     })?;
     let scan = CausalScan { prefix, start, limit: limit.unwrap_or(LIMIT), values: true };

@@ -21,7 +21,7 @@ pub(crate) fn register(api: Api) -> Api {
             "The number of replicas has changed, but data is still being copied; repeat the request to wait until this is done",
         ),
         (400, "An unknown name or a value out of range; nothing was changed"),
-        (503, "Too few nodes answer; nothing was changed"),
+        (503, "Too few nodes answered; nothing was changed"),
     ];
     let none = super::Body::None;
     let some = super::Body::Settings;

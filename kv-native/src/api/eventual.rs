@@ -60,7 +60,7 @@ pub(crate) fn register(api: Api) -> Api {
 
 /// Refuses an empty key, whatever the method.
 pub(crate) async fn empty_key() -> Failure {
-    let message = "a key must have 1 to 1024 bytes, and this one is empty. To list keys, use GET /v1/strong/keys or GET /v1/eventual/keys";
+    let message = "a key must be 1 to 1024 bytes long, but this one is empty. To list keys, use GET /v1/strong/keys or GET /v1/eventual/keys";
     Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
 }
 
@@ -75,13 +75,13 @@ fn operation(method: Method, summary: &'static str) -> Operation {
             "Concurrent writes left several values: {\"siblings\": [{\"value_base64\", \"dot\", \"stamp_ms\", \"ttl_ms\"}]}; write with this KV-Context to replace them all",
         ),
         (404, "The key has no value, or the keyspace does not exist"),
-        (503, "Too few nodes answer"),
+        (503, "Too few nodes answered"),
     ];
     const WRITTEN: &[(u16, &str)] = &[
         (200, "A write quorum has it on disk: {\"dot\", \"siblings\"}"),
         (400, "An option or header is not supported; nothing was changed"),
         (413, "The value is larger than value_bytes_max"),
-        (503, "Too few nodes answer, or the node is busy; nothing was changed"),
+        (503, "Too few nodes answered, or the node is busy; nothing was changed"),
         (504, "It is unknown whether the write took effect; read the key before you retry"),
         (507, "A disk is full; nothing was acknowledged"),
     ];
@@ -243,7 +243,7 @@ fn check_keyspace(keyspace: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let message = format!(
-        "no keyspace {keyspace:?} has this path; the keyspaces are causal, {KEYSPACE} and strong"
+        "this path does not exist for keyspace {keyspace:?}; the keyspaces are causal, {KEYSPACE} and strong"
     );
     Err(Failure::new(Style::Error, StatusCode::NOT_FOUND, message))
 }

@@ -52,7 +52,7 @@ pub(crate) fn register(api: Api) -> Api {
                 (200, "{\"key\": …, \"value\": …}: a write quorum has it on disk"),
                 (413, "The value is larger than value_bytes_max"),
                 (422, "The body is not a JSON object with a value"),
-                (503, "Too few nodes answer; nothing was changed"),
+                (503, "Too few nodes answered; nothing was changed"),
                 (504, "It is unknown whether the value was stored"),
             ],
         },

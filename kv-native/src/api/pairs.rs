@@ -230,7 +230,7 @@ pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
             _ => return Err(eventual::unsupported_option(&name, "key, encoding")),
         }
     }
-    let key = key.ok_or_else(|| invalid("name the key, as in /locate?key=foo".into()))?;
+    let key = key.ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
     let key = Element::new(&encoding, key);
     key.fault().map_or(Ok(key), |fault| Err(invalid(fault)))
 }

@@ -151,7 +151,7 @@ fn address_of(body: &[u8]) -> Result<String, Failure> {
     let field = "peer_url";
     let body: Value = serde_json::from_slice(body).map_err(|error| {
         let message =
-            format!("the body must be like {{\"peer_url\": \"http://HOST:PORT\"}}: {error}");
+            format!("the body must look like {{\"peer_url\": \"http://HOST:PORT\"}}: {error}");
         Failure::malformed("json_invalid", field, &message)
     })?;
     let Some(url) = body.get(field) else {

@@ -110,7 +110,7 @@ fn command_of(layout: &Layout, uri: &Uri) -> Result<ClusterCommand, Failure> {
             Ok(ClusterCommand::RemoveMember { node, force: false })
         }
         _ => {
-            let message = "give either add=HOST:PORT or remove=NAME".to_owned();
+            let message = "specify either add=HOST:PORT or remove=NAME".to_owned();
             Err(failure(StatusCode::BAD_REQUEST, message))
         }
     }

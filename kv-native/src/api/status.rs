@@ -56,7 +56,7 @@ pub(crate) fn register(api: Api) -> Api {
         .on(
             get(
                 "/health",
-                "Whether this node is a member of a cluster; /ready tells whether requests can succeed",
+                "Whether this node is a member of a cluster; /ready reports whether requests can succeed",
                 &[
                     (200, "The node is a member of a cluster"),
                     (503, "The node is not a member, or it is stopping"),

@@ -30,7 +30,7 @@ impl Password {
             return Ok(Self(password));
         }
         Err(format!(
-            "a password must have {} to {} characters; nothing was changed",
+            "a password must be {} to {} characters long; nothing was changed",
             CHARACTERS.start(),
             CHARACTERS.end()
         ))

@@ -30,7 +30,7 @@ impl Lifetime {
         let lifetime = Duration::from_secs(seconds);
         match lifetime.is_zero() || lifetime > Self::MAX {
             true => {
-                Err("a token can be valid for one second to ten years; no token was created".into())
+                Err("a token must last from one second to ten years; no token was created".into())
             }
             false => Ok(Self(lifetime)),
         }

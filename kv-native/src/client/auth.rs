@@ -112,7 +112,7 @@ fn grants(read: &[String], write: &[String]) -> Result<Vec<Value>, Exit> {
     let grant = |given: &String| {
         let (keyspace, prefix) = given.split_once('/').ok_or_else(|| {
             Exit::misuse(format!(
-                "{given:?} is not of the form KEYSPACE/PREFIX; for example, strong/app/ means the keys of strong that begin with app/"
+                "{given:?} is not of the form KEYSPACE/PREFIX; for example, strong/app/ means the keys in strong that begin with app/"
             ))
         })?;
         let (reads, writes) = (read.contains(given), write.contains(given));

@@ -100,8 +100,8 @@ impl Manifest {
         let noun = if self.eventual.keys == 1 { "key" } else { "keys" };
         let causal = self.causal.as_ref().filter(|file| file.keys > 0);
         let causal =
-            causal.map(|file| format!(", {} of causal", HumanCount(file.keys))).unwrap_or_default();
-        format!("{eventual} {noun} of eventual{causal} and {strong} of strong")
+            causal.map(|file| format!(", {} in causal", HumanCount(file.keys))).unwrap_or_default();
+        format!("{eventual} {noun} in eventual{causal} and {strong} in strong")
     }
 }
 
@@ -289,7 +289,7 @@ mod tests {
             Record::Eventual { key: "a%FF".into(), values_base64, ttl_ms: None }
         );
         let (folder, manifest) = saved();
-        assert_eq!(manifest.totals(), "1 key of eventual and 2 of strong");
+        assert_eq!(manifest.totals(), "1 key in eventual and 2 in strong");
         let strong = fs::read_to_string(file_of(folder.path(), "strong")).unwrap();
         assert_eq!(strong.lines().collect::<Vec<_>>(), STRONG);
         assert_eq!(Manifest::read(folder.path()).unwrap(), manifest);

@@ -178,7 +178,7 @@ fn losses(member: &Value) -> String {
             "kv: other reachable members store the same keys as {name}; only writes that no other member has confirmed will be lost"
         ),
         (partitions, shards) => format!(
-            "kv: without {name}, {partitions} partitions of the keyspace eventual have no reachable replica and {shards} shards of strong or causal have too few replicas; their keys will be lost"
+            "kv: without {name}, {partitions} partitions of the eventual keyspace have no reachable replica and {shards} shards of strong or causal have too few replicas; their keys will be lost"
         ),
     }
 }

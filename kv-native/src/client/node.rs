@@ -149,7 +149,7 @@ impl Node {
             ));
         }
         Exit::failed(format!(
-            "{} does not answer: {error}. Check that a node is running there, or choose another node with --addr HOST:PORT",
+            "{} is not responding: {error}. Check that a node is running there, or choose another node with --addr HOST:PORT",
             self.address
         ))
     }

@@ -85,12 +85,12 @@ impl AccessArgs {
             Some((Reach::Private, _)) if documented => (
                 Reach::Private,
                 Some(
-                    "no cluster secret: every machine in the private network can read and change everything, and take control of the cluster; start all nodes with --secret-file",
+                    "no cluster secret: every machine on the private network can read and change everything, and take control of the cluster; start all nodes with --secret-file",
                 ),
             ),
             Some((_, address)) => {
                 return Err(Misuse(format!(
-                    "{address} is on another machine, and nodes on several machines need a common secret; create one with kv secret FILE, copy it to all machines, and start each node with --secret-file FILE (or with --insecure, if you trust everyone in the network)"
+                    "{address} is on another machine, and nodes on several machines need a shared secret; create one with kv secret FILE, copy it to all machines, and start each node with --secret-file FILE (or with --insecure, if you trust everyone on the network)"
                 )));
             }
         };

@@ -21,7 +21,7 @@ pub struct CausalArgs {
 /// How the causal API writes lists and the numbers of shards.
 #[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ShardFormat {
-    /// As strings, with commas
+    /// As comma-separated strings
     #[default]
     Text,
     /// As arrays and numbers

@@ -154,7 +154,7 @@ impl RequestBody {
 
 fn stalled(most: Duration) -> Status {
     Status::deadline_exceeded(format!(
-        "no more of the body has arrived for {most:?} (--idle-timeout); nothing was changed. Send the request again"
+        "the request body has stalled for {most:?} (--idle-timeout); nothing was changed. Send the request again"
     ))
 }
 

@@ -320,7 +320,7 @@ impl fmt::Display for FolderError {
             ),
             Self::NoData(path) => write!(
                 f,
-                "{} is not a data folder: it contains no files of a node; name the folder that kv node uses (--data)",
+                "{} is not a data folder: it contains no node files; specify the folder that kv node uses (--data)",
                 path.display()
             ),
             Self::Unusable { path, error } => write!(

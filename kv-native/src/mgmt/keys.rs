@@ -28,7 +28,7 @@ pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
         ("read", None) => store.read_all(),
         (_, None) => Err(missing("-k", "the key")),
         (_, Some(key)) if !KEY_BYTES.contains(&key.len()) => Err(Exit::failed(format!(
-            "a key must have {} to {} bytes, and this one has {}; choose another key with -k",
+            "a key must be {} to {} bytes long, not {}; choose another key with -k",
             KEY_BYTES.start(),
             KEY_BYTES.end(),
             key.len()
@@ -125,7 +125,7 @@ impl Store {
                 _ => "; it is unknown whether the key was changed, so read it before you try again",
             };
             Exit::failed(format!(
-                "{} does not answer: {error}{outcome}; kv mgmt -r server -c list shows which nodes are running",
+                "{} is not responding: {error}{outcome}; kv mgmt -r server -c list shows which nodes are running",
                 self.host
             ))
         })

@@ -58,7 +58,7 @@ impl Proxy {
 
 /// The placement as long as no server has said where keys are, with the failure of one of them.
 fn unknown(failure: &Failure) -> Placement {
-    let message = format!("the proxy does not know yet where keys are: {}", failure.message());
+    let message = format!("the proxy does not yet know where keys are: {}", failure.message());
     Placement::Unknown(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message))
 }
 
@@ -67,7 +67,7 @@ fn log_change(before: &Placement, after: &Placement) {
         (_, Placement::Unknown(_)) | (Placement::Cluster(_), Placement::Cluster(_)) => {}
         (_, Placement::Cluster(_)) => info!("the servers are members of a cluster"),
         (_, Placement::Separate(_)) => {
-            info!("the servers form no cluster, so each stores its own share of the keys");
+            info!("the servers are standalone, so each stores its own share of the keys");
         }
     }
 }

@@ -70,7 +70,7 @@ impl Server {
         match self.is_silent.load(Ordering::Relaxed) {
             false => Ok(()),
             true => {
-                Err(self.unavailable("does not answer; nothing was changed. Try again shortly"))
+                Err(self.unavailable("is not responding; nothing was changed. Try again shortly"))
             }
         }
     }
@@ -78,7 +78,7 @@ impl Server {
     /// The server has not answered in time, but it may be only slow.
     pub(super) fn late(&self) -> Failure {
         self.is_failing.store(true, Ordering::Relaxed);
-        self.unavailable("does not answer; nothing was changed. Check that a node is running there")
+        self.unavailable("is not responding; nothing was changed. Check that its node is running")
     }
 
     fn answered(&self, took: Option<Duration>) {
@@ -147,7 +147,7 @@ impl Answer {
         let message = match body["error"].as_str() {
             Some(message) => message.to_owned(),
             None => format!(
-                "{} does not answer like a kv node ({}); check its address",
+                "{} does not appear to be a kv node ({}); check its address",
                 server.address, self.status
             ),
         };

@@ -126,7 +126,7 @@ impl Security {
         };
         let stream = start.into_stream(config).await.inspect_err(|error| {
             if is_node && tls_error(error).is_some() {
-                let reason = "a node uses another cluster secret; start all nodes with the same --secret-file";
+                let reason = "a node uses a different cluster secret; start all nodes with the same --secret-file";
                 self.audit_log.refused(from.ip(), reason);
             }
         })?;

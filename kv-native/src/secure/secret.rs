@@ -204,7 +204,7 @@ fn parse_secrets(text: &str) -> Result<Vec<&str>, String> {
 fn new_secret() -> Result<String, String> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes)
-        .map_err(|error| format!("the system provides no random numbers: {error}"))?;
+        .map_err(|error| format!("cannot get random bytes from the OS: {error}"))?;
     Ok(URL_SAFE_NO_PAD.encode(bytes) + "\n")
 }
 

@@ -174,7 +174,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
 fn authentication_error(address: &str, error: &io::Error) -> DialError {
     let reason = match tls_error(error) {
         Some(rustls::Error::InvalidCertificate(_) | rustls::Error::AlertReceived(_)) => {
-            "has another cluster secret, or none; start both nodes with the same --secret-file"
+            "has a different cluster secret, or none; start both nodes with the same --secret-file"
         }
         Some(rustls::Error::InvalidMessage(_)) => {
             "answers without TLS; if it is a kv node, start it with the same --secret-file"

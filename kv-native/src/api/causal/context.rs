@@ -48,7 +48,7 @@ pub(super) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, RequestErr
 
 pub(super) fn invalid(problem: &str) -> RequestError {
     RequestError::Invalid(format!(
-        "the causal context {problem}; nothing was changed. Send it exactly as this cluster returned it, or begin again without one"
+        "the causal context {problem}; nothing was changed. Send it exactly as this cluster returned it, or start over without one"
     ))
 }
 

@@ -44,7 +44,7 @@ pub(super) fn register(mut api: Api) -> Api {
     const ANSWERS: &[(u16, &str)] = &[
         (200, "{\"message\"}, with the requested field; 201 for an address added to the view"),
         (400, "A field is missing or invalid, or the view lacks the nodes; nothing was changed"),
-        (404, "The shard or address does not exist, or an added address already does"),
+        (404, "The shard or address does not exist, or the address to add already exists"),
     ];
     const VIEW: &str = "/key-value-store-view";
     let get = |path, summary| Operation::plain(Method::GET, path, summary, Body::None, ANSWERS);
@@ -242,7 +242,7 @@ impl Call {
     async fn change(&self, request: CausalRequest) -> Result<(), Failure> {
         let request = Request::Causal { request, timeout: Some(WAIT) };
         if self.app.handle.request_logged(request).await.map_err(failure)? == Reply::InProgress {
-            let problem = "the shards have changed, but keys are still being copied. Repeat the request to wait for the end, and start the nodes that are down";
+            let problem = "the shards have changed, but keys are still being copied. Repeat the request to wait until this is done, and start the nodes that are down";
             return Err(Failure::new(Style::Error, StatusCode::GATEWAY_TIMEOUT, problem));
         }
         Ok(())
@@ -263,6 +263,6 @@ fn not_found(problem: &str) -> Failure {
 }
 
 fn no_shards() -> Failure {
-    let problem = "the cluster has no shards yet; nothing was changed. Start most of its nodes, and try again";
+    let problem = "the cluster has no shards yet; nothing was changed. Start a majority of its nodes, and try again";
     Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, problem)
 }

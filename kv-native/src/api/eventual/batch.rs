@@ -36,7 +36,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (409, "A key would have too many concurrent values; nothing was changed"),
             (413, "The values together are larger than value_bytes_max"),
-            (503, "Too few nodes answer, or the node is busy; nothing was changed"),
+            (503, "Too few nodes answered, or the node is busy; nothing was changed"),
             (504, "It is unknown whether the batch took effect; read the keys before you retry"),
             (507, "A disk is full; nothing was acknowledged"),
         ],

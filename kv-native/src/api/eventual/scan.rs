@@ -21,7 +21,7 @@ const LIMIT: u32 = 1_000;
 
 const OPTIONS: &[(&str, &str)] = &[
     ("prefix", "only keys with this prefix"),
-    ("after", "continue after this key: the field next of the previous page"),
+    ("after", "continue after this key: the previous page's `next` field"),
     ("limit", "the maximum number of records, up to 10000; 1000 if omitted. A page may have fewer"),
     ("values", "false: only keys"),
     ("local", "true: only what this node stores itself"),
@@ -45,7 +45,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (400, "An option is not supported"),
             (404, "The keyspace does not exist"),
-            (503, "Too few nodes answer, or the node is busy"),
+            (503, "Too few nodes answered, or the node is busy"),
         ],
     };
     api.on(operation, scan)

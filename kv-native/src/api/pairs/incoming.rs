@@ -171,7 +171,7 @@ impl<T: DeserializeOwned> List<T> {
             self.text.extend_from_slice(&part[start..]);
         }
         if self.text.len() > ELEMENT_BYTES_MAX {
-            let message = format!("element {} is larger than any value can be", self.count + 1);
+            let message = format!("element {} exceeds the maximum value size", self.count + 1);
             return Err(Refusal { status: StatusCode::PAYLOAD_TOO_LARGE, message });
         }
         Ok(())

@@ -92,9 +92,9 @@ fn register_without_body(api: Api) -> Api {
     let list = Operation::plain(
         Method::GET,
         "/fetch",
-        "All pairs of the keyspace eventual",
+        "All pairs in the eventual keyspace",
         RequestBody::None,
-        &[(200, "[{\"key\", \"value\"}]"), (503, "Too few nodes answer")],
+        &[(200, "[{\"key\", \"value\"}]"), (503, "Too few nodes answered")],
     );
     let find = Operation {
         method: Method::GET,

@@ -28,7 +28,7 @@ pub(super) fn refuse(headers: &HeaderMap, known: &[&str]) -> Result<(), Failure>
         return Ok(());
     };
     let advice = match (*name, known.is_empty()) {
-        (CONTEXT, _) => "The keyspace strong has no contexts; use If-Match".to_owned(),
+        (CONTEXT, _) => "The strong keyspace has no contexts; use If-Match".to_owned(),
         (_, true) => "Send the request without it".to_owned(),
         (_, false) => format!("Supported headers: {}", known.join(", ")),
     };

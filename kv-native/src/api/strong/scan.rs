@@ -29,7 +29,7 @@ pub(super) fn register(api: Api) -> Api {
         summary: "Keys with their values, page by page, ordered by shard and then by key",
         query: &[
             ("prefix", "only keys with this prefix"),
-            ("after", "continue after this key: the field next of the previous page"),
+            ("after", "continue after this key: the previous page's `next` field"),
             (
                 "limit",
                 "the maximum number of records, up to 10000; 1000 if omitted. A page may have fewer",
