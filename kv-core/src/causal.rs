@@ -9,8 +9,8 @@
 //! - A replica that is far behind, or begins a new generation, copies its partitions ([`copy`]).
 //! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
 //!
-//! Shards change through the metadata group ([`changes`]). Until somebody uses the keyspace, it has no shards,
-//! no timers and no messages.
+//! Contexts drop what every replica has ([`stable`]). Shards change through the metadata group ([`changes`]).
+//! Until somebody uses the keyspace, it has no shards, no timers and no messages.
 //!
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
 //! Settle for Eventual" (2011). Left out: removing tombstones.
@@ -20,6 +20,7 @@ mod changes;
 mod copy;
 mod routing;
 mod serve;
+mod stable;
 mod state;
 pub mod stored;
 
@@ -109,6 +110,7 @@ pub struct Causal {
     asked: NodeId,
     /// The members from which this node is copying.
     copies: Map<NodeId, copy::Copying>,
+    stability: stable::Stability,
     last_token: Token,
     replay_window: ReplayWindow,
     timers: TimerTable<2>,
@@ -156,6 +158,7 @@ impl Causal {
             CausalMessage::Answer { token, result } => self.on_answer(env, from, token, result),
             CausalMessage::Updates(updates) => self.on_updates(env, updates),
             CausalMessage::Have(generation, seen) if Some(generation) == current => {
+                self.stability.note_durable(from, seen.at(self.span().start));
                 self.on_have(env, from, *seen);
             }
             CausalMessage::Behind => self.copy_from(env, from),
@@ -167,8 +170,11 @@ impl Causal {
             CausalMessage::Page { token, updates, next, seen } => {
                 self.on_page(env, (from, token), &updates, next, *seen);
             }
-            // The sender asks again, and by then both may be in the same generation.
-            CausalMessage::Have(..) | CausalMessage::Copy { .. } => {}
+            CausalMessage::Stable(generation, writes) if Some(generation) == current => {
+                self.stability.note_stable(&writes);
+            }
+            // The sender tries again, and by then both may be in the same generation.
+            CausalMessage::Have(..) | CausalMessage::Copy { .. } | CausalMessage::Stable(..) => {}
         }
     }
 
@@ -201,6 +207,7 @@ impl Causal {
         self.continue_copies(env);
         self.apply_held(env);
         self.ask_for_missing(env);
+        self.advance_stability(env);
         self.expire(env);
         self.resume(env);
         self.answer_changes(env);

@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 pub use founding::Promise;
 
 use crate::collections::{self, Map, Set};
-use crate::io::Founding;
+use crate::io::Boot;
 use crate::model::auth::AuthChange;
 use crate::model::error::RequestError;
 use crate::model::id::{
@@ -35,6 +35,7 @@ use crate::model::message::raft::Membership;
 use crate::model::message::{ClusterCommand, Hello, Message};
 use crate::model::request::Reply;
 use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::sharding::ContextKey;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
@@ -61,6 +62,8 @@ pub struct Cluster {
     partitions: u16,
     /// The number of shards of the cluster that this node would found.
     shards: u32,
+    /// The key with which that cluster would sign causal contexts.
+    context_key: ContextKey,
     /// Whether this node holds keys that it would lose by joining another cluster.
     holds_keys: bool,
     layout: Option<Layout>,
@@ -135,14 +138,8 @@ pub struct Adoption {
 impl Cluster {
     /// Creates the machine of a node that has just been opened, with the layout found in its data folder.
     #[must_use]
-    pub fn new(
-        now: Now,
-        me: Hello,
-        (partitions, shards): (u16, u32),
-        (founding, entropy): (&Founding, u64),
-        layout: Option<Layout>,
-    ) -> Self {
-        let partitions = layout.as_ref().map_or(partitions, |layout| layout.ring.partitions());
+    pub fn new(now: Now, me: Hello, boot: &Boot, entropy: u64, layout: Option<Layout>) -> Self {
+        let partitions = layout.as_ref().map_or(boot.partitions, |layout| layout.ring.partitions());
         let member =
             layout.as_ref().is_some_and(|layout| layout.is_member(me.node, me.incarnation));
         let mut timers = TimerTable::default();
@@ -150,12 +147,13 @@ impl Cluster {
         Self {
             me,
             partitions,
-            shards,
+            shards: boot.shards,
+            context_key: boot.context_key.clone(),
             holds_keys: false,
             layout,
             member,
             layout_at: LogPosition::START,
-            joining: joining::Joining::new(now.mono, founding, entropy),
+            joining: joining::Joining::new(now.mono, &boot.founding, entropy),
             linked: Map::new(),
             pending: Map::new(),
             done: None,

@@ -134,6 +134,8 @@ pub enum Bug {
     OtherShardAwaited,
     /// Causal: of two concurrent writes, the one that arrives later wins.
     ArbitrationByArrival,
+    /// Causal: contexts drop a write as soon as the replicas that can be reached have it.
+    StableWithoutAllReplicas,
 }
 
 impl Bug {
@@ -205,11 +207,12 @@ impl Bug {
     ];
 
     /// The bugs in the `causal` keyspace.
-    pub const CAUSAL: [Self; 4] = [
+    pub const CAUSAL: [Self; 5] = [
         Self::ContextResetOnViewChange,
         Self::ClocksComparedForEquality,
         Self::OtherShardAwaited,
         Self::ArbitrationByArrival,
+        Self::StableWithoutAllReplicas,
     ];
 }
 

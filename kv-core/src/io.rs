@@ -18,6 +18,7 @@ use crate::model::id::{JobId, LogPosition, RequestId};
 use crate::model::message::{Envelope, Hello, Lane};
 use crate::model::request::{Reply, Request};
 use crate::model::ring::Placement;
+use crate::model::ring::sharding::ContextKey;
 use crate::storage::disk::DiskError;
 use crate::storage::{Job, JobResult, StoreOptions};
 
@@ -30,6 +31,9 @@ pub struct Boot {
     pub address: String,
     /// The seed for all randomness of the node, drawn by the shell.
     pub entropy: u64,
+    /// The key that signs causal contexts, also drawn by the shell, because ids give away `entropy`. It counts
+    /// only if this node founds a cluster.
+    pub context_key: ContextKey,
     /// The number of partitions, a power of two. It counts only if this node founds a cluster.
     pub partitions: u16,
     /// The number of shards of the strong keyspace, at least 1. It counts only if this node founds a

@@ -255,10 +255,21 @@ fn status_text(status: &Value, members: &Value) -> String {
     for group in status["groups"].as_array().map(Vec::as_slice).unwrap_or_default() {
         summary.push_str(&group_text(group));
     }
+    summary.push_str(&causal_text(&status["causal"]));
     summary.push_str(&repairs_text(&status["repairs"]));
     summary.push_str(&storage_text(storage));
     summary.push('\n');
     summary + &members_text(members)
+}
+
+/// A line for each shard of the causal keyspace.
+fn causal_text(causal: &Value) -> String {
+    let note = if causal["settled"] == true { "" } else { "; not settled yet" };
+    let line = |(number, replicas): (usize, &Value)| {
+        let names: Vec<_> = replicas.as_array().into_iter().flatten().map(text).collect();
+        format!("causal   shard {number} on {}{note}\n", names.join(", "))
+    };
+    causal["shards"].as_array().into_iter().flatten().enumerate().map(line).collect()
 }
 
 /// The members and their state, as seen by the node that was asked, and a warning if there is one.

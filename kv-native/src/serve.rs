@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::Router;
 use kv_core::io::Boot;
+use kv_core::model::auth::Hidden;
 use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
@@ -107,11 +108,12 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     let (security, audit_log) = load_security(&config.access)?;
     let mut disk = FileDisk::open(&setup.data).map_err(|error| Exit::failed(error.to_string()))?;
     let clock = Clock::new();
-    let process = (clock.now().wall.0, entropy()?);
+    let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = Boot {
         name: setup.name.clone(),
         address: setup.advertise.to_string(),
-        entropy: entropy()?,
+        entropy: u64::from_le_bytes(random()?),
+        context_key: Hidden(random()?),
         partitions: config.partitions,
         shards: config.shards,
         founding: config.founding.clone(),
@@ -275,8 +277,10 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
     Ok(listeners)
 }
 
-fn entropy() -> Result<u64, Exit> {
-    getrandom::u64()
+fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {
+    let mut bytes = [0; BYTES];
+    getrandom::fill(&mut bytes)
+        .map(|()| bytes)
         .map_err(|error| Exit::failed(format!("cannot get random bytes from the OS: {error}")))
 }
 

@@ -56,7 +56,11 @@ fn links_without_the_cluster_secret_are_refused() {
     let other = new_secret(folder.path(), "other.secret").display().to_string();
     for (name, arguments, expected_error) in [
         ("none", vec!["--join", &through], "refuses links without the cluster secret"),
-        ("other", vec!["--join", &through, "--secret-file", &other], "has a different cluster secret"),
+        (
+            "other",
+            vec!["--join", &through, "--secret-file", &other],
+            "has a different cluster secret",
+        ),
     ] {
         let mut outsider = NodeProcess::new(folder.path(), name, &arguments);
         outsider.start();

@@ -47,6 +47,12 @@ impl World {
         self.clients.causal.get(&client).map(|client| client.seen.clone()).unwrap_or_default()
     }
 
+    /// The number of entries in a client's context.
+    #[must_use]
+    pub fn context_entries(&self, client: u16) -> usize {
+        self.clients.causal.get(&client).map_or(0, |client| client.context.writes.latest().count())
+    }
+
     /// Notes that the cluster loses what is on a node's disk, or a part of it.
     pub(crate) fn note_disk_loss(&mut self, node: u16) {
         if self.clients.uses_causal {
@@ -62,12 +68,19 @@ impl World {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CausalClient {
     pub(crate) context: CausalContext,
+    /// The number of the last operation that was sent with this context.
+    pub(crate) sent_with: Option<u64>,
     seen: Vec<(Bytes, Option<Bytes>)>,
 }
 
 impl CausalClient {
-    pub(crate) fn learn(&mut self, key: &Bytes, reply: &CausalReply) {
-        self.context.merge(&reply.context);
+    pub(crate) fn learn(&mut self, record: &OperationRecord, reply: &CausalReply) {
+        // Like a real client, it keeps only the latest context, unless its operations have overlapped.
+        match self.sent_with.take() == Some(record.number) {
+            true => self.context.clone_from(&reply.context),
+            false => self.context.merge(&reply.context),
+        }
+        let key = record.operation.key();
         if let Some(version) = &reply.version {
             self.seen.retain(|(other, _)| other != key);
             self.seen.push((key.clone(), version.value.clone()));

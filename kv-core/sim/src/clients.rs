@@ -176,7 +176,7 @@ impl Clients {
             self.contexts.insert(client, (key, context.clone()));
         }
         if let (Ok(Reply::Causal(reply)), Some(client)) = (&outcome, record.client) {
-            self.causal.entry(client).or_default().learn(record.operation.key(), reply);
+            self.causal.entry(client).or_default().learn(record, reply);
         }
         record.outcome = Some((now, outcome));
     }

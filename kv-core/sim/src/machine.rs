@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::Placement;
+use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
 use kv_core::node::Node;
 use kv_core::rng::Rng;
@@ -94,6 +95,7 @@ impl Machine {
             name: self.name.clone(),
             address: format!("{}:7000", self.name),
             entropy: self.entropy.any(),
+            context_key: ContextKey::default(),
             partitions: config.partitions,
             shards: config.shards,
             founding: Founding::Listed { nodes },

@@ -3,6 +3,7 @@
 
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::ring::Placement;
+use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Mono, Now};
 use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
@@ -118,6 +119,7 @@ fn single_node(inputs: u64, limit: u64, unrecorded: Option<u64>) -> Recorder {
         name: "n1".into(),
         address: "n1:7000".into(),
         entropy: 7,
+        context_key: ContextKey::default(),
         partitions: 8,
         shards: 1,
         founding: Founding::Alone,

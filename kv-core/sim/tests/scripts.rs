@@ -27,6 +27,7 @@
 //! | `fill n1 free=100`, `exhaust n1`, `free n1`, `slow n1 200ms`, `failsync n1` | faults of disks |
 //! | `set n1 NAME=VALUE …` | changes settings through n1 |
 //! | `key KEY` | prints what each node stores under a key |
+//! | `context CLIENT` | prints the number of entries in a client's causal context |
 //! | `members`, `settings NAME` | prints how each node sees the others, and its value of a setting |
 //! | `events` | prints the events since the last call |
 

@@ -102,7 +102,7 @@ impl Causal {
         {
             self.asked = peer;
             let have = CausalMessage::Have(actor.generation, Box::new(self.state.seen.clone()));
-            send(env.out, peer, LogPosition::START, have);
+            send(env.out, peer, self.state_at, have);
         }
     }
 

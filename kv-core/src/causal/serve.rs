@@ -41,7 +41,7 @@ impl Causal {
         if is_injected(Bug::ContextResetOnViewChange) && context.writes.latest().any(is_old) {
             context = CausalContext::default();
         }
-        context.writes.raise(env.layout.causal.settled);
+        self.stability.shorten(&mut context, &env.layout.causal);
         if !self.state.seen.at(partition).includes(&context.writes, partition) {
             return Ok(None);
         }
@@ -61,6 +61,7 @@ impl Causal {
         };
         if let Some(version) = &version {
             context.merge(&version.context);
+            self.stability.shorten(&mut context, &env.layout.causal);
         }
         let shard = env.layout.causal.shard_at(partition) as u32;
         let reply = CausalReply { version, context, existed, shard, replica: self.me };

@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::stable::Stability;
 use super::stored::{self, STATE};
 use super::{Causal, Env, TURN_TIMER, copy};
 use crate::codec;
@@ -86,6 +87,7 @@ impl Causal {
         self.backlogs.clear();
         self.unsent.clear();
         self.copies.clear();
+        self.stability = Stability::default();
     }
 
     /// Makes sure that the state has been read, and belongs to this admission. Returns whether it does.

@@ -86,7 +86,7 @@ impl Cluster {
                 placement: self.me.placement.clone(),
             };
             let cluster = ClusterId(entropy.max(1));
-            let layout = change::found(
+            let mut layout = change::found(
                 cluster,
                 self.me.node,
                 member,
@@ -94,6 +94,7 @@ impl Cluster {
                 replicas,
                 self.shards,
             );
+            layout.causal.context_key = self.context_key.clone();
             out.event(EventKind::Founded(cluster));
             return Some(Adoption { layout, switched: true });
         }

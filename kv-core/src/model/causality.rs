@@ -48,9 +48,9 @@ impl Version {
 /// What a client has seen, of all keys. The client sends it with each request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CausalContext {
-    /// The writes.
+    /// The writes, except for those that all their replicas are known to have.
     pub writes: Vector,
-    /// The latest stamp among them.
+    /// The latest stamp that the client has seen.
     pub stamp: Stamp,
 }
 
@@ -162,6 +162,11 @@ impl Vector {
             self.floor = floor;
             self.counters.retain(|actor, _| floor <= actor.generation);
         }
+    }
+
+    /// Drops the entries of the actors whose writes are all in another set.
+    pub fn drop_covered_by(&mut self, other: &Self) {
+        self.counters.retain(|actor, &counter| !other.covers(CausalDot { actor, counter }));
     }
 
     /// Adds all writes of another set.

@@ -133,20 +133,19 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     }
     let hello = Hello {
         node: me,
-        name: boot.name,
-        address: boot.address,
+        name: boot.name.clone(),
+        address: boot.address.clone(),
         incarnation,
         boot: count,
         cluster: layout.as_ref().map(|layout| layout.cluster),
-        placement: boot.placement,
+        placement: boot.placement.clone(),
     };
     let default = Settings::default().get(Setting::Replicas);
     let replicas = layout.as_ref().map_or(default, |layout| layout.replicas);
     let settings = document.values(replicas);
-    let sizes = (boot.partitions, boot.shards);
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
-        cluster: Cluster::new(now, hello, sizes, (&boot.founding, rng.any()), layout),
+        cluster: Cluster::new(now, hello, &boot, rng.any(), layout),
         eventual: Eventual::new(me, incarnation, count, leases, clocks),
         strong: Strong::new(me, count, now.mono),
         causal: Causal::new(me, count),

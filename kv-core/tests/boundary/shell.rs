@@ -9,6 +9,7 @@ use kv_core::model::event::EventKind;
 use kv_core::model::id::{LogPosition, RequestId};
 use kv_core::model::request::{Basis, QuorumOptions, Record, Reply, Request, ScanRequest};
 use kv_core::model::ring::Placement;
+use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Mono, Now, Wall};
 use kv_core::model::version::Dot;
 use kv_core::node::Node;
@@ -136,6 +137,7 @@ fn open(entropy: u64, now: Now, disk: &mut MemoryDisk) -> Node {
         name: "n1".into(),
         address: "127.0.0.1:1".into(),
         entropy,
+        context_key: ContextKey::default(),
         partitions: 8,
         shards: 1,
         founding: Founding::Alone,

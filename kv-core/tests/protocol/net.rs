@@ -12,6 +12,7 @@ use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Layout;
+use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Mono, Now, Wall};
 use kv_core::model::version::Object;
 use kv_core::node::Node;
@@ -99,6 +100,7 @@ impl Net {
             name: name(index),
             address: format!("host:{index}"),
             entropy: entropy * 1_000 + index as u64,
+            context_key: ContextKey::default(),
             partitions: 8,
             shards: 1,
             founding,

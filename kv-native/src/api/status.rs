@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
+use kv_core::collections::Set;
 use kv_core::eventual::RepairView;
+use kv_core::model::id::NodeId;
 use kv_core::model::id::PartitionId;
 use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
@@ -111,12 +115,19 @@ async fn status(app: App) -> Result<Response, Failure> {
         },
         "peers": peers,
         "groups": view.groups.iter().map(group).collect::<Vec<_>>(),
+        "causal": view.layout.as_ref().map(causal),
         "repairs": repairs(&view.repairs),
         "storage": storage(&view.storage),
         "requests_open": view.requests_open,
         "outputs_held": view.outputs_held,
     });
     Ok(Json(body).into_response())
+}
+
+fn causal(layout: &Layout) -> Value {
+    let names = |shard: &Set<NodeId>| shard.iter().map(|node| layout.name_of(*node)).collect();
+    let shards: Vec<BTreeSet<String>> = layout.causal.shards.iter().map(names).collect();
+    json!({ "shards": shards, "settled": layout.causal.is_settled() })
 }
 
 fn repairs(repairs: &RepairView) -> Value {

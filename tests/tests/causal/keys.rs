@@ -2,9 +2,12 @@
 
 use std::{fs, thread};
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_tests::cluster::Cluster;
 use kv_tests::http::{Answer, call};
 use kv_tests::process::{NodeProcess, command, eventually};
+use ring::hmac;
 use serde_json::{Value, json};
 
 use super::{after, ask, error, start};
@@ -144,6 +147,20 @@ fn keys_move_to_another_cluster_in_a_backup_but_contexts_do_not() {
 }
 
 #[test]
+fn a_client_cannot_sign_a_context_even_if_the_cluster_has_no_secret() {
+    let cluster = start(1, &[]);
+    let node = &cluster.nodes[0];
+    let written = node.put("/v1/causal/keys/cart", b"eggs").is(200).unwrap();
+    let genuine = written.header("kv-context");
+    let bytes = URL_SAFE_NO_PAD.decode(genuine).unwrap();
+    let (content, _) = bytes.split_last_chunk::<32>().unwrap();
+    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &[]), content);
+    let forged = URL_SAFE_NO_PAD.encode([content, signature.as_ref()].concat());
+    read(node, "cart", &forged).is(400).unwrap();
+    read(node, "cart", genuine).is(200).unwrap();
+}
+
+#[test]
 fn a_replica_that_is_far_behind_copies_many_pages() {
     let mut cluster = start(2, &[]);
     let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
@@ -164,4 +181,5 @@ fn a_replica_that_is_far_behind_copies_many_pages() {
         assert!(found.body == vec![key; 200 << 10], "key {key} has another value");
     }
     assert_eq!(kv(second, &["scan", "--count"]), "8\n");
+    assert!(kv(second, &["status"]).contains("causal   shard 0 on "));
 }

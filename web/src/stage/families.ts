@@ -57,6 +57,7 @@ const LOOKS: Readonly<Record<string, Look>> = {
   causal_behind: { family: 'handoff', shape: 'circle', reply: true },
   causal_copy: { family: 'handoff', shape: 'circle', reply: false },
   causal_page: { family: 'handoff', shape: 'square', reply: true },
+  causal_stable: { family: 'handoff', shape: 'circle', reply: false },
   hand_off: { family: 'handoff', shape: 'square', reply: false },
   handed_off: { family: 'handoff', shape: 'square', reply: true },
   roots: { family: 'handoff', shape: 'circle', reply: false },

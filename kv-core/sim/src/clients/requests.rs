@@ -37,6 +37,9 @@ impl World {
         let seen = client.and_then(|client| Some(&self.clients.causal.get(&client)?.context));
         let request = clients::request(&operation, quorum, context, session, seen);
         let number = self.clients.call(self.now(), client, node, operation, by_context);
+        if let Some(client) = client.and_then(|client| self.clients.causal.get_mut(&client)) {
+            client.sent_with = Some(number);
+        }
         let purpose = Purpose::Operation { number, client: client.filter(|_| waits) };
         if self.is_up(node) {
             self.ask(node, purpose, request);

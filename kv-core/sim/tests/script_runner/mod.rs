@@ -76,6 +76,10 @@ impl Runner for ScriptRunner {
                 Ok(String::new())
             }
             ("key", [key], []) => self.key(key),
+            ("context", [client], []) => Ok(format!(
+                "entries in the context: {}",
+                self.world()?.context_entries(client.parse()?)
+            )),
             ("members", [], []) => self.members(),
             ("settings", [name], []) => self.settings(name),
             ("events", [], []) => self.events(),

@@ -5,6 +5,7 @@
 //! replica ───── Updates ─▶ replicas of its shard               broadcast
 //! replica ───── Have ────▶ replica ── Updates | Behind ─▶ back repair
 //! replica ───── Copy ────▶ any member ── Page ─▶ replica       new generation, or after Behind
+//! replica ───── Stable ──▶ next replica, in any shard          shorter contexts
 //! ```
 
 use alloc::boxed::Box;
@@ -15,7 +16,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Token;
-use crate::model::causality::{Seen, Version};
+use crate::model::causality::{Seen, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
 use crate::model::request::Reply;
@@ -43,7 +44,7 @@ pub enum CausalMessage {
     },
     /// Recent writes of our shard.
     Updates(Vec<Arc<Update>>),
-    /// This is what I have in this generation. Send me what I lack.
+    /// This is what I have on disk in this generation. Send me what I lack.
     Have(Generation, Box<Seen>),
     /// You lack more than my recent writes. Copy your partitions from me.
     Behind,
@@ -69,6 +70,8 @@ pub enum CausalMessage {
         /// What the sender has.
         seen: Box<Seen>,
     },
+    /// All replicas of their shards have these writes on disk.
+    Stable(Generation, Vector),
 }
 
 /// A write with its key.
@@ -102,6 +105,7 @@ impl CausalMessage {
             Self::Behind => "causal_behind",
             Self::Copy { .. } => "causal_copy",
             Self::Page { .. } => "causal_page",
+            Self::Stable(..) => "causal_stable",
         }
     }
 }

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::{self, Map, Set};
+use crate::model::auth::Hidden;
 use crate::model::causality::{Actor, PARTITIONS, Span};
 use crate::model::error::RequestError;
 use crate::model::id::{Generation, NodeId};
@@ -36,7 +37,12 @@ pub struct Sharding {
     pub progress: Map<NodeId, Progress>,
     /// The addresses that somebody has added to the view (true) or deleted from it (false), in order.
     pub view: Vec<(String, bool)>,
+    /// The key that signs contexts if the cluster has no secret. The founder chooses it.
+    pub context_key: ContextKey,
 }
+
+/// A random key that the nodes of a cluster share.
+pub type ContextKey = Hidden<[u8; 32]>;
 
 /// How far a replica has copied its partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,10 +1,9 @@
 //! Causal contexts as text, with a signature.
 //!
 //! A write passes its context on to all who read it. If a client could invent a context, it could make them wait
-//! for writes that do not exist. So nodes accept only contexts that their own cluster has signed. Without a
-//! cluster secret, the key is public, and the signature protects only against mistakes.
-
-use std::sync::LazyLock;
+//! for writes that do not exist. So nodes accept only contexts that their own cluster has signed. The key is
+//! derived from the cluster secret, so it changes with the secret. A cluster without one uses the random key in its
+//! layout.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,6 +11,7 @@ use kv_core::codec;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ClusterId;
+use kv_core::model::ring::layout::Layout;
 use ring::digest::SHA256_OUTPUT_LEN;
 use ring::hmac::{self, HMAC_SHA256, Key};
 
@@ -20,12 +20,12 @@ use crate::api::App;
 /// The longest text of a context: enough for the largest cluster in ten generations that have not settled.
 pub(super) const TEXT_BYTES_MAX: usize = 32 << 10;
 
-static PUBLIC_KEY: LazyLock<[Key; 1]> = LazyLock::new(|| [Key::new(HMAC_SHA256, &[])]);
-
-/// The text of a context.
+/// The text of a context that this node has returned as a member.
 pub(super) fn encode(app: &App, context: &CausalContext) -> String {
-    let mut bytes = codec::encode(&(app.handle.status().hello.cluster, context));
-    let signature = with_keys(app, |keys| keys.first().map(|key| hmac::sign(key, &bytes)));
+    let status = app.handle.status();
+    let Some(layout) = &status.layout else { return String::new() };
+    let mut bytes = codec::encode(&(layout.cluster, context));
+    let signature = with_keys(app, layout, |keys| keys.first().map(|key| hmac::sign(key, &bytes)));
     bytes.extend(signature.iter().flat_map(AsRef::as_ref));
     URL_SAFE_NO_PAD.encode(bytes)
 }
@@ -38,11 +38,15 @@ pub(super) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, RequestErr
     if text.len() > TEXT_BYTES_MAX {
         return Err(invalid("is too large"));
     }
-    let (cluster, context) = verified(app, text).ok_or_else(|| invalid("is invalid"))?;
-    // A node that is in no cluster yet refuses the request anyway.
-    match app.handle.status().hello.cluster {
-        Some(own) if cluster != Some(own) => Err(invalid("is from another cluster")),
-        _ => Ok(context),
+    let status = app.handle.status();
+    let Some(layout) = &status.layout else {
+        let problem = "this node is not in a cluster yet; nothing was changed. Ask another node";
+        return Err(RequestError::Unavailable(problem.into()));
+    };
+    match with_keys(app, layout, |keys| parse(text, keys)) {
+        Some((cluster, ..)) if cluster != layout.cluster => Err(invalid("is from another cluster")),
+        Some((_, context, true)) => Ok(context),
+        Some(_) | None => Err(invalid("is invalid")),
     }
 }
 
@@ -52,16 +56,17 @@ pub(super) fn invalid(problem: &str) -> RequestError {
     ))
 }
 
-fn verified(app: &App, text: &[u8]) -> Option<(Option<ClusterId>, CausalContext)> {
+/// The cluster that a text names, its context, and whether it was signed with one of these keys.
+fn parse(text: &[u8], keys: &[Key]) -> Option<(ClusterId, CausalContext, bool)> {
     let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
     let (signed, signature) = bytes.split_last_chunk::<SHA256_OUTPUT_LEN>()?;
-    with_keys(app, |keys| keys.iter().find_map(|key| hmac::verify(key, signed, signature).ok()))?;
-    codec::decode(signed).ok()
+    let (cluster, context) = codec::decode(signed).ok()?;
+    Some((cluster, context, keys.iter().any(|key| hmac::verify(key, signed, signature).is_ok())))
 }
 
-fn with_keys<T>(app: &App, run: impl FnOnce(&[Key]) -> T) -> T {
+fn with_keys<T>(app: &App, layout: &Layout, run: impl FnOnce(&[Key]) -> T) -> T {
     match app.security.key_ring() {
         Some(key_ring) => run(&key_ring.contexts),
-        None => run(&*PUBLIC_KEY),
+        None => run(&[Key::new(HMAC_SHA256, &layout.causal.context_key.0)]),
     }
 }

@@ -1,0 +1,77 @@
+//! Stable writes: those that all replicas of their shard have on disk. Contexts drop them.
+//!
+//! Replicas already tell each other what they have ([`super::broadcast`]), so each can work out what is stable in
+//! its own shard. It learns about the other shards from a message that travels around all replicas.
+//!
+//! A context drops writes only once their generation has settled, and so carries that generation as its floor.
+//! This keeps it safe after resharding: a node reaches that floor in a partition only by being one of its replicas
+//! in that generation, or by copying from one later. Either way, it has the stable writes.
+
+use super::{Causal, Env, send};
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{CausalContext, CausalDot, Vector};
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::causal::CausalMessage;
+use crate::model::ring::sharding::Sharding;
+
+/// What a replica knows about the stable writes of the current generation.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Stability {
+    /// The stable writes of all shards.
+    writes: Vector,
+    /// What each replica of this shard has on disk.
+    durable: Map<NodeId, Vector>,
+    /// What this replica has on disk once its log is durable up to the position.
+    unsynced: (Vector, LogPosition),
+}
+
+impl Stability {
+    /// Drops from a context what every replica has.
+    pub(super) fn shorten(&self, context: &mut CausalContext, sharding: &Sharding) {
+        context.writes.raise(sharding.settled);
+        if sharding.is_settled() {
+            context.writes.drop_covered_by(&self.writes);
+        }
+    }
+
+    /// Notes what a replica of this shard has on disk.
+    pub(super) fn note_durable(&mut self, replica: NodeId, writes: &Vector) {
+        self.durable.entry(replica).or_default().merge(writes);
+    }
+
+    /// Notes the writes that another replica knows to be stable.
+    pub(super) fn note_stable(&mut self, writes: &Vector) {
+        self.writes.merge(writes);
+    }
+}
+
+impl Causal {
+    /// Works out what has become stable in this shard, and passes on what is stable anywhere.
+    pub(super) fn advance_stability<D>(&mut self, env: &mut Env<'_, D>) {
+        let sharding = &env.layout.causal;
+        let Some(me) = self.actor.filter(|_| sharding.is_settled()) else { return };
+        let (stability, applied) = (&mut self.stability, self.state.seen.at(me.span.start));
+        if stability.unsynced.1 <= env.store.durable() {
+            let next = (applied.clone(), self.state_at);
+            let (synced, _) = core::mem::replace(&mut stability.unsynced, next);
+            stability.note_durable(self.me, &synced);
+        }
+        let counts = |node: &NodeId| {
+            !is_injected(Bug::StableWithoutAllReplicas) || env.reachable.contains(node)
+        };
+        for CausalDot { actor, .. } in applied.latest() {
+            let counter_at = |node| Some(stability.durable.get(&node)?.next(actor).counter - 1);
+            let counters = sharding.replicas(me.span.start).filter(counts).map(counter_at);
+            if let Some(counter) = counters.min().flatten() {
+                stability.writes.add(CausalDot { actor, counter });
+            }
+        }
+        let replicas = || sharding.shards.iter().flatten().filter(|it| env.reachable.contains(it));
+        let next = replicas().skip_while(|node| **node != self.me).chain(replicas()).nth(1);
+        if let Some(&next) = next.filter(|next| **next != self.me && sharding.shards.len() > 1) {
+            let message = CausalMessage::Stable(me.generation, stability.writes.clone());
+            send(env.out, next, LogPosition::START, message);
+        }
+    }
+}
