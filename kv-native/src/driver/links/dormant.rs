@@ -126,9 +126,8 @@ impl Links {
             let sent = link.waiting.iter().map(|(lane, envelope)| self.send(*lane, envelope));
             return (Verdict::Kept, sent.flatten().collect());
         }
-        // A process elsewhere may run on a copy of the data folder. A dial shows whether the old one has ended.
-        let has_same_address = !new.dialled_by_peer || new.peer.address == link.peer.address;
-        if new.process != link.process && has_same_address {
+        // A new process may run on a copy of the data folder. Only a dial shows whether the old one has ended.
+        if new.process != link.process && !new.dialled_by_peer {
             let (verdict, mut inputs) = self.admit(new, own);
             inputs.insert(0, Input::Link { peer: link.peer, up: false });
             return (verdict, inputs);
@@ -183,7 +182,7 @@ mod tests {
         let mut links = dormant();
         links.send(Lane::Urgent, &message(1));
         let (urgent, mut sent) = mpsc::channel(1);
-        let (_, inputs) = links.admit(Connection { urgent, ..connection(2, 9, 2, true) }, OWN);
+        let (_, inputs) = links.admit(Connection { urgent, ..connection(2, 9, 2, false) }, OWN);
         assert!(matches!(
             inputs[..],
             [Input::Link { up: false, .. }, Input::Link { up: true, .. }]
@@ -192,17 +191,12 @@ mod tests {
     }
 
     #[test]
-    fn a_process_at_another_address_waits_until_the_old_one_cannot_be_dialled() {
+    fn a_new_process_waits_until_the_old_one_cannot_be_dialled() {
         let mut links = dormant();
-        let elsewhere = || {
-            let mut new = connection(2, 9, 2, true);
-            new.peer.address = "elsewhere:1".into();
-            new
-        };
-        assert_eq!(links.admit(elsewhere(), OWN).0, Verdict::Duplicate);
+        assert_eq!(links.admit(connection(2, 9, 2, true), OWN).0, Verdict::Duplicate);
         assert!(links.waking().eq([NodeId(9)]));
         assert!(links.dial_failed(NodeId(9)).is_some());
-        assert_eq!(links.admit(elsewhere(), OWN).0, Verdict::Kept);
+        assert_eq!(links.admit(connection(3, 9, 2, true), OWN).0, Verdict::Kept);
     }
 
     #[test]
