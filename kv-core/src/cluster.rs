@@ -263,8 +263,8 @@ impl Cluster {
         let Some(leader) = leader else {
             return Err(RequestError::Unavailable(String::from(
                 "the leader of the metadata group cannot be reached, and only it can change the \
-                 cluster; nothing was changed. Try again shortly, and make sure that most voters \
-                 of the group are running",
+                 cluster; nothing was changed. Try again shortly, and make sure that most of the \
+                 group's voters are running",
             )));
         };
         Ok((leader, layout.epoch))

@@ -237,7 +237,7 @@ impl Node {
         &self.settings
     }
 
-    /// The number of outputs that wait for a sync.
+    /// The number of outputs waiting for a sync.
     #[must_use]
     pub fn outputs_held(&self) -> u64 {
         self.out.held()

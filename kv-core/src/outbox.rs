@@ -183,7 +183,7 @@ impl Outbox {
         self.flows.clear();
     }
 
-    /// The number of outputs that wait for a sync.
+    /// The number of outputs waiting for a sync.
     #[must_use]
     pub fn held(&self) -> u64 {
         self.held.len() as u64

@@ -87,7 +87,7 @@ enum Command {
     Restore {
         #[command(flatten)]
         at: AtArgs,
-        /// Folder of the backup
+        /// Folder containing the backup
         dir: PathBuf,
     },
     /// List the live settings, show one, or change one
@@ -190,7 +190,7 @@ pub(crate) enum MembersCommand {
             value_parser = clap::value_parser!(u8).range(1..=i64::from(WEIGHT_MAX))
         )]
         weight: Option<u8>,
-        /// Zone with which the node will be started, for --dry-run
+        /// Zone that the node will be started in, for --dry-run
         #[arg(long, value_name = "NAME", requires = "dry_run")]
         zone: Option<String>,
     },
@@ -225,7 +225,7 @@ pub(crate) enum AuthCommand {
         /// (status and metrics)
         #[arg(long)]
         role: Vec<String>,
-        /// Set a new password, read from the terminal or standard input; revokes all tokens of the user
+        /// Set a new password, read from the terminal or standard input; revokes all the user's tokens
         #[arg(long)]
         password: bool,
     },
@@ -240,7 +240,7 @@ pub(crate) enum AuthCommand {
         #[arg(long, value_name = "KEYSPACE/PREFIX")]
         write: Vec<String>,
     },
-    /// Remove a user and revoke all its tokens
+    /// Remove a user and revoke all their tokens
     RemoveUser {
         /// Name of the user
         name: String,
@@ -280,7 +280,7 @@ pub(crate) enum StorageCommand {
     Inspect {
         /// Data folder
         dir: PathBuf,
-        /// Print every entry of the table with this number; without a number, of the log and all tables
+        /// Print every entry in the table with this number, or in the log and all tables if omitted
         #[arg(long, value_name = "TABLE", num_args = 0..=1)]
         dump: Option<Option<u64>>,
     },
@@ -296,10 +296,10 @@ pub(crate) enum StorageCommand {
 /// Options of `kv play`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct PlayArgs {
-    /// Folder of the built page [default: web/dist, if it exists]
+    /// Folder containing the built page [default: web/dist, if it exists]
     #[arg(long, env = "KV_PAGE", value_name = "DIR")]
     pub(crate) page: Option<PathBuf>,
-    /// Port of the page
+    /// Port to serve the page on
     #[arg(long, env = "KV_PLAY_PORT", value_name = "PORT", default_value_t = 7700)]
     pub(crate) port: u16,
     /// Port of the first node; the other two nodes use the next two ports
@@ -339,7 +339,7 @@ pub(crate) struct KeyArgs {
     #[arg(long, value_name = "MILLISECONDS")]
     pub(crate) timeout_ms: Option<u64>,
     /// File that remembers what you have seen, so that no node shows older data; created and updated
-    /// (causal only)
+    /// automatically (causal only)
     #[arg(long, value_name = "FILE")]
     pub(crate) context: Option<PathBuf>,
     /// Print details of how the request was carried out to standard error

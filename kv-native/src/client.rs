@@ -370,8 +370,9 @@ fn repairs_text(repairs: &Value) -> String {
     let waiting = [
         writes.map(|writes| format!("{writes} writes waiting for owners that missed them")),
         keys.map(|keys| format!("{keys} keys waiting for their owners")),
-        copies
-            .map(|copies| format!("{copies} copies on other nodes differ, for up to {seconds} s")),
+        copies.map(|copies| {
+            format!("{copies} copies on other nodes have differed for up to {seconds} s")
+        }),
         number("under_replicated_keys")
             .map(|keys| format!("{keys} keys have too few reachable copies")),
         number("traffic_bytes").map(|bytes| format!("{} exchanged so far", format_bytes(bytes))),
@@ -470,7 +471,7 @@ mod tests {
             json!({ "missed_writes": 12, "differences": 2, "oldest_difference_ms": 4_200 });
         assert_eq!(
             repairs_text(&waiting),
-            "repairs  12 writes waiting for owners that missed them; 2 copies on other nodes differ, for up to 4 s\n"
+            "repairs  12 writes waiting for owners that missed them; 2 copies on other nodes have differed for up to 4 s\n"
         );
     }
 }

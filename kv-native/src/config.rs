@@ -89,7 +89,7 @@ pub struct NodeArgs {
     /// Addresses of nodes in the cluster to join; one is enough
     #[arg(long, env = "KV_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub join: Vec<String>,
-    /// First members of a new cluster, including this node; they may start in any order
+    /// Initial members of a new cluster, including this node; they may start in any order
     #[arg(
         long,
         env = "KV_CLUSTER",
@@ -131,7 +131,7 @@ pub struct NodeArgs {
     /// Limits on what clients may use.
     #[command(flatten)]
     pub limits: LimitArgs,
-    /// Stop when standard input closes, so that the node ends with the program that started it
+    /// Stop when standard input closes, so that the node exits with the program that started it
     #[arg(long, hide = true)]
     pub with_parent: bool,
 }

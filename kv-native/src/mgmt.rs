@@ -49,7 +49,7 @@ const COMMANDS: [[&str; 4]; 10] = [
         "server",
         "join",
         "-h HOST",
-        "add a node through the node at HOST; if none runs there, start the new node at HOST",
+        "add a node through the node at HOST; if none is running there, start the new node at HOST",
     ],
     ["server", "stop", "-h HOST", "stop the node; it remains a member"],
     ["server", "kill", "-h HOST", "kill the node at once; it remains a member"],

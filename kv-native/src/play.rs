@@ -109,7 +109,7 @@ fn check_ports(ports: impl Iterator<Item = u16>) -> Result<(), Exit> {
     for port in ports {
         Probe::bind(("127.0.0.1", port)).map_err(|error| {
             Exit::failed(format!(
-                "cannot use port {port} on 127.0.0.1: {error}; stop the program that uses it (is kv play running already?), or choose other ports with --port and --nodes"
+                "cannot use port {port} on 127.0.0.1: {error}; stop the program using it (is kv play running already?), or choose other ports with --port and --nodes"
             ))
         })?;
     }

@@ -263,7 +263,7 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
         let listener = TcpListener::bind(address.to_string()).await.map_err(|error| {
             let advice = match error.kind() {
                 io::ErrorKind::AddrInUse => {
-                    "stop the program that uses it, or choose another address with --listen HOST:PORT"
+                    "stop the program using it, or choose another address with --listen HOST:PORT"
                 }
                 io::ErrorKind::AddrNotAvailable => {
                     "it is not an address of this machine; choose one with --listen HOST:PORT, and set --advertise to the address that other nodes use"

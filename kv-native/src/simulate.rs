@@ -23,7 +23,7 @@ use totals::Totals;
 /// Options of `kv sim`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimArgs {
-    /// Seeds to run: one, or the first and the last
+    /// Seeds to run: a single seed, or an inclusive range
     #[arg(long, value_name = "FIRST..LAST", default_value = "1..1000")]
     seeds: Seeds,
     /// Number of nodes in each cluster [default: drawn from the seed]
@@ -35,7 +35,7 @@ pub(crate) struct SimArgs {
     /// Kinds of faults: crash, pause, wipe, cut, loss, disk, drift, settings, members [default: all]
     #[arg(long, value_name = "KIND,KIND")]
     faults: Option<Faults>,
-    /// Number of rounds of the attack in each run; in most of them, a fault begins or ends
+    /// Number of attack rounds in each run; in most of them, a fault begins or ends
     #[arg(long, value_name = "N", default_value_t = Plan::default().rounds,
           value_parser = value_parser!(u32).range(1..=10_000))]
     rounds: u32,

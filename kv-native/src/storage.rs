@@ -70,7 +70,7 @@ pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
         Some(flaw) => {
             let (file, offset) = flaw.place();
             let file = file_name(file);
-            Err(Exit::failed(format!("the first damage is in {file} at offset {offset}: {flaw}")))
+            Err(Exit::failed(format!("damage first occurs in {file} at offset {offset}: {flaw}")))
         }
     }
 }
@@ -103,7 +103,7 @@ fn summary(inspection: &Inspection) -> String {
             if let Some(cut) = log.cut {
                 let bytes = format_bytes(cut.bytes);
                 text.push_str(&format!(
-                    "          the last write is incomplete; the next start cuts off {bytes}\n"
+                    "          the last write is incomplete; {bytes} will be discarded on startup\n"
                 ));
             }
             let (versions, bytes) = log.memtable;
@@ -130,7 +130,7 @@ fn summary(inspection: &Inspection) -> String {
     for (file, bytes) in &inspection.orphans {
         let bytes = format_bytes(*bytes);
         let file = file_name(*file);
-        text.push_str(&format!("orphan    {file}, {bytes}; the next start removes it\n"));
+        text.push_str(&format!("orphan    {file}, {bytes}; will be removed on startup\n"));
     }
     text
 }
@@ -207,12 +207,12 @@ fn describe(report: &FileReport) -> String {
         }
         Checked::Valid(parts) => format!("valid, {parts} sections"),
         Checked::Torn(cut) => format!(
-            "incomplete after offset {} of {}; the rest was never acknowledged, and the next start cuts it off",
+            "incomplete after offset {} of {}; the rest was never acknowledged and will be discarded on startup",
             cut.at.offset,
             file_name(cut.at.segment)
         ),
         Checked::Unwritten => "not written yet".into(),
-        Checked::Orphan => "not checked: orphan file; the next start removes it".into(),
+        Checked::Orphan => "not checked: orphan file; will be removed on startup".into(),
         Checked::Reserve => "not checked: reserved disk space".into(),
         Checked::Flawed(flaw) => format!("DAMAGED at offset {}: {flaw}", flaw.place().1),
     }

@@ -55,12 +55,12 @@ const PING_AFTER: Duration = Duration::from_secs(4);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The close reason for a peer that has the same name as another node.
 pub(crate) const SAME_NAME: &str =
-    "another node has this name already; give each node a --name of its own";
+    "another node already has this name; give each node a --name of its own";
 /// The close reason for a process whose data folder, or a copy of it, is used by another process. The
 /// process then stops.
-pub(crate) const COPIED: &str = "another process runs on this data folder or on a copy of it";
+pub(crate) const COPIED: &str = "another process is using this data folder or a copy of it";
 /// The close reason for a process whose data folder is older than one seen before. The process then stops.
-pub(crate) const OUTDATED: &str = "this data folder is an old copy of that of the node";
+pub(crate) const OUTDATED: &str = "this is an old copy of the node's data folder";
 /// The close reason for a connection whose link becomes dormant.
 const UNUSED: &str = "the connection is not needed at the moment";
 /// How long the peer may take to send its hello.
@@ -446,7 +446,7 @@ async fn next_binary(
 fn reason_to_stop(reason: &str) -> Option<&'static str> {
     match reason {
         COPIED => Some(
-            "another process already uses this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
+            "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
         ),
         OUTDATED => Some(
             "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",

@@ -83,7 +83,7 @@ pub struct NodeColumn {
     pub keys: u32,
     /// The number of open client requests.
     pub requests: u32,
-    /// The number of outputs that wait for a sync.
+    /// The number of outputs waiting for a sync.
     pub held: u32,
     /// The number of bytes in the log that are not durable yet.
     pub unsynced: u32,

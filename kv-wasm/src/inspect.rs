@@ -86,7 +86,7 @@ pub struct NodeObject {
     pub keys_live: u64,
     /// The number of open client requests.
     pub requests_open: u64,
-    /// The number of outputs that wait for a sync.
+    /// The number of outputs waiting for a sync.
     pub outputs_held: u64,
     /// The first keys that the node stores, in order.
     pub keys: Vec<KeyCopy>,

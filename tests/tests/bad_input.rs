@@ -78,7 +78,7 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
     };
     let taken = cluster.nodes[0].address.clone();
     let at = |name: &str, arguments: &[&str]| NodeProcess::at(&folder, name, "", arguments);
-    fails(&mut at("n2", &["--listen", &taken]), 1, &["stop the program that uses it", "--listen"]);
+    fails(&mut at("n2", &["--listen", &taken]), 1, &["stop the program using it", "--listen"]);
     fails(&mut at("n2", &["--listen", "203.0.113.1:7101"]), 1, &["not an address of this machine"]);
 
     let mut same_folder = NodeProcess::new(&folder, "n1", &[]);

@@ -94,7 +94,7 @@ fn a_node_on_a_copied_data_folder_stops() {
     eventually("the copy stops", || {
         if copy_node.is_running() { Err(copy_node.log_tail()) } else { Ok(()) }
     });
-    assert!(copy_node.log().contains("another process runs"), "{}", copy_node.log_tail());
+    assert!(copy_node.log().contains("another process is using"), "{}", copy_node.log_tail());
     assert!(cluster.nodes[2].is_running());
     cluster.nodes[2].put("/items/k", br#"{"value":"v"}"#).is(200).unwrap();
 

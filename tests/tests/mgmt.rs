@@ -214,7 +214,7 @@ fn a_start_on_a_used_port_leaves_no_node_behind() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap();
     let error = mgmt.fails(&format!("-r server -c start -h {address}"));
-    assert!(error.contains("stop the program that uses it"), "{error}");
+    assert!(error.contains("stop the program using it"), "{error}");
     assert!(mgmt.list().is_empty());
     assert!(mgmt.processes().is_empty());
 }
@@ -264,7 +264,7 @@ fn a_foreign_node_can_be_joined_but_not_stopped() {
         assert!(error.contains("is not running"), "{error}");
     }
     let error = mgmt.fails(&format!("-r server -c restart -h {own}"));
-    assert!(error.contains("stop the program that uses it"), "{error}");
+    assert!(error.contains("stop the program using it"), "{error}");
     assert!(other_node.is_running() && foreign.is_running());
     other_node.kill();
     assert!(mgmt.server(&format!("restart -h {own}")).contains("2 nodes"));

@@ -57,8 +57,8 @@ fn free_port(variable: &str, default: u16, count: u16) -> Result<u16> {
     for port in first..first.saturating_add(count) {
         TcpListener::bind(("127.0.0.1", port)).with_context(|| {
             format!(
-                "port {port} cannot be used; stop the program that uses it (is `kv play` running already?), \
-                 or choose another port with {variable}=PORT"
+                "port {port} cannot be used; stop the program using it (is `kv play` running \
+                 already?), or choose another port with {variable}=PORT"
             )
         })?;
     }

@@ -80,7 +80,7 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
             let differs = layout.replicas != *replicas;
             if differs && stage(layout) == Some(Stage::Switch) {
                 return Err(RequestError::Unavailable(String::from(
-                    "a move of partitions is about to end; nothing was changed. Try again shortly",
+                    "a partition move is about to finish; nothing was changed. Try again shortly",
                 )));
             }
             Ok(differs)

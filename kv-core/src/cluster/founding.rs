@@ -278,7 +278,7 @@ impl Cluster {
         if let Some(member) = self.joining.known_member {
             let member = self.name_of(member);
             return format!(
-                "it is waiting for the cluster of {member} to admit it; most voters of that cluster \
+                "it is waiting for {member}'s cluster to admit it; most of that cluster's voters \
                  must be running"
             );
         }
@@ -288,7 +288,7 @@ impl Cluster {
                 true => format!("it is waiting for {name}, which is founding the cluster"),
                 false => format!(
                     "it is waiting for {name}, which may have founded the cluster but cannot be \
-                     reached: start {name}, with an empty data folder if its own is lost"
+                     reached: start {name}, with an empty data folder if the original is lost"
                 ),
             };
         }

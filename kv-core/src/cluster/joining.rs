@@ -117,7 +117,7 @@ impl Cluster {
             out.send(who.node, None, LogPosition::START, Message::JoinRefused { later, reason });
         };
         let Some(layout) = self.membership() else {
-            refuse(true, String::from("it is not in a cluster yet itself"), out);
+            refuse(true, String::from("it is not yet in a cluster itself"), out);
             return;
         };
         if layout.is_member(who.node, who.incarnation) {
@@ -158,7 +158,7 @@ impl Cluster {
             linked != Some(who.incarnation)
         } {
             return Some(format!(
-                "a member named {} is already running: start the new node with another --name",
+                "a member named {} is already running: start the new node with a different --name",
                 who.name
             ));
         }
@@ -179,8 +179,8 @@ impl Cluster {
         if size.members > 0 && layout.auth.enabled && !is_invited {
             return Some(String::from(
                 "this cluster has users, so only an administrator can add a node that has keys of \
-                 its own: let one add it with kv members add, or start the node with an empty data \
-                 folder",
+                 its own: ask one to add it with kv members add, or start the node with an empty \
+                 data folder",
             ));
         }
         if who.cluster.is_some() && size.partitions != self.partitions {

@@ -30,7 +30,7 @@ impl<K: Ord, V> TryFrom<Vec<(K, V)>> for Pairs<K, V> {
     fn try_from(pairs: Vec<(K, V)>) -> Result<Self, Self::Error> {
         match pairs.is_sorted_by(|(one, _), (next, _)| one < next) {
             true => Ok(Self(pairs)),
-            false => Err("the keys do not ascend"),
+            false => Err("the keys are not in ascending order"),
         }
     }
 }

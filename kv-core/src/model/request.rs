@@ -270,7 +270,7 @@ pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), Re
     let max = settings.get(Setting::ValueBytesMax);
     if bytes > max {
         return Err(RequestError::Invalid(format!(
-            "the value has {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
+            "the value is {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
              value or raise value_bytes_max"
         )));
     }

@@ -149,8 +149,9 @@ pub const TABLE: [Spec; 21] = [
         unit: "",
         meaning: "Whether read repair comes before the answer: a read that finds stale replicas \
              first repairs enough of them for a quorum.",
-        trade_off: "If it is on, a read never returns less than an earlier one, as long as R is a \
-             majority of N and at least W. If it is off, the first read after a failure is faster.",
+        trade_off: "If it is on, a read never returns older data than an earlier read, as long as \
+             R is a majority of N and at least W. If it is off, the first read after a failure is \
+             faster.",
     },
     Spec {
         setting: Setting::RequestTimeoutMs,
@@ -242,8 +243,8 @@ pub const TABLE: [Spec; 21] = [
         kind: Kind::Switch,
         default: 0,
         unit: "",
-        meaning: "Whether other nodes stand in for owners that are down, and count for R and W. \
-             They hand the writes over when the owners return.",
+        meaning: "Whether other nodes stand in for owners that are down, and count towards R and \
+             W. They hand the writes over when the owners return.",
         trade_off: "If it is on, a key stays writable with most of its owners down, but a read may \
              miss the latest write even if R + W > N.",
     },
@@ -264,7 +265,7 @@ pub const TABLE: [Spec; 21] = [
         kind: Kind::PowerOfTwo { min: 1, max: 1_024 },
         default: 256,
         unit: "buckets",
-        meaning: "Into how many buckets the keys of a partition are divided for comparison.",
+        meaning: "How many buckets the keys of a partition are divided into for comparison.",
         trade_off: "With more buckets, fewer keys have to be compared when a difference is found, \
              but the message with the hashes of the buckets is larger.",
     },
@@ -276,7 +277,7 @@ pub const TABLE: [Spec; 21] = [
         unit: "",
         meaning: "Whether reads repair the stale replicas that they find.",
         trade_off: "If it is off, reads send fewer messages, but stale replicas wait for \
-             anti-entropy, and a read may return less than an earlier one.",
+             anti-entropy, and a read may return older data than an earlier read.",
     },
     Spec {
         setting: Setting::RepairBytesPerSecond,

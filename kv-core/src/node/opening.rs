@@ -203,7 +203,7 @@ impl Node {
 fn check(boot: &Boot) -> Result<(), OpenError> {
     if !NAME_BYTES.contains(&boot.name.len()) {
         return Err(OpenError::Invalid(format!(
-            "the name of a node must have {} to {} bytes, not {}",
+            "the name of a node must be {} to {} bytes long, not {}",
             NAME_BYTES.start(),
             NAME_BYTES.end(),
             boot.name.len()

@@ -38,7 +38,7 @@ impl Node {
             queue("strong operations", self.strong.operations(), strong::OPERATIONS_MAX, true),
             queue("causal operations", self.causal.operations(), causal::OPERATIONS_MAX, true),
             queue("watches", self.strong.watches(), strong::WATCHES_MAX, true),
-            queue("outputs that wait for a sync", self.out.held() as usize, HELD_MAX, true),
+            queue("outputs waiting for a sync", self.out.held() as usize, HELD_MAX, true),
             queue("memtables to be flushed", frozen, storage::MEMTABLES_HARD_LIMIT + 1, false),
             // Each memtable that is still to be flushed becomes another table.
             queue(

@@ -49,7 +49,7 @@ pub struct NodeView {
     pub repairs: RepairView,
     /// The number of open client requests.
     pub requests_open: u64,
-    /// The number of outputs that wait for a sync.
+    /// The number of outputs waiting for a sync.
     pub outputs_held: u64,
     /// How often each kind of event has happened since the node was opened.
     pub counters: Map<&'static str, u64>,

@@ -87,8 +87,8 @@ impl fmt::Display for DiskError {
             Self::Io(message) => write!(f, "the disk failed: {message}"),
             Self::Exhausted(message) => write!(
                 f,
-                "no more files can be opened: {message}; raise the limit of open files (ulimit -n) \
-                 or stop other programs, then try again"
+                "no more files can be opened: {message}; raise the open-file limit (ulimit -n) or \
+                 stop other programs, then try again"
             ),
         }
     }

@@ -258,7 +258,7 @@ fn check_operations<D>(
         }
         if max < value.len() as u64 {
             return Err(RequestError::Invalid(format!(
-                "the value has {} bytes, but the limit is {max}; nothing was changed. Split the \
+                "the value is {} bytes, but the limit is {max}; nothing was changed. Split the \
                  value or raise value_bytes_max",
                 value.len()
             )));
@@ -266,7 +266,7 @@ fn check_operations<D>(
     }
     if max + BATCH_EXTRA < bytes {
         return Err(RequestError::Invalid(format!(
-            "the batch has {bytes} bytes, but the limit is {}; nothing was changed. Split it",
+            "the batch is {bytes} bytes, but the limit is {}; nothing was changed. Split it",
             max + BATCH_EXTRA
         )));
     }

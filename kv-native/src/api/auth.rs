@@ -88,7 +88,7 @@ fn users_and_roles(api: Api) -> Api {
             plain(
                 Method::PUT,
                 "/v1/auth/users/{name}",
-                "Creates or changes a user; a new password revokes all tokens of the user",
+                "Creates or changes a user; a new password revokes all the user's tokens",
                 RequestBody::Json(
                     "{\"password\": \"correct horse\", \"roles\": [\"app\", \"view\"]}",
                 ),
@@ -105,7 +105,7 @@ fn users_and_roles(api: Api) -> Api {
             plain(
                 Method::DELETE,
                 "/v1/auth/users/{name}",
-                "Removes a user and revokes its tokens",
+                "Removes a user and revokes their tokens",
                 RequestBody::None,
                 &[CHANGED, DENIED, (404, "Unknown user"), CONFLICT],
             ),

@@ -59,8 +59,14 @@ pub(crate) fn register(api: Api) -> Api {
     shards::register(store::register(api))
         .on(list, scan)
         .on(operation(Method::GET, "The value of a key, at least as new as the context"), serve)
-        .on(operation(Method::PUT, "Stores a value, after everything in the context"), serve)
-        .on(operation(Method::DELETE, "Deletes a key, after everything in the context"), serve)
+        .on(
+            operation(Method::PUT, "Stores a value, ordered after everything in the context"),
+            serve,
+        )
+        .on(
+            operation(Method::DELETE, "Deletes a key, ordered after everything in the context"),
+            serve,
+        )
 }
 
 fn operation(method: Method, summary: &'static str) -> Operation {
@@ -71,7 +77,7 @@ fn operation(method: Method, summary: &'static str) -> Operation {
             ("timeout_ms", "how long to wait for the writes in the context"),
             ("receipt", "1: the header KV-Receipt names the replica, the shard and the dot"),
         ],
-        headers: &[("KV-Context", "from the client's previous answer, for any key")],
+        headers: &[("KV-Context", "from the last answer the client received, for any key")],
         body: if method == Method::PUT { super::Body::Bytes } else { super::Body::None },
         answers: &[
             (200, "The value, or {\"dot\"} once the write is on one disk; with a new KV-Context"),

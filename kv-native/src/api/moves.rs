@@ -44,7 +44,7 @@ pub(crate) fn description(layout: &Layout) -> Option<String> {
         let (done, all) = (moving.done.len(), layout.members.len());
         parts.push(match moving.stage {
             Stage::Copy => format!("{done} of {all} members have copied their keys to new owners"),
-            Stage::Switch => format!("{done} of {all} members use the new owners"),
+            Stage::Switch => format!("{done} of {all} members are using the new owners"),
         });
     }
     if shards > 0 {

@@ -9,7 +9,7 @@ use super::{Address, Misuse, alias};
 /// Options for the `causal` keyspace.
 #[derive(Args, Clone, Debug, Default)]
 pub struct CausalArgs {
-    /// Number of causal shards into which the nodes of --cluster are divided at first [default: one shard of
+    /// Initial number of causal shards to divide the nodes in --cluster into [default: one shard of
     /// all members]
     #[arg(long, env = "KV_CAUSAL_SHARDS", value_name = "N")]
     pub causal_shards: Option<usize>,

@@ -80,7 +80,7 @@ pub(crate) fn status_of(error: &axum::Error) -> Option<&Status> {
 
 fn no_room(all: &Connections) -> String {
     format!(
-        "the bodies of other requests use all of the {} MiB that this node has for them (--body-memory); nothing was changed. Try again shortly or ask another node",
+        "the bodies of other requests are using all of the {} MiB that this node has for them (--body-memory); nothing was changed. Try again shortly or ask another node",
         all.limits.body_bytes >> 20
     )
 }

@@ -93,7 +93,7 @@ impl Listener for LimitedListener {
                     if !logged {
                         warn!(
                             closed,
-                            "cannot accept a connection: {error}; it waits until another one closes"
+                            "cannot accept a connection: {error}; waiting for another one to close"
                         );
                     }
                     logged = true;

@@ -79,7 +79,7 @@ impl Handle {
             (None, _) | (_, Caller::Node) => return Ok(()),
             (Some(auth), Caller::User(user)) if !user.is_valid(auth) => {
                 let message = format!(
-                    "the token of {} is no longer valid; log in again with kv auth login",
+                    "the token for {} is no longer valid; log in again with kv auth login",
                     user.name
                 );
                 return Err(RequestError::Denied(message));

@@ -162,7 +162,7 @@ impl Links {
                 warn!(
                     peer = link.peer.name,
                     ?lane,
-                    "closed the link, because the other node reads too slowly; it will be dialled again"
+                    "closed the link, because the other node is reading too slowly; it will be dialled again"
                 );
                 self.take_down(envelope.to)
             }
@@ -170,7 +170,7 @@ impl Links {
                 warn!(
                     peer = link.peer.name,
                     bytes,
-                    "closed the link, because a message is larger than {FRAME_BYTES_MAX} bytes; overwrite the key whose siblings are too many or too large"
+                    "closed the link, because a message is larger than {FRAME_BYTES_MAX} bytes; overwrite the key whose siblings are too numerous or too large"
                 );
                 self.take_down(envelope.to)
             }

@@ -82,7 +82,7 @@ impl RemotePairs {
         let moving = tokio::spawn(async move {
             if let Err(failure) = pairs.move_key(&key, &other, &home).await {
                 // The next client that reads the key tries again.
-                debug!("a key stays on {}: {}", other.address, failure.message());
+                debug!("could not move a key from {}: {}", other.address, failure.message());
             }
         });
         // The task fails only if the proxy stops.

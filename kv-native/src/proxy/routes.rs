@@ -86,8 +86,7 @@ async fn refuse_proxies(request: Request, next: Next) -> Response {
     if !request.headers().contains_key(PROXY) {
         return next.run(request).await;
     }
-    let message =
-        "this is a proxy, not a node; nothing was changed. Start the other proxy with nodes only";
+    let message = "this is a proxy, not a node; nothing was changed. List only nodes as the other proxy's servers";
     Failure::new(Style::Error, StatusCode::BAD_REQUEST, message).into()
 }
 

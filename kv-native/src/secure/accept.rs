@@ -110,10 +110,10 @@ impl Security {
             .is_some_and(|mut protocols| protocols.any(|protocol| protocol == LINK_PROTOCOL));
         let config: Result<Arc<ServerConfig>, &str> = match is_node {
             true => self.key_ring().map(|ring| Arc::clone(&ring.server)).ok_or(
-                "a node uses a cluster secret, but this one has none; start this node with the same --secret-file",
+                "another node is using a cluster secret, but this one has none; start this node with the same --secret-file",
             ),
             false => self.certificate().ok_or(
-                "a client uses TLS, but this node has no certificate; start the node with --tls-cert and --tls-key, or use http://",
+                "a client is using TLS, but this node has no certificate; start the node with --tls-cert and --tls-key, or use http://",
             ),
         };
         let config = match config {

@@ -25,8 +25,9 @@ pub(super) fn read(chain: &Path, key: &Path) -> Result<Loaded<ServerConfig>, Str
         .map_err(|error| no_pem(chain, "certificate", &error))?;
     let first = certificates.first();
     let first = first.ok_or_else(|| no_pem(chain, "certificate", &"no certificate found"))?;
-    let warning = validity_problem(first)
-        .map(|problem| format!("the certificate {} {problem}; clients refuse it", chain.display()));
+    let warning = validity_problem(first).map(|problem| {
+        format!("the certificate {} {problem}; clients will reject it", chain.display())
+    });
     let private = PrivateKeyDer::from_pem_slice(&key_text)
         .map_err(|error| no_pem(key, "private key", &error))?;
     let config = ServerConfig::builder_with_provider(provider())

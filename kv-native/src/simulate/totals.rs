@@ -60,7 +60,7 @@ impl Totals {
     /// How many runs are undecided, and why the first one is; `None` if all were decided.
     pub(super) fn undecided(&self) -> Option<String> {
         let (seed, reason) = self.undecided.first_key_value()?;
-        Some(format!("{} undecided, the first is seed {seed}: {reason}", self.undecided.len()))
+        Some(format!("{} undecided; the first is seed {seed}: {reason}", self.undecided.len()))
     }
 
     /// The totals as Markdown, without the speed, so that two reports differ only if their runs do.
@@ -132,7 +132,7 @@ mod tests {
         report.undecided = Some(String::from("it is too long"));
         totals.add(2, &report);
         let undecided = totals.undecided().unwrap();
-        assert_eq!(undecided, "1 undecided, the first is seed 2: it is too long");
+        assert_eq!(undecided, "1 undecided; the first is seed 2: it is too long");
         let verdict = "\nVerdict: 0 runs failed, 1 are undecided.\n\n";
         assert!(totals.report(None).ends_with(&format!("{verdict}- seed 2: it is too long\n")));
     }

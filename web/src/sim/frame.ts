@@ -59,7 +59,7 @@ export interface NodeColumns {
   readonly keys: Uint32Array;
   /** The number of open client requests. */
   readonly requests: Uint32Array;
-  /** The number of outputs that wait for a sync. */
+  /** The number of outputs waiting for a sync. */
   readonly held: Uint32Array;
   /** The number of bytes in the log that are not durable yet. */
   readonly unsynced: Uint32Array;

@@ -150,8 +150,8 @@ fn check_name(what: &str, name: &str) -> Result<(), RequestError> {
         return Ok(());
     }
     Err(RequestError::Invalid(format!(
-        "the name of a {what} must have {} to {} bytes and contain only letters, digits and -_.@+; \
-         nothing was changed",
+        "the name of a {what} must be {} to {} bytes long and contain only letters, digits and \
+         -_.@+; nothing was changed",
         NAME_BYTES.start(),
         NAME_BYTES.end()
     )))

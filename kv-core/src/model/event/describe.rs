@@ -15,10 +15,10 @@ impl EventKind {
         match self {
             Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
             Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
-            Self::CausalDamaged => "cannot read some causal keys, and copies them again".into(),
+            Self::CausalDamaged => "cannot read some causal keys and is recopying them".into(),
             Self::ShardDamaged(shard) => {
                 format!(
-                    "cannot read all of shard {} and requests a snapshot from its leader",
+                    "cannot read all of shard {} and is requesting a snapshot from its leader",
                     shard.0
                 )
             }
@@ -91,7 +91,7 @@ impl EventKind {
                 partition.0
             ),
             Self::Recovered { partition, objects } => format!(
-                "replaced what it could not read in partition {} with the copies of the other owners \
+                "replaced what it could not read in partition {} with copies from the other owners \
                  (keys: {objects})",
                 partition.0
             ),
@@ -155,8 +155,8 @@ impl EventKind {
             }
             Self::FileDamaged { file, offset: None } => format!("{file} cannot be read"),
             Self::Halted { reason } => format!(
-                "halted, and acknowledges nothing more: {reason}; check the disk, then restart the \
-                 node"
+                "halted and will send no more acknowledgements: {reason}; check the disk, then \
+                 restart the node"
             ),
             other => other.name().to_string(),
         }

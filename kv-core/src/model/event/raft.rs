@@ -126,7 +126,7 @@ impl RaftEvent {
             Self::Installed { last } => format!("received a snapshot up to entry {}", last.0),
             Self::Changed { at } => format!("completed the membership change of entry {}", at.0),
             Self::ChangeFailed => {
-                String::from("gave up a membership change: a new voter did not catch up")
+                String::from("abandoned a membership change: a new voter did not catch up")
             }
             Self::TransferFailed => {
                 String::from("remains leader: its successor was not elected in time")

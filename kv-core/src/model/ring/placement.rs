@@ -37,7 +37,7 @@ impl Placement {
         }
         if self.zone.len() > ZONE_BYTES_MAX {
             return Err(format!(
-                "the name of a zone must have at most {ZONE_BYTES_MAX} bytes, not {}",
+                "the name of a zone must be at most {ZONE_BYTES_MAX} bytes long, not {}",
                 self.zone.len()
             ));
         }

@@ -80,14 +80,17 @@ impl Flaw {
 impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Root(_) => f.write_str("the slot of the root is damaged or incomplete"),
+            Self::Root(_) => f.write_str("the root slot is damaged or incomplete"),
             Self::Log(damage) => write!(f, "{damage}"),
             Self::Record(_) => f.write_str("the record is damaged"),
             Self::Table(Unreadable { error: Some(error), .. }) => write!(f, "{error}"),
             Self::Table(_) => f.write_str("the table is damaged"),
             Self::Missing(_) => f.write_str("the table is missing"),
             Self::Format(_, format) => {
-                write!(f, "it has format {format} of another release; verify it with that release")
+                write!(
+                    f,
+                    "it uses format {format}, from another release; verify it with that release"
+                )
             }
             Self::Disk(_, error) => write!(f, "{error}"),
         }

@@ -31,7 +31,9 @@ pub struct Unreadable {
 impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.error {
-            Some(error) => write!(f, "{} cannot be read at {}: {error}", self.file, self.offset),
+            Some(error) => {
+                write!(f, "{} cannot be read at offset {}: {error}", self.file, self.offset)
+            }
             None => write!(f, "{} is damaged at offset {}", self.file, self.offset),
         }
     }

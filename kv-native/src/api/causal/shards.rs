@@ -43,7 +43,10 @@ type Answer = Result<Response, Failure>;
 pub(super) fn register(mut api: Api) -> Api {
     const ANSWERS: &[(u16, &str)] = &[
         (200, "{\"message\"}, with the requested field; 201 for an address added to the view"),
-        (400, "A field is missing or invalid, or the view lacks the nodes; nothing was changed"),
+        (
+            400,
+            "A field is missing or invalid, or the view lacks the required nodes; nothing was changed",
+        ),
         (404, "The shard or address does not exist, or the address to add already exists"),
     ];
     const VIEW: &str = "/key-value-store-view";

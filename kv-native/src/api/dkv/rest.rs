@@ -36,11 +36,11 @@ pub(crate) fn register(api: Api) -> Api {
     let get = Operation::plain(
         Method::GET,
         GET,
-        "The value of a key of the strong keyspace (linearizable); the key is base64, standard or URL-safe",
+        "The value of a key in the strong keyspace (linearizable); the key is base64, standard or URL-safe",
         api::Body::None,
         &[
             (200, "{\"key\": …, \"value\": …} in base64"),
-            (400, "The key is not valid base64, empty or too long"),
+            (400, "The key is empty, too long or not valid base64"),
             (404, "The key does not exist"),
             (503, "There is no leader or no majority"),
         ],

@@ -25,7 +25,7 @@ const PW: (&str, &str) =
 const R_OF_WRITES: (&str, &str) =
     ("r", "how many replicas must answer the read before a write without KV-Context");
 const TTL: (&str, &str) = ("ttl_ms", "the lifetime in milliseconds; no limit if omitted");
-const N: (&str, &str) = ("n", "how many owners of the key count, the preferred ones first");
+const N: (&str, &str) = ("n", "how many of the key's owners to use, in order of preference");
 const R: (&str, &str) = ("r", "how many replicas must answer");
 const PR: (&str, &str) =
     ("pr", "how many of these must be owners of the key, if other nodes stand in for some of them");

@@ -86,7 +86,7 @@ fn interrupted(error: &axum::Error) -> Refusal {
     let (status, message) = match connections::status_of(error).map(Status::code) {
         Some(Code::ResourceExhausted) => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "there is no memory for the rest of the list at the moment (--body-memory)",
+            "not enough memory is free for the rest of the list (--body-memory)",
         ),
         Some(_) => (
             StatusCode::REQUEST_TIMEOUT,

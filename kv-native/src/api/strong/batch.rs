@@ -42,7 +42,7 @@ pub(super) fn register(api: Api) -> Api {
         answers: &[
             (
                 200,
-                "{\"revision\", \"replaced\"}: a majority of the shard has it on disk; replaced has the previous revision of the key of each operation",
+                "{\"revision\", \"replaced\"}: a majority of the shard has it on disk; replaced has the previous revision of each operation's key",
             ),
             (
                 400,
@@ -59,7 +59,7 @@ pub(super) fn register(api: Api) -> Api {
             (413, "The values together are larger than value_bytes_max"),
             (
                 503,
-                "The shard has no leader that a majority follows, or the node is busy; nothing was changed",
+                "The shard has no leader backed by a majority, or the node is busy; nothing was changed",
             ),
             (
                 504,

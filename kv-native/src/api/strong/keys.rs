@@ -45,10 +45,7 @@ const WRITTEN: &[(u16, &str)] = &[
         "The condition is not met: {\"found\"} and ETag are the current revision; nothing was changed",
     ),
     (413, "The value is larger than value_bytes_max"),
-    (
-        503,
-        "The shard has no leader that a majority follows, or the node is busy; nothing was changed",
-    ),
+    (503, "The shard has no leader backed by a majority, or the node is busy; nothing was changed"),
     (
         504,
         "It is unknown whether the write took effect; read the key before you retry, or repeat the write in its session",
@@ -83,7 +80,7 @@ fn reading() -> Operation {
                 "The value; ETag is its revision in quotes, KV-TTL its remaining lifetime in milliseconds, absent if it is unlimited",
             ),
             (404, "The key has no value"),
-            (503, "The shard has no leader that a majority follows, or the node is busy"),
+            (503, "The shard has no leader backed by a majority, or the node is busy"),
             (504, "The request timed out"),
         ],
     }

@@ -48,7 +48,7 @@ pub(super) fn register(api: Api) -> Api {
                 "{\"records\": [{\"key\", \"value_base64\", \"revision\", \"ttl_ms\"}], \"next\"}: keys are percent-encoded, next is null on the last page",
             ),
             (400, "An option is not supported"),
-            (503, "A shard has no leader that a majority follows, or the node is busy"),
+            (503, "A shard has no leader backed by a majority, or the node is busy"),
             (504, "The request timed out"),
         ],
     };

@@ -37,9 +37,9 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (
                 503,
-                "A shard has no leader that a majority follows, or the node is busy, or every session that it can keep was used within the last minute; use one session for many writes",
+                "A shard has no leader backed by a majority, or the node is busy, or every session that it can keep was used within the last minute; use one session for many writes",
             ),
-            (504, "The request timed out; a session that was opened ends by itself"),
+            (504, "The request timed out; if a session was opened, it will expire"),
         ],
     };
     api.on(operation, open)

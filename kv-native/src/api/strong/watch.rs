@@ -74,7 +74,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (
                 503,
-                "A shard has no leader that a majority follows, or this node has reached its maximum number of watches",
+                "A shard has no leader backed by a majority, or this node has reached its maximum number of watches",
             ),
             (504, "The request timed out"),
         ],
