@@ -125,7 +125,10 @@ impl Memtable {
 
     /// Returns the newest version of the key whose revision is at most `upto`.
     pub(super) fn get(&self, key: &[u8], upto: u64) -> Option<Version<'_>> {
-        self.at(self.seek(key, upto)).filter(|version| version.key == key)
+        let Cursor { leaf, slot } = self.seek(key, upto);
+        // Comparing the head first saves a cache miss in the arena if the key is absent.
+        let slot = self.leaves.get(leaf)?.get(slot).filter(|slot| slot.head == Head::of(key))?;
+        Some(self.arena.get(slot.place)).filter(|version| version.key == key)
     }
 
     /// Returns the position before the newest version of `key` whose revision is at most `upto`. If there
