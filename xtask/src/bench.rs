@@ -34,7 +34,7 @@ pub(crate) enum Bench {
     Page,
     /// The proxy: its processor time, the latency that it adds, and lists of keys compared with single keys.
     Proxy {
-        /// Take only about a minute, instead of five.
+        /// Take only about two minutes, instead of ten.
         #[arg(long)]
         quick: bool,
         /// More options of the benchmark; `-- --help` lists them.

@@ -1,5 +1,5 @@
-//! Measures a proxy in front of a kv cluster: its processor time for each request, the latency that it adds, and
-//! how many more keys per second clients can read and write with long lists.
+//! Measures a proxy: its processor time for each request, the latency that it adds, and how many more keys per
+//! second clients can read and write with long lists. It runs in front of a cluster, and of standalone nodes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::client::Connector;
 use crate::load::{self, Operation};
 use crate::rounds;
-use crate::servers::{NODES, Protection, System};
+use crate::servers::{Cluster, NODES, Protection, System};
 use crate::watchers::median;
 use crate::{Options, Plan};
 
@@ -35,9 +35,24 @@ type Results = BTreeMap<Operation, [Vec<f64>; 3]>;
 
 /// Runs the measurements, and returns the results as text.
 pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
-    let mut side = rounds::start(System::Kv, Protection::None, options).await?;
-    let (address, process) = side.cluster.start_proxy(&options.kv)?;
-    let direct = Connector::Pairs(side.cluster.addresses.clone(), 1);
+    let cluster = rounds::start(System::Kv, Protection::None, options).await?.cluster;
+    let replicated = text(in_front_of(cluster, plan, options).await?);
+    let nodes = Cluster::start_standalone(&options.kv, &options.folder)?;
+    for address in &nodes.addresses {
+        // Clients without the proxy must find every key on every node.
+        let node = Connector::Pairs(vec![address.clone(); NODES], 1);
+        wait_for(&node).await?;
+        load::fill(&node).await?;
+    }
+    let standalone = text(in_front_of(nodes, plan, options).await?);
+    Ok(format!(
+        "A cluster with three replicas:\n{replicated}\nThree standalone nodes:\n{standalone}"
+    ))
+}
+
+async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Result<Results> {
+    let (address, process) = nodes.start_proxy(&options.kv)?;
+    let direct = Connector::Pairs(nodes.addresses.clone(), 1);
     let [single, lists] =
         [1, LIST].map(|keys| Connector::Pairs(vec![address.clone(); NODES], keys));
     wait_for(&single).await?;
@@ -53,25 +68,30 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
             let busy = measure(&single, CLIENTS).await?;
             let added = measure(&single, 1).await?.p50 - measure(&direct, 1).await?.p50;
             let keys = measure(&lists, LIST_CLIENTS).await?.per_second * LIST as f64;
-            side.cluster.check()?;
+            nodes.check()?;
             let measured = [busy.server_processor, added, keys / busy.per_second];
-            eprintln!("round {} {operation:?} {measured:.3?}", round + 1);
+            eprintln!(
+                "round {} {operation:?} {measured:.3?}, {:.0} single keys/s, {keys:.0} in lists",
+                round + 1,
+                busy.per_second
+            );
             let all = results.entry(operation).or_default();
             all.iter_mut().zip(measured).for_each(|(all, one)| all.push(one));
         }
     }
-    Ok(text(results))
+    Ok(results)
 }
 
-/// Waits until the proxy serves requests.
-async fn wait_for(proxy: &Connector) -> Result<()> {
+/// Waits until a proxy or a node serves requests.
+async fn wait_for(server: &Connector) -> Result<()> {
     let started = Instant::now();
     loop {
-        let served = async { proxy.clients(1).await?.remove(0).put("key0", b"ready", false).await };
+        let served =
+            async { server.clients(1).await?.remove(0).put("key0", b"ready", false).await };
         match served.await {
             Ok(()) => return Ok(()),
             Err(error) if started.elapsed() > START_WAIT => {
-                return Err(error).context("the proxy does not respond");
+                return Err(error).context("kv is not responding");
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }

@@ -81,24 +81,45 @@ impl Cluster {
         program: &Path,
         folder: &Path,
     ) -> Result<Self> {
-        let folder = folder.join(format!("{} {}", system.name(), protection.name()));
-        if folder.exists() {
-            fs::remove_dir_all(&folder)
-                .with_context(|| format!("cannot remove {}", folder.display()))?;
-        }
-        fs::create_dir_all(&folder)?;
-        let addresses = free_addresses(NODES)?;
-        let mut cluster = Self { folder, addresses, children: Vec::new() };
+        let cluster =
+            Self::prepare(folder.join(format!("{} {}", system.name(), protection.name())))?;
         let commands = match system {
             System::Kv => cluster.kv(program, protection)?,
             System::Etcd => cluster.etcd(program)?,
             System::Redis => cluster.redis(program)?,
         };
-        for (number, command) in (1..).zip(commands) {
-            let log = File::create(cluster.folder.join(format!("{number}.log")))?;
-            cluster.children.push(spawn(&command, log)?);
+        cluster.run(commands)
+    }
+
+    /// Starts nodes of kv that do not know each other.
+    pub(crate) fn start_standalone(program: &Path, folder: &Path) -> Result<Self> {
+        let nodes = Self::prepare(folder.join("standalone"))?;
+        let node = |address: &String| {
+            let mut command = Command::new(program);
+            command.args(["node", "--log", "warn", "--listen", address]);
+            command.arg("--data").arg(nodes.folder.join(address));
+            command
+        };
+        let commands = nodes.addresses.iter().map(node).collect();
+        nodes.run(commands)
+    }
+
+    /// Empties the folder, and chooses the addresses.
+    fn prepare(folder: PathBuf) -> Result<Self> {
+        if folder.exists() {
+            fs::remove_dir_all(&folder)
+                .with_context(|| format!("cannot remove {}", folder.display()))?;
         }
-        Ok(cluster)
+        fs::create_dir_all(&folder)?;
+        Ok(Self { folder, addresses: free_addresses(NODES)?, children: Vec::new() })
+    }
+
+    fn run(mut self, commands: Vec<Command>) -> Result<Self> {
+        for (number, command) in (1..).zip(commands) {
+            let log = File::create(self.folder.join(format!("{number}.log")))?;
+            self.children.push(spawn(&command, log)?);
+        }
+        Ok(self)
     }
 
     fn kv(&self, program: &Path, protection: Protection) -> Result<Vec<Command>> {
