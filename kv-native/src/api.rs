@@ -32,14 +32,16 @@ mod strong;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::{ConnectInfo, Request, State};
 use axum::handler::Handler;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, any, get, on};
 use tokio::sync::watch;
 
 use crate::config::CausalConfig;
+use crate::connections::Peer;
 use crate::connections::{self, Connections};
 use crate::driver::Handle;
 use crate::log::AuditLog;
@@ -84,7 +86,7 @@ pub(crate) fn router(app: App) -> Router {
     let api = all_parts();
     let document = Arc::new(docs::document(&api.operations));
     // The router clones the state of each layer several times per request, so that must be cheap.
-    let shared = Arc::new(app.clone());
+    let shared = Arc::new(app);
     let router = api
         .router
         .merge(dkv::grpc_services())
@@ -92,21 +94,30 @@ pub(crate) fn router(app: App) -> Router {
         .route(LINK, get(transport::accept))
         .route("/v1/{keyspace}/keys/", any(eventual::empty_key))
         .method_not_allowed_fallback(wrong_method)
-        .fallback(unknown_path)
-        .layer(from_fn_with_state(Arc::clone(&shared), caller::authenticate));
-    guarded(router, app).with_state(shared)
+        .fallback(unknown_path);
+    guarded(router, Arc::clone(&shared)).with_state(shared)
 }
 
 /// Adds the checks that every request must pass, whatever it asks for.
-pub(crate) fn guarded<S, G>(router: Router<S>, program: G) -> Router<S>
+pub(crate) fn guarded<S, G>(router: Router<S>, program: Arc<G>) -> Router<S>
 where
     S: Clone + Send + Sync + 'static,
     G: Guarded,
 {
-    router
-        .layer(from_fn(standard::serve))
-        .layer(from_fn(connections::admit))
-        .layer(from_fn_with_state(Arc::new(program), guard::check::<G>))
+    // A single layer, because the router clones and boxes each layer several times per request.
+    router.layer(from_fn_with_state(program, check_all::<G>))
+}
+
+async fn check_all<G: Guarded>(
+    State(program): State<Arc<G>>,
+    ConnectInfo(peer): ConnectInfo<Peer>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let identify = |request| program.identify(&peer, request, next);
+    let serve = |request| standard::serve(request, identify);
+    let admit = |request| connections::admit(&peer, request, serve);
+    guard::check(&*program, &peer, request, admit).await
 }
 
 /// The parts of the API that `/openapi.json` describes.

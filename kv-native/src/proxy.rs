@@ -14,6 +14,7 @@ mod follow;
 mod listing;
 mod moves;
 mod placement;
+mod pool;
 mod remote;
 mod routes;
 mod server;
@@ -38,7 +39,7 @@ use crate::log::{self, AuditLog};
 use crate::secure::{Reach, Security, SecurityFiles};
 use crate::serve;
 use placement::Placement;
-use server::{Http, Server};
+use server::Server;
 
 /// Marks requests of proxies, so that a proxy can refuse to be the server of another one, or of itself.
 const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
@@ -119,7 +120,6 @@ async fn run_until_stopped(
     let waiting = "no server has answered yet; nothing was changed. Try again shortly";
     let waiting = Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, waiting);
     let proxy = Arc::new(Proxy {
-        http: Http::new(),
         headers: own_headers(args)?,
         placement: watch::Sender::new(Arc::new(Placement::Unknown(waiting))),
         security: Arc::clone(&security),
@@ -158,7 +158,6 @@ fn own_headers(args: &ProxyArgs) -> Result<HeaderMap, Exit> {
 
 /// What all requests share.
 struct Proxy {
-    http: Http,
     /// The headers of the proxy's own requests.
     headers: HeaderMap,
     /// The servers that the user has named.

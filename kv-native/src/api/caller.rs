@@ -8,7 +8,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
+use axum::extract::{FromRequestParts, Request};
 use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -47,13 +47,13 @@ impl FromRequestParts<Arc<Self>> for App {
 
 /// Identifies the user. Refuses requests without a valid token once the cluster serves only users.
 pub(super) async fn authenticate(
-    State(app): State<Arc<App>>,
-    ConnectInfo(peer): ConnectInfo<Peer>,
+    app: &App,
+    peer: &Peer,
     mut request: Request,
     next: Next,
 ) -> Response {
     // Only a member knows the users.
-    ready::when_member(&app, request.method(), request.uri().path()).await;
+    ready::when_member(app, request.method(), request.uri().path()).await;
     let status = app.handle.status();
     let auth = status.layout.as_ref().map(|layout| &layout.auth);
     let Some(auth) = auth.filter(|auth| !auth.users.is_empty()) else {

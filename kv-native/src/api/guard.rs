@@ -14,16 +14,14 @@
 //! This module also refuses clients without TLS that are further away than allowed ([`crate::secure`]), and
 //! nodes that have not proved that they know the cluster secret.
 
-use std::sync::Arc;
-
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use super::{App, LINK, is_grpc, refusal};
+use super::{App, LINK, caller, is_grpc, refusal};
 use crate::connections::Peer;
 use crate::log::AuditLog;
 use crate::secure::{Channel, Reach, Security, is_local_name};
@@ -37,7 +35,7 @@ const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resour
 type Refusal = (StatusCode, String);
 
 /// A program that serves requests, and what it knows about who may send them.
-pub(crate) trait Guarded: Clone + Send + Sync + 'static {
+pub(crate) trait Guarded: Send + Sync + 'static {
     /// What protects the connections.
     fn security(&self) -> &Security;
 
@@ -49,21 +47,29 @@ pub(crate) trait Guarded: Clone + Send + Sync + 'static {
 
     /// Whether a host name means this program, or another one to which the client may be sent.
     fn is_known_host(&self, host: &str) -> bool;
+
+    /// The last check of a request: finds out who has sent it, and passes it on or refuses it.
+    fn identify(
+        &self,
+        peer: &Peer,
+        request: Request,
+        next: Next,
+    ) -> impl Future<Output = Response> + Send;
 }
 
 /// Serves or refuses a request. Headers keep pages of other origins from using the answer.
-pub(crate) async fn check<G: Guarded>(
-    State(guarded): State<Arc<G>>,
-    ConnectInfo(peer): ConnectInfo<Peer>,
+pub(crate) async fn check<F: Future<Output = Response>>(
+    guarded: &impl Guarded,
+    peer: &Peer,
     request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let path = request.uri().path();
-    let checked = check_distance(&*guarded, &peer, path)
+    let checked = check_distance(guarded, peer, path)
         .and_then(|()| check_origin(request.method(), path, request.headers()))
         .and_then(|()| check_host(&request, |host| guarded.is_known_host(host)));
     let mut response = match checked {
-        Ok(()) => next.run(request).await,
+        Ok(()) => next(request).await,
         Err((status, message)) => {
             guarded.audit_log().refused(peer.address.ip(), &message);
             refusal(path, is_grpc(request.headers()), status, message)
@@ -91,6 +97,15 @@ impl Guarded for App {
         let status = self.handle.status();
         let has_users = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
         has_users || self.security.key_ring().is_some()
+    }
+
+    fn identify(
+        &self,
+        peer: &Peer,
+        request: Request,
+        next: Next,
+    ) -> impl Future<Output = Response> {
+        caller::authenticate(self, peer, request, next)
     }
 
     /// All members are known.

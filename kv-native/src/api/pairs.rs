@@ -22,7 +22,7 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-pub(crate) use element::{Element, Pair};
+pub(crate) use element::{Element, Encoding, Pair};
 use incoming::{Incoming, Refusal};
 pub(super) use keyspace::register;
 pub(crate) use listing::{Page, Position, list};
@@ -180,7 +180,8 @@ pub(crate) async fn read(
             if text.len() > 1 {
                 text.push(b',');
             }
-            text.extend(json(&Row { key, value }));
+            // Writing to memory cannot fail.
+            let _ = serde_json::to_writer(&mut text, &Row { key, value });
             // A key may occur many times in a batch.
             if text.len() > ANSWER_BYTES_MAX {
                 incoming.discard().await;
@@ -231,7 +232,7 @@ pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
         }
     }
     let key = key.ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
-    let key = Element::new(&encoding, key);
+    let key = Element::new(encoding.into(), key);
     key.fault().map_or(Ok(key), |fault| Err(invalid(fault)))
 }
 

@@ -16,13 +16,15 @@ use axum::http::header::{
     ETAG, IF_MATCH, IF_NONE_MATCH,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::Response;
 
 use super::{is_grpc, refusal};
 
 /// Serves a request according to its standard headers.
-pub(crate) async fn serve(request: Request, next: Next) -> Response {
+pub(crate) async fn serve<F: Future<Output = Response>>(
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let (method, path) = (request.method(), request.uri().path());
     if let Some((status, message)) = unsupported_header(method, path, request.headers()) {
         let mut response = refusal(path, is_grpc(request.headers()), status, message);
@@ -33,11 +35,11 @@ pub(crate) async fn serve(request: Request, next: Next) -> Response {
         return response;
     }
     if !matches!(*method, Method::GET | Method::HEAD) {
-        return next.run(request).await;
+        return next(request).await;
     }
     let conditions = Conditions::of(request.headers());
     let path = conditions.as_ref().map(|_| path.to_owned());
-    let mut response = next.run(request).await;
+    let mut response = next(request).await;
     // The value may change a moment later, so caches must revalidate it.
     response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
     match (conditions, path) {

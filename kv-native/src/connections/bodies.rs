@@ -13,9 +13,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::Request;
 use axum::http::{Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
@@ -30,10 +29,10 @@ use crate::api;
 const UNCOUNTED: u64 = 16 << 10;
 
 /// Lets a request through if the limits allow it.
-pub(crate) async fn admit(
-    ConnectInfo(peer): ConnectInfo<Peer>,
+pub(crate) async fn admit<F: Future<Output = Response>>(
+    peer: &Peer,
     request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let all = Arc::clone(&peer.connection.all);
     let path = request.uri().path().to_owned();
@@ -54,7 +53,7 @@ pub(crate) async fn admit(
         true => body,
         false => Body::new(RequestBody::new(body, &memory)),
     });
-    let response = next.run(request).await;
+    let response = next(request).await;
     drop(memory);
     let size = response.body().size_hint();
     if size.exact().is_some_and(|bytes| bytes <= UNCOUNTED) {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
-use crate::api::pairs::{Element, Found, Pair, json};
+use crate::api::pairs::{Element, Encoding, Found, Pair, json};
 use crate::api::{Failure, Style};
 
 /// For how long failed keys are sent to other servers.
@@ -86,14 +86,14 @@ impl Item for Element {
         /// Without both fields, the key is absent.
         #[derive(Deserialize)]
         struct Shown {
-            encoding: Option<String>,
+            encoding: Option<Encoding>,
             data: Option<String>,
         }
         let rows: Vec<Row> = serde_json::from_slice(&answer.body).ok()?;
         let value = |Row { key, value }: Row| match value {
             None => Some((key, Err(answer.partial_failure()))),
             Some(Shown { encoding: Some(encoding), data: Some(data) }) => {
-                Some((key, Ok(Self::new(&encoding, data))))
+                Some((key, Ok(Self::new(encoding, data))))
             }
             Some(_) => None,
         };
@@ -118,7 +118,7 @@ impl RemotePairs {
     /// [`Placement::servers_of`].
     pub(super) async fn send<I: Item>(
         &self,
-        items: Vec<I>,
+        items: Vec<&I>,
         placement: &Placement,
         position: usize,
     ) -> Found {
@@ -158,9 +158,12 @@ impl RemotePairs {
         found
     }
 
-    async fn send_batch<I: Item>(&self, batch: Batch<I>) -> (Batch<I>, Result<Found, Failure>) {
+    async fn send_batch<'a, I: Item>(
+        &self,
+        batch: Batch<&'a I>,
+    ) -> (Batch<&'a I>, Result<Found, Failure>) {
         let server = &batch.load.server;
-        let body = json(&batch.items.iter().map(|waiting| &waiting.item).collect::<Vec<_>>());
+        let body = json(&batch.items.iter().map(|waiting| waiting.item).collect::<Vec<_>>());
         let (method, path) = I::REQUEST;
         let found = match self.call(server, method, path, body.into()).await {
             Ok(answer) if answer.status.is_success() => {

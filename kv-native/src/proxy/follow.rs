@@ -47,7 +47,7 @@ impl Proxy {
     }
 
     async fn ring_of(&self, server: Arc<Server>) -> Result<(Arc<Server>, Ring), Failure> {
-        let call = self.http.call(&server, Method::GET, "/v1/ring", &self.headers, Bytes::new());
+        let call = server.call(Method::GET, "/v1/ring", &self.headers, Bytes::new());
         let answer = timeout(WAIT, call).await.map_err(|_| server.late())??;
         match serde_json::from_slice(&answer.body) {
             Ok(ring) if answer.status == StatusCode::OK => Ok((server, ring)),

@@ -81,7 +81,7 @@ impl RemotePairs {
             pairs.into_iter().partition(|pair| is_home(&pair.key));
         let mut elsewhere: BTreeMap<Element, Element> =
             elsewhere.into_iter().map(|Pair { key, value }| (key, value)).collect();
-        let at_home = self.send(elsewhere.keys().cloned().collect(), placement, 0).await;
+        let at_home = self.send(elsewhere.keys().collect(), placement, 0).await;
         if let Some(failure) = at_home.values().find_map(|value| value.as_ref().err()) {
             return Err(failure.clone());
         }

@@ -35,8 +35,8 @@ impl RemotePairs {
         found: &mut Found,
         placement: &Placement,
     ) {
-        let absent = |found: &Found| -> Vec<Element> {
-            keys.iter().filter(|key| !found.contains_key(*key)).cloned().collect()
+        let absent = |found: &Found| -> Vec<&Element> {
+            keys.iter().filter(|key| !found.contains_key(*key)).collect()
         };
         let missing = absent(found);
         let next = 1..placement.positions().min(NEXT_SERVERS + 1);

@@ -47,7 +47,7 @@ impl RemotePairs {
         body: Bytes,
     ) -> Result<Answer, Failure> {
         server.check()?;
-        self.proxy.http.call(server, method, path, &self.headers, body).await
+        server.call(method, path, &self.headers, body).await
     }
 
     /// Like [`Self::call`], for a write that replaces only what this context covers.
@@ -61,22 +61,23 @@ impl RemotePairs {
     ) -> Result<Answer, Failure> {
         let mut headers = self.headers.clone();
         headers.extend(context.map(|context| (CONTEXT, context)));
-        self.proxy.http.call(server, method, path, &headers, body).await
+        server.call(method, path, &headers, body).await
     }
 }
 
 impl PairStore for RemotePairs {
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let placement = self.proxy.placement().await;
-        let outcomes = self.send(pairs, &placement, 0).await.into_iter();
+        let outcomes = self.send(pairs.iter().collect(), &placement, 0).await.into_iter();
         outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))).collect()
     }
 
     async fn get(&self, keys: Vec<Element>) -> Found {
         let placement = self.proxy.placement().await;
-        let mut found = self.send(keys.clone(), &placement, 0).await;
+        let mut found = self.send(keys.iter().collect(), &placement, 0).await;
         if found.len() < keys.len() && placement.positions() > 1 {
-            self.find_and_move(&keys, &mut found, &placement).await;
+            // Boxed, so that the future of every other request stays small.
+            Box::pin(self.find_and_move(&keys, &mut found, &placement)).await;
         }
         found
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::{Next, from_fn};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
@@ -17,6 +17,7 @@ use super::remote::RemotePairs;
 use super::{PROXY, Proxy};
 use crate::api::pairs::{self, Wanted};
 use crate::api::{self, Failure, Guarded, Style};
+use crate::connections::Peer;
 use crate::log::AuditLog;
 use crate::secure::Security;
 
@@ -41,8 +42,7 @@ pub(super) fn router(proxy: Arc<Proxy>) -> Router {
         .route("/locate", get(locate))
         .route("/health", get(health))
         .method_not_allowed_fallback(api::wrong_method)
-        .fallback(unknown_path)
-        .layer(from_fn(refuse_proxies));
+        .fallback(unknown_path);
     api::guarded(router, Arc::clone(&proxy)).with_state(proxy)
 }
 
@@ -82,15 +82,7 @@ async fn unknown_path() -> Response {
     (StatusCode::NOT_IMPLEMENTED, Json(body)).into_response()
 }
 
-async fn refuse_proxies(request: Request, next: Next) -> Response {
-    if !request.headers().contains_key(PROXY) {
-        return next.run(request).await;
-    }
-    let message = "this is a proxy, not a node; nothing was changed. List only nodes as the other proxy's servers";
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message).into()
-}
-
-impl Guarded for Arc<Proxy> {
+impl Guarded for Proxy {
     fn security(&self) -> &Security {
         &self.security
     }
@@ -102,6 +94,15 @@ impl Guarded for Arc<Proxy> {
     /// A proxy has no links.
     fn needs_secret(&self) -> bool {
         false
+    }
+
+    /// Refuses other proxies. The servers check tokens.
+    async fn identify(&self, _: &Peer, request: Request, next: Next) -> Response {
+        if !request.headers().contains_key(PROXY) {
+            return next.run(request).await;
+        }
+        let message = "this is a proxy, not a node; nothing was changed. List only nodes as the other proxy's servers";
+        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message).into()
     }
 
     fn is_known_host(&self, host: &str) -> bool {

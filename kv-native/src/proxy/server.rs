@@ -1,29 +1,23 @@
 //! A server behind the proxy: how to reach it, and how it has been doing.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
-use axum::http::{HeaderMap, Method, Request, StatusCode, Uri};
+use axum::body::Body;
+use axum::http::header::HOST;
+use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use kv_core::hash;
 use serde_json::Value;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
-use crate::api::pairs::{ANSWER_BYTES_MAX, ERROR};
+use super::pool::{NoResponse, Pool};
+use crate::api::pairs::ERROR;
 use crate::api::{Failure, Style, normalized};
 
-/// How long a connection may take to open.
-const CONNECT_WAIT: Duration = Duration::from_secs(1);
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
-/// How long an unused connection stays open. Nodes close theirs later.
-const IDLE: Duration = Duration::from_secs(60);
 /// The most bytes of a request or an answer whose duration says how fast a server is. Longer ones take longer
 /// on every server.
 const SHORT: usize = 4 << 10;
@@ -35,6 +29,7 @@ pub(super) struct Server {
     pub(super) address: String,
     /// The hash of the address, in which all names of this machine are the same.
     pub(super) hash: u64,
+    pool: Pool,
     /// How many keys it is working on for this proxy.
     keys: AtomicU64,
     /// How long short requests take on average, in microseconds; 0 if unknown.
@@ -51,11 +46,48 @@ impl Server {
         Self {
             hash: hash::of(normalized(&address).as_bytes()),
             address,
+            pool: Pool::default(),
             keys: AtomicU64::new(0),
             latency: AtomicU64::new(0),
             is_failing: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
         }
+    }
+
+    /// Sends a request, at most once, and waits for the answer. The failure says whether the request may have
+    /// taken effect.
+    pub(super) async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &HeaderMap,
+        body: Bytes,
+    ) -> Result<Answer, Failure> {
+        let is_short = body.len() <= SHORT;
+        let request = Request::builder().method(method).uri(path).header(HOST, &self.address);
+        let request =
+            headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+        let request = request.body(Body::from(body)).map_err(|error| {
+            self.unavailable(&format!("is not a valid address: {error}; nothing was changed"))
+        })?;
+        let start = Instant::now();
+        let failure = match timeout_at(start + ANSWER_WAIT, self.pool.send(&self.address, request)).await {
+            Ok(Ok(response)) => {
+                let (head, body) = response.into_parts();
+                self.answered((is_short && body.len() <= SHORT).then(|| start.elapsed()));
+                return Ok(Answer { status: head.status, headers: head.headers, body });
+            }
+            Ok(Err(NoResponse::NotSent(cause))) => self.unavailable(&format!(
+                "cannot be reached ({cause}); nothing was changed. Check that a node is running there"
+            )),
+            Ok(Err(NoResponse::Interrupted(cause))) => self.no_answer(&format!("did not send a complete answer ({cause})")),
+            Err(_) => {
+                self.is_silent.store(true, Ordering::Relaxed);
+                self.no_answer(&format!("did not answer within {ANSWER_WAIT:?}"))
+            }
+        };
+        self.is_failing.store(true, Ordering::Relaxed);
+        Err(failure)
     }
 
     /// How long a key is likely to take here, compared with other servers. Failing servers come last.
@@ -165,81 +197,4 @@ impl Answer {
         let message = reason.unwrap_or("the server could not serve this key");
         Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message)
     }
-}
-
-/// The connections to all servers.
-pub(super) struct Http(Client<HttpConnector, Body>);
-
-impl Http {
-    pub(super) fn new() -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT_WAIT));
-        let mut client = Client::builder(TokioExecutor::new());
-        Self(client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).build(connector))
-    }
-
-    /// Sends a request, at most once, and waits for the answer. The failure says whether the request may have
-    /// taken effect.
-    pub(super) async fn call(
-        &self,
-        server: &Server,
-        method: Method,
-        path: &str,
-        headers: &HeaderMap,
-        body: Bytes,
-    ) -> Result<Answer, Failure> {
-        let uri = Uri::try_from(format!("http://{}{path}", server.address));
-        let uri = uri.map_err(|error| {
-            server.unavailable(&format!("is not a valid address: {error}; nothing was changed"))
-        })?;
-        let is_short = body.len() <= SHORT;
-        let mut request = Request::new(Body::from(body));
-        *request.method_mut() = method;
-        *request.uri_mut() = uri;
-        request.headers_mut().clone_from(headers);
-        let start = Instant::now();
-        match timeout(ANSWER_WAIT, self.exchange(server, request)).await {
-            Ok(Ok(answer)) => {
-                let is_short = is_short && answer.body.len() <= SHORT;
-                server.answered(is_short.then(|| start.elapsed()));
-                Ok(answer)
-            }
-            Ok(Err(failure)) => {
-                server.is_failing.store(true, Ordering::Relaxed);
-                Err(failure)
-            }
-            Err(_) => {
-                server.is_failing.store(true, Ordering::Relaxed);
-                server.is_silent.store(true, Ordering::Relaxed);
-                Err(server.no_answer(&format!("did not answer within {ANSWER_WAIT:?}")))
-            }
-        }
-    }
-
-    async fn exchange(&self, server: &Server, request: Request<Body>) -> Result<Answer, Failure> {
-        let response = self.0.request(request).await.map_err(|error| match error.is_connect() {
-            true => {
-                let reason = cause(&error);
-                server.unavailable(&format!(
-                    "cannot be reached ({reason}); nothing was changed. Check that a node is running there"
-                ))
-            }
-            false => server.no_answer(&format!("closed the connection ({})", cause(&error))),
-        })?;
-        let (head, body) = response.into_parts();
-        let body = to_bytes(Body::new(body), 2 * ANSWER_BYTES_MAX).await.map_err(|error| {
-            server.no_answer(&format!("sent an incomplete answer ({})", cause(&error)))
-        })?;
-        Ok(Answer { status: head.status, headers: head.headers, body })
-    }
-}
-
-/// The error at the bottom of a chain of errors.
-fn cause(error: &dyn Error) -> String {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }

@@ -10,10 +10,8 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-const STRING: &str = "string";
-const BINARY: &str = "binary";
+use super::json;
 
 /// The first byte of a binary key.
 const BINARY_KEY: u8 = 0xff;
@@ -22,8 +20,31 @@ const BINARY_KEY: u8 = 0xff;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Element {
-    encoding: String,
+    encoding: Encoding,
     data: String,
+}
+
+/// The kind of data in an element.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "String", rename_all = "lowercase")]
+pub(crate) enum Encoding {
+    /// Text.
+    String,
+    /// The digits 0 and 1.
+    Binary,
+    /// Any other name. Such an element fails, but the rest of its list does not.
+    #[serde(untagged)]
+    Unknown(String),
+}
+
+impl From<String> for Encoding {
+    fn from(name: String) -> Self {
+        match name.as_str() {
+            "string" => Self::String,
+            "binary" => Self::Binary,
+            _ => Self::Unknown(name),
+        }
+    }
 }
 
 /// A key with its value.
@@ -38,22 +59,22 @@ pub(crate) struct Pair {
 
 impl Element {
     /// An element with this encoding, which may be unknown.
-    pub(crate) fn new(encoding: &str, data: String) -> Self {
-        Self { encoding: encoding.to_owned(), data }
+    pub(crate) fn new(encoding: Encoding, data: String) -> Self {
+        Self { encoding, data }
     }
 
     /// A string.
     pub(crate) fn string(data: String) -> Self {
-        Self::new(STRING, data)
+        Self::new(Encoding::String, data)
     }
 
     /// Why the element is not valid, if it is not.
     pub(crate) fn fault(&self) -> Option<String> {
-        match self.encoding.as_str() {
-            STRING => None,
-            BINARY if self.data.bytes().all(|digit| matches!(digit, b'0' | b'1')) => None,
-            BINARY => Some("binary data may contain only the digits 0 and 1".into()),
-            other => {
+        match &self.encoding {
+            Encoding::String => None,
+            Encoding::Binary if self.data.bytes().all(|digit| matches!(digit, b'0' | b'1')) => None,
+            Encoding::Binary => Some("binary data may contain only the digits 0 and 1".into()),
+            Encoding::Unknown(other) => {
                 Some(format!("there is no encoding {other:?}; the encodings are string and binary"))
             }
         }
@@ -61,8 +82,8 @@ impl Element {
 
     /// The key that this element names.
     pub(crate) fn to_key(&self) -> Bytes {
-        match self.encoding.as_str() {
-            BINARY => [&[BINARY_KEY][..], self.data.as_bytes()].concat().into(),
+        match &self.encoding {
+            Encoding::Binary => [&[BINARY_KEY][..], self.data.as_bytes()].concat().into(),
             _ => Bytes::copy_from_slice(self.data.as_bytes()),
         }
     }
@@ -70,8 +91,8 @@ impl Element {
     /// The element that names a key. There is none for keys that are neither text nor written as binary.
     pub(crate) fn of_key(key: &[u8]) -> Option<Self> {
         let (encoding, data) = match key.split_first() {
-            Some((&BINARY_KEY, digits)) => (BINARY, digits),
-            _ => (STRING, key),
+            Some((&BINARY_KEY, digits)) => (Encoding::Binary, digits),
+            _ => (Encoding::String, key),
         };
         let element = Self::new(encoding, std::str::from_utf8(data).ok()?.to_owned());
         element.fault().is_none().then_some(element)
@@ -79,23 +100,26 @@ impl Element {
 
     /// The bytes that are stored for a value.
     pub(crate) fn to_value(&self) -> Bytes {
-        let stored = match self.encoding.as_str() {
-            BINARY => json!({ "encoding": BINARY, "data": self.data }),
-            _ => json!(self.data),
+        let stored = match &self.encoding {
+            Encoding::Binary => json(self),
+            _ => json(&self.data),
         };
-        stored.to_string().into()
+        stored.into()
     }
 
     /// The element that shows a stored value.
     pub(crate) fn of_value(stored: &[u8]) -> Self {
         let Ok(text) = std::str::from_utf8(stored) else {
-            return Self::new(BINARY, stored.iter().map(|byte| format!("{byte:08b}")).collect());
+            return Self::new(
+                Encoding::Binary,
+                stored.iter().map(|byte| format!("{byte:08b}")).collect(),
+            );
         };
         if let Ok(string) = serde_json::from_str(text) {
             return Self::string(string);
         }
         let written = text.starts_with('{').then(|| serde_json::from_str::<Self>(text).ok());
-        let is_binary = |it: &Self| it.encoding == BINARY && it.fault().is_none();
+        let is_binary = |it: &Self| it.encoding == Encoding::Binary && it.fault().is_none();
         written.flatten().filter(is_binary).unwrap_or_else(|| Self::string(text.to_owned()))
     }
 }
@@ -105,7 +129,7 @@ mod tests {
     use super::*;
 
     fn binary(data: &str) -> Element {
-        Element::new(BINARY, data.into())
+        Element::new(Encoding::Binary, data.into())
     }
 
     fn string(data: &str) -> Element {
@@ -152,7 +176,7 @@ mod tests {
     fn unknown_encodings_and_wrong_digits_are_faults() {
         assert_eq!(binary("0110").fault(), None);
         assert!(binary("0120").fault().is_some_and(|fault| fault.contains("0 and 1")));
-        let fault = Element::new("base64", "AA==".into()).fault();
+        let fault = Element::new(Encoding::Unknown("base64".into()), "AA==".into()).fault();
         assert!(fault.is_some_and(|fault| fault.contains("\"base64\"")));
     }
 }

@@ -137,8 +137,9 @@ impl<T> Default for List<T> {
 impl<T: DeserializeOwned> List<T> {
     /// Reads the next part of the text.
     fn read(&mut self, part: &[u8]) -> Result<(), Refusal> {
-        let mut start = 0;
-        for (at, &byte) in part.iter().enumerate() {
+        let (mut start, mut next) = (0, 0);
+        while let Some((at, byte)) = self.next_byte(part, next) {
+            next = at + 1;
             if self.in_string {
                 self.in_string = self.escaped || byte != b'"';
                 self.escaped = byte == b'\\' && !self.escaped;
@@ -175,6 +176,14 @@ impl<T: DeserializeOwned> List<T> {
             return Err(Refusal { status: StatusCode::PAYLOAD_TOO_LARGE, message });
         }
         Ok(())
+    }
+
+    /// The next byte that matters, with its position. In a string, only quotes and backslashes do.
+    fn next_byte(&self, part: &[u8], mut at: usize) -> Option<(usize, u8)> {
+        if self.in_string && !self.escaped {
+            at += memchr::memchr2(b'"', b'\\', part.get(at..)?)?;
+        }
+        Some((at, *part.get(at)?))
     }
 
     /// Parses the element whose text is complete.
@@ -224,7 +233,8 @@ mod tests {
         let text = r#" [ {"encoding":"string","data":"a,]}\\"} ,{"data":"ü\"[","encoding":"x"}]
 "#;
         let elements =
-            [Element::string("a,]}\\".into()), Element::new("x", "ü\"[".into())].to_vec();
+            [Element::string("a,]}\\".into()), Element::new("x".to_owned().into(), "ü\"[".into())]
+                .to_vec();
         for part in 1..=text.len() {
             assert_eq!(parsed(text, part), Ok(elements.clone()), "{part}");
         }

@@ -1,0 +1,103 @@
+//! The open HTTP connections to one server.
+//!
+//! Each server has its own pool, so a request needs neither a URL nor a lookup. A general-purpose client spent a
+//! large part of the proxy's processor time on those.
+
+use std::collections::VecDeque;
+use std::error::Error;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, Response};
+use bytes::Bytes;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+
+use crate::api::pairs::ANSWER_BYTES_MAX;
+
+/// How long a connection may take to open.
+const CONNECT_WAIT: Duration = Duration::from_secs(1);
+/// How long an unused connection stays open. Nodes close theirs later.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// Unused connections, each with the time of its last use, oldest first.
+type Unused = VecDeque<(SendRequest<Body>, Instant)>;
+
+/// The connections to one server.
+#[derive(Debug, Default)]
+pub(super) struct Pool(Mutex<Unused>);
+
+/// Why a request has no response, with the cause.
+pub(super) enum NoResponse {
+    /// The server has not received the request.
+    NotSent(String),
+    /// The server may have received it.
+    Interrupted(String),
+}
+
+impl Pool {
+    /// Sends a request, at most once, and reads the whole response.
+    pub(super) async fn send(
+        &self,
+        address: &str,
+        mut request: Request<Body>,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        let (connection, response) = loop {
+            let unused = self.unused().pop_back();
+            let (mut connection, is_new) = match unused {
+                Some((connection, _)) => (connection, false),
+                // Boxed, so that the future of every other request stays small.
+                None => (Box::pin(connect(address)).await.map_err(NoResponse::NotSent)?, true),
+            };
+            // A closed connection hands the request back in the next step.
+            let _ = connection.ready().await;
+            match connection.try_send_request(request).await {
+                Ok(response) => break (connection, response),
+                Err(mut error) => match error.take_message() {
+                    Some(_) if is_new => return Err(NoResponse::NotSent(cause(error.error()))),
+                    Some(unsent) => request = unsent,
+                    None => return Err(NoResponse::Interrupted(cause(error.error()))),
+                },
+            }
+        };
+        let (head, body) = response.into_parts();
+        let body = to_bytes(Body::new(body), 2 * ANSWER_BYTES_MAX).await;
+        let body = body.map_err(|error| NoResponse::Interrupted(cause(&error)))?;
+        self.put_back(connection);
+        Ok(Response::from_parts(head, body))
+    }
+
+    /// Also closes idle connections. That needs no timer, because the proxy regularly asks each server for its ring.
+    fn put_back(&self, connection: SendRequest<Body>) {
+        let (mut unused, now) = (self.unused(), Instant::now());
+        while unused.pop_front_if(|(_, used)| *used + IDLE < now).is_some() {}
+        unused.push_back((connection, now));
+    }
+
+    fn unused(&self) -> MutexGuard<'_, Unused> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn connect(address: &str) -> Result<SendRequest<Body>, String> {
+    let stream = timeout(CONNECT_WAIT, TcpStream::connect(address)).await;
+    let stream = stream.map_err(|_| "timed out")?.map_err(|error| cause(&error))?;
+    stream.set_nodelay(true).map_err(|error| cause(&error))?;
+    let handshake = http1::handshake(TokioIo::new(stream)).await;
+    let (sender, connection) = handshake.map_err(|error| cause(&error))?;
+    // The task ends when the sender is dropped. Its errors reach the request that they affect.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+/// The error at the bottom of a chain of errors.
+fn cause(error: &dyn Error) -> String {
+    let mut cause = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
