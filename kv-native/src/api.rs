@@ -52,7 +52,6 @@ pub(crate) use causal::choose_first_shards;
 pub(crate) use dkv::is_grpc;
 pub(crate) use eventual::{CONTEXT, TTL};
 pub(crate) use guard::Guarded;
-pub(crate) use items::SIBLINGS;
 pub(crate) use peers::normalized;
 
 /// The path at which other nodes open links.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -289,7 +289,7 @@ fn other_programs_are_not_taken_for_servers() {
 }
 
 #[test]
-fn a_move_does_not_hide_a_newer_value_if_its_client_disconnects() {
+fn a_move_does_not_hide_a_newer_value_if_its_proxy_dies() {
     let cluster = Cluster::start_separately(2);
     let (old, home) = (&cluster.nodes[0], &cluster.nodes[1]);
     // The proxy reaches the home through a relay, which holds back the write of a move.
@@ -301,9 +301,8 @@ fn a_move_does_not_hide_a_newer_value_if_its_client_disconnects() {
         let mut bytes = [0; 4_096];
         while let count @ 1.. = from.read(&mut bytes)? {
             if bytes[..count].starts_with(b"PUT /v1/") {
-                let (release, released) = mpsc::channel::<()>();
-                hold.send(release).unwrap();
-                released.recv().unwrap();
+                hold.send(bytes[..count].to_vec()).unwrap();
+                continue;
             }
             to.write_all(&bytes[..count])?;
         }
@@ -320,14 +319,16 @@ fn a_move_does_not_hide_a_newer_value_if_its_client_disconnects() {
         (TcpStream::connect(&proxy.address).unwrap(), json!([string(&key[0])]).to_string());
     let head = "POST /fetch HTTP/1.1\r\nhost: localhost\r\ncontent-length";
     write!(client, "{head}: {}\r\n\r\n{list}", list.len()).unwrap();
-    let release = held.recv_timeout(Duration::from_secs(60)).unwrap();
+    let write = held.recv_timeout(Duration::from_secs(60)).unwrap();
     set(home, &key, "new").is(200).unwrap();
-    client.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(client.read(&mut [0]).unwrap_or(0), 0, "the proxy gives up the request");
-    release.send(()).unwrap();
-    eventually("the move ends", || {
-        if stored(old).is_empty() { Ok(()) } else { Err("not yet".into()) }
-    });
+    proxy.kill();
+
+    // The write of the move arrives after the newer one.
+    let (mut late, mut status) = (TcpStream::connect(&home.address).unwrap(), [0; 12]);
+    late.write_all(&write).unwrap();
+    late.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 409");
+    proxy.start().wait_healthy();
     assert_eq!(ask(&proxy, "/fetch", &key).1[&key[0]], "new");
 }
 

@@ -320,7 +320,9 @@ impl Operation {
                 _ => ReadRepair::of(settings),
             },
             clock_threshold: settings.get(Setting::ClockThreshold),
-            siblings_max: settings.get(Setting::SiblingsMax),
+            siblings_max: settings
+                .get(Setting::SiblingsMax)
+                .min(options.siblings_max.map_or(u64::MAX, u64::from)),
             sloppy: options.sloppy.unwrap_or_else(|| settings.is_on(Setting::SloppyQuorum)),
             stand_ins: StandIns::default(),
             receipt: Receipt {
@@ -356,6 +358,7 @@ impl Operation {
             timeout: Some(self.deadline - now),
             sloppy: Some(self.sloppy),
             ttl: None,
+            siblings_max: u32::try_from(self.siblings_max).ok(),
         }
     }
 

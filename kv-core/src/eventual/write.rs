@@ -316,9 +316,8 @@ fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestEr
     let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
     if siblings > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
         return Err(RequestError::Conflict(format!(
-            "the key already has {} concurrent values, and another one would exceed the limit; \
-             nothing was changed. Read the key and write with the context of the response",
-            siblings - 1
+            "the write would leave {siblings} concurrent values, which exceeds a limit; nothing was \
+             changed. Read the key and write with the context from the response"
         )));
     }
     Ok(())

@@ -138,6 +138,8 @@ pub struct QuorumOptions {
     pub sloppy: Option<bool>,
     /// How long the written value lives. It does not expire if this is `None`.
     pub ttl: Option<Micros>,
+    /// A lower limit than the setting for the siblings that a write may leave on its coordinator.
+    pub siblings_max: Option<u32>,
 }
 
 /// Asks for a page of the keys in the `eventual` keyspace, ordered by partition and then by key.

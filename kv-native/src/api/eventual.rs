@@ -80,6 +80,7 @@ fn operation(method: Method, summary: &'static str) -> Operation {
     const WRITTEN: &[(u16, &str)] = &[
         (200, "A write quorum has it on disk: {\"dot\", \"siblings\"}"),
         (400, "An option or header is not supported; nothing was changed"),
+        (409, "The write would leave too many siblings; nothing was changed"),
         (413, "The value is larger than value_bytes_max"),
         (503, "Too few nodes answered, or the node is busy; nothing was changed"),
         (504, "It is unknown whether the write took effect; read the key before you retry"),

@@ -2,23 +2,21 @@
 //!
 //! After a server has been added, some keys are still on their old home, which now comes second in the order
 //! of each of these keys. A key is written at its new home before it is deleted elsewhere, so it is never
-//! lost. If somebody writes it at the same time, their value stays.
+//! lost. If somebody writes it at the same time, their value stays. A proxy may therefore die at any step.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use kv_core::model::version::Context;
 use tracing::debug;
 
 use super::placement::Placement;
 use super::remote::RemotePairs;
-use super::server::{Answer, Server};
+use super::server::Server;
 use crate::api::pairs::{Element, Found};
-use crate::api::{CONTEXT, Failure, SIBLINGS, TTL, query};
+use crate::api::{Failure, TTL, query};
 
 /// How many servers after a key's home are searched for it. If more servers are added at once, some keys are
 /// not found.
@@ -76,57 +74,25 @@ impl RemotePairs {
     async fn move_home(&self, key: Bytes, placement: &Placement, position: usize) {
         let server = |position| placement.servers_of(&key, position).pop();
         let (Some(home), Some(other)) = (server(0), server(position)) else { return };
-        // A task of its own goes on if the client disconnects. Half a move could leave the moved value beside a
-        // newer one, and hide it.
-        let pairs = self.clone();
-        let moving = tokio::spawn(async move {
-            if let Err(failure) = pairs.move_key(&key, &other, &home).await {
-                // The next client that reads the key tries again.
-                debug!("could not move a key from {}: {}", other.address, failure.message());
-            }
-        });
-        // The task fails only if the proxy stops.
-        let _ = moving.await;
+        if let Err(failure) = self.move_key(&key, &other, &home).await {
+            // If the home still lacks the key, the next read tries again.
+            debug!("a key stays on {}: {}", other.address, failure.message());
+        }
     }
 
-    async fn move_key(
-        &self,
-        key: &[u8],
-        from: &Arc<Server>,
-        home: &Arc<Server>,
-    ) -> Result<(), Failure> {
+    async fn move_key(&self, key: &[u8], from: &Server, home: &Server) -> Result<(), Failure> {
         let path = format!("/v1/eventual/keys/{}", query::encoded(key));
         let old = self.call(from, Method::GET, &path, Bytes::new()).await?;
-        // Several concurrent values, or none any more. A later write replaces them at home.
-        if old.status != StatusCode::OK {
+        let at_home = self.call(home, Method::GET, &path, Bytes::new()).await?;
+        // Siblings do not move, and a value at home is newer.
+        if old.status != StatusCode::OK || at_home.status != StatusCode::NOT_FOUND {
             return Ok(());
         }
-        let nothing_seen = HeaderValue::from_str(&Context::default().to_text()).ok();
-        let value = old.body.clone();
         let ttl = old.headers.get(TTL).and_then(|ttl| ttl.to_str().ok()?.parse::<u64>().ok());
-        let target = match ttl {
-            Some(ttl) => format!("{path}?ttl_ms={}", ttl.max(1)),
-            None => path.clone(),
-        };
-        let new = self.call_with(home, Method::PUT, &target, nothing_seen, value).await?;
-        if new.status != StatusCode::OK {
-            return Err(new.failure(home));
-        }
-        // Deletes count as siblings, too, so only a read shows whether there is another value.
-        if new.headers.contains_key(SIBLINGS)
-            && self.call(home, Method::GET, &path, Bytes::new()).await?.status
-                == StatusCode::MULTIPLE_CHOICES
-        {
-            // Somebody has written the key meanwhile. Only the value that was moved is deleted again.
-            self.delete(home, &path, &new).await?;
-        }
-        self.delete(from, &path, &old).await
-    }
-
-    /// Deletes what a client has seen if it got this answer.
-    async fn delete(&self, server: &Arc<Server>, path: &str, seen: &Answer) -> Result<(), Failure> {
-        let context = seen.headers.get(CONTEXT).cloned();
-        let answer = self.call_with(server, Method::DELETE, path, context, Bytes::new()).await?;
-        if answer.status.is_success() { Ok(()) } else { Err(answer.failure(server)) }
+        let ttl = ttl.map(|ttl| format!("&ttl_ms={}", ttl.max(1))).unwrap_or_default();
+        // If somebody has written the key since that read, this write would add a sibling, and is refused.
+        let unless_written = format!("{path}?siblings_max=1{ttl}");
+        self.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
+        self.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
     }
 }

@@ -50,18 +50,20 @@ impl RemotePairs {
         server.call(method, path, &self.headers, body).await
     }
 
-    /// Like [`Self::call`], for a write that replaces only what this context covers.
-    pub(super) async fn call_with(
+    /// Sends a write that replaces only what an earlier read on that server has seen.
+    pub(super) async fn replace(
         &self,
+        read: &Answer,
         server: &Server,
         method: Method,
         path: &str,
-        context: Option<HeaderValue>,
         body: Bytes,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<(), Failure> {
+        let context = read.headers.get(CONTEXT).ok_or_else(|| read.failure(server))?;
         let mut headers = self.headers.clone();
-        headers.extend(context.map(|context| (CONTEXT, context)));
-        server.call(method, path, &headers, body).await
+        headers.insert(CONTEXT, context.clone());
+        let answer = server.call(method, path, &headers, body).await?;
+        if answer.status.is_success() { Ok(()) } else { Err(answer.failure(server)) }
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) const OF_DELETES: &[(&str, &str)] =
     &[N, W, DW, PW, R_OF_WRITES, PR, MODE, TIMEOUT, RECEIPT];
 /// The parameters of a put, for the documentation.
 pub(super) const OF_PUTS: &[(&str, &str)] =
-    &[N, W, DW, PW, R_OF_WRITES, PR, MODE, TTL, TIMEOUT, RECEIPT];
+    &[N, W, DW, PW, R_OF_WRITES, PR, MODE, TTL, SIBLINGS_MAX, TIMEOUT, RECEIPT];
 
 const W: (&str, &str) = ("w", "how many replicas must have the write on disk");
 const DW: (&str, &str) =
@@ -25,6 +25,8 @@ const PW: (&str, &str) =
 const R_OF_WRITES: (&str, &str) =
     ("r", "how many replicas must answer the read before a write without KV-Context");
 const TTL: (&str, &str) = ("ttl_ms", "the lifetime in milliseconds; no limit if omitted");
+const SIBLINGS_MAX: (&str, &str) =
+    ("siblings_max", "refuse the write if it would leave more siblings on its coordinator");
 const N: (&str, &str) = ("n", "how many of the key's owners to use, in order of preference");
 const R: (&str, &str) = ("r", "how many replicas must answer");
 const PR: (&str, &str) =
@@ -72,6 +74,9 @@ impl Options {
                 "pw" => options.quorum.owner_writes = Some(nodes(&name, &value)?),
                 "ttl_ms" if known == OF_PUTS => {
                     options.quorum.ttl = Some(Micros::from_millis(positive(&name, &value)?));
+                }
+                "siblings_max" if known == OF_PUTS => {
+                    options.quorum.siblings_max = u32::try_from(positive(&name, &value)?).ok();
                 }
                 _ => options.set(&name, &value, known)?,
             }
