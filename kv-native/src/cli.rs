@@ -342,7 +342,7 @@ pub(crate) struct KeyArgs {
     /// automatically (causal only)
     #[arg(long, value_name = "FILE")]
     pub(crate) context: Option<PathBuf>,
-    /// Print details of how the request was carried out to standard error
+    /// Report on standard error how the request was carried out
     #[arg(long)]
     pub(crate) receipt: bool,
     /// Key to read or write
@@ -451,7 +451,7 @@ fn secret(file: Option<&Path>) -> Result<(), Exit> {
         None => output(printed.as_bytes()),
         Some(file) if created => {
             say(&format!(
-                "kv: wrote a new secret to {0}; copy this file to every machine of the cluster, and start the nodes with --secret-file {0}",
+                "kv: wrote a new secret to {0}; copy this file to every machine in the cluster, and start the nodes with --secret-file {0}",
                 file.display()
             ));
             Ok(())

@@ -128,7 +128,7 @@ impl MgmtArgs {
         let address = Address::parse(text).map_err(Exit::failed)?;
         if address.port == 0 {
             return Err(Exit::failed(
-                "port 0 is not allowed, because kv mgmt could not find the node again; choose another port",
+                "port 0 is not allowed, because kv mgmt would lose track of the node; choose another port",
             ));
         }
         Ok(address)

@@ -215,7 +215,7 @@ impl Eventual {
         let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
         if !context.latest().all(is_used) || !context.is_of(&write.key) {
             return Err(RequestError::Invalid(String::from(
-                "the context does not belong to this key of this cluster; nothing was changed. \
+                "the context does not belong to this key in this cluster; nothing was changed. \
                  Read the key again",
             )));
         }
@@ -279,7 +279,7 @@ impl Eventual {
             .any(|group| group.count(|node| !writing.refused.contains(node)) < group.need)
         {
             let message = "too many replicas refused the write, because they are busy, damaged or \
-                 have full disks";
+                 out of disk space";
             self.finish(env, token, Err(RequestError::Unknown(String::from(message))));
         }
     }

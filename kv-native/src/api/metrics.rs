@@ -56,7 +56,7 @@ async fn metrics(app: App) -> Result<Response, Failure> {
         text.one(name, "counter", help, counter.load(Ordering::Relaxed));
     }
     let usage = app.connections.usage();
-    let help = "Requests refused because of the limits for connections or bodies.";
+    let help = "Requests refused because of the limits on connections or bodies.";
     text.one("kv_requests_refused_total", "counter", help, usage.refused);
     let linked = view.peers.iter().filter(|peer| peer.linked).count() as u64;
     let alive = view.peers.iter().filter(|peer| peer.alive).count() as u64;

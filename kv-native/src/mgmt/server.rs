@@ -270,7 +270,7 @@ fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<
         }
         if deadline < Instant::now() {
             return Err(StartError::TimedOut(Exit::failed(format!(
-                "{} is running at {} but did not become a member within {START_WAIT:?}; it keeps trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
+                "{} is running at {} but did not become a member within {START_WAIT:?}; it is still trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
                 entry.name,
                 entry.address,
                 home.log(&entry.name).display()

@@ -200,7 +200,7 @@ pub(super) fn no_server(placement: &Placement) -> Failure {
         Placement::Cluster(_) | Placement::Separate(_) => Failure::new(
             Style::Error,
             StatusCode::SERVICE_UNAVAILABLE,
-            "the proxy knows no server for this key; nothing was changed. Try again shortly",
+            "the proxy knows of no server for this key; nothing was changed. Try again shortly",
         ),
     }
 }

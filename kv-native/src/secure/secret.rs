@@ -166,7 +166,7 @@ fn read_private(path: &Path) -> Result<String, String> {
     let failed = |error: io::Error| {
         let hint = match error.kind() {
             ErrorKind::NotFound => {
-                "; create one with kv secret FILE, and copy it to all machines of the cluster"
+                "; create one with kv secret FILE, and copy it to all machines in the cluster"
             }
             _ => "",
         };

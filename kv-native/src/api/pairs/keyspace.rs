@@ -41,7 +41,7 @@ const KEYS: &str = r#"[{"encoding": "string", "data": "foo"}]"#;
 
 const MALFORMED: (u16, &str) = (400, "The body is not a list of such elements");
 const SOME_UNKNOWN: (u16, &str) =
-    (206, "The value of some keys is null, because they cannot be read now");
+    (206, "Some keys have a null value because they cannot be read right now");
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {

@@ -54,7 +54,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (
                 412,
-                "A condition is not met: {\"operation\", \"found\"} are its number, starting with 0, and the current revision; nothing was changed",
+                "A condition is not met: {\"operation\", \"found\"} give its zero-based index and the current revision; nothing was changed",
             ),
             (413, "The values together are larger than value_bytes_max"),
             (

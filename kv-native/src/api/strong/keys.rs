@@ -36,7 +36,7 @@ const ACK: Named =
 const WRITTEN: &[(u16, &str)] = &[
     (
         200,
-        "A majority of the shard has it on disk: {\"revision\", \"replaced\"} of a PUT, {\"revision\", \"existed\"} of a DELETE",
+        "A majority of the shard has it on disk: {\"revision\", \"replaced\"} for a PUT, {\"revision\", \"existed\"} for a DELETE",
     ),
     (400, "An option or header is not supported; nothing was changed"),
     (409, "The session is not open, or this number is too old; this request changed nothing"),

@@ -132,7 +132,7 @@ async fn start(app: &App, options: &Options, given: Option<&str>) -> Result<Vec<
 fn parse_id(text: &str, shards: usize) -> Result<Vec<Index>, Failure> {
     revisions::parse(text).filter(|position| position.len() == shards).ok_or_else(|| {
         bad_request(format!(
-            "{text:?} is not the id of an event of this cluster. Send an id exactly as it was received, or none to get only new changes"
+            "{text:?} is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes"
         ))
     })
 }
