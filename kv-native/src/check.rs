@@ -23,7 +23,7 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     };
     if sessions && let Some((first, second)) = overlapping(&history) {
         return Err(Exit::misuse(format!(
-            "line {}: client {} calls at {} µs while its operation on line {} is still running; in a session, operations must not overlap, so give the two operations different clients or leave out --model",
+            "line {}: client {} starts an operation at {} µs while its operation on line {} is still running; in a session, operations must not overlap, so give the two operations different clients or leave out --model",
             second.number, second.client, second.called.0, first.number
         )));
     }

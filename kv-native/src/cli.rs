@@ -80,7 +80,7 @@ enum Command {
         /// Folder for the backup; it must be empty or new
         dir: PathBuf,
     },
-    /// Write all keys and values of a backup to the cluster
+    /// Write all keys and values from a backup to the cluster
     ///
     /// Replaces the values of existing keys, and brings deleted keys back. Keys that are not in the backup
     /// stay as they are, and so do settings, members, users and roles. You can safely repeat the command.

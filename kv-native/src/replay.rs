@@ -112,7 +112,7 @@ pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
 /// The lines that describe a schedule, one for each action.
 pub(crate) fn schedule_lines(schedule: &Schedule) -> impl Iterator<Item = String> {
     let config = &schedule.config;
-    let first = format!("{}  {} nodes begin, seed {}", seconds(Mono(0)), config.nodes, config.seed);
+    let first = format!("{}  {} nodes start, seed {}", seconds(Mono(0)), config.nodes, config.seed);
     let actions = schedule.actions.iter();
     let actions = actions.map(|timed| format!("{}  {}", seconds(timed.at), timed.action));
     let last = format!("{}  all faults end", seconds(schedule.until));

@@ -143,7 +143,7 @@ fn an_unusable_history_returns_exit_code_2_and_its_line() {
     assert_eq!(check(&[], &both).0, Some(0));
     let (code, _, errors) = check(&["--model", "all"], &both);
     assert_eq!(code, Some(2));
-    assert!(errors.starts_with("kv: line 2: client 1 calls at 12 µs"), "{errors}");
+    assert!(errors.starts_with("kv: line 2: client 1 starts an operation at 12 µs"), "{errors}");
 }
 
 /// Error messages escape control characters and shorten long texts from the history.

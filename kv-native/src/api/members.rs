@@ -54,7 +54,7 @@ pub(crate) fn register(api: Api) -> Api {
                 headers: &[],
                 body: super::Body::None,
                 answers: &[
-                    (200, "The member is removed and can be switched off: every key has all its replicas without it"),
+                    (200, "The member has been removed and can be switched off: every key has all its replicas without it"),
                     (202, "{\"moving\"}: the member is still handing over its data; repeat the request to wait until it is done"),
                     (400, "An option is not supported"),
                     (404, "Unknown member"),

@@ -38,7 +38,7 @@ async fn metrics(app: App) -> Result<Response, Failure> {
         .chain(audit_counts)
         .map(|(kind, count)| (format!("{{kind=\"{kind}\"}}"), count))
         .collect();
-    text.family("kv_events_total", "counter", "Events of the node since it was opened.", &events);
+    text.family("kv_events_total", "counter", "Events on this node since it started.", &events);
     let counters = app.transport.counters();
     for (name, help, counter) in [
         ("kv_links_total", "Connections that became links.", &counters.links),
@@ -128,10 +128,10 @@ fn storage(store: &StoreView, text: &mut Families) {
     for (name, help, value) in [
         ("versions", "Versions of keys, including removals and replaced versions.", store.versions),
         ("bytes", "Bytes of the keys and values of all versions.", store.bytes),
-        ("memtable_bytes", "Bytes of the active memtable.", store.memtable.1),
+        ("memtable_bytes", "Bytes in the active memtable.", store.memtable.1),
         ("memtables_waiting", "Memtables waiting to be written to tables.", store.frozen.0),
         ("log_segments", "Segments of the log.", store.segments.len() as u64),
-        ("log_bytes", "Bytes of the log.", store.log_bytes()),
+        ("log_bytes", "Bytes in the log.", store.log_bytes()),
         ("unsynced_bytes", "Bytes of the log waiting for a sync.", store.unsynced_bytes),
         ("index_bytes", "Bytes of filters and indexes in memory.", store.index_bytes),
         ("cache_bytes", "Bytes in the block cache.", store.cache.0),

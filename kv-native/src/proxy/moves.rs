@@ -76,7 +76,7 @@ impl RemotePairs {
         let (Some(home), Some(other)) = (server(0), server(position)) else { return };
         if let Err(failure) = self.move_key(&key, &other, &home).await {
             // If the home still lacks the key, the next read tries again.
-            debug!("a key stays on {}: {}", other.address, failure.message());
+            debug!("cannot move a key from {}: {}", other.address, failure.message());
         }
     }
 

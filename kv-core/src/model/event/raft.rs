@@ -124,7 +124,7 @@ impl RaftEvent {
             }
             Self::SteppedDown { term } => format!("is no longer leader, in term {}", term.0),
             Self::Installed { last } => format!("received a snapshot up to entry {}", last.0),
-            Self::Changed { at } => format!("completed the membership change of entry {}", at.0),
+            Self::Changed { at } => format!("completed the membership change at entry {}", at.0),
             Self::ChangeFailed => {
                 String::from("abandoned a membership change: a new voter did not catch up")
             }

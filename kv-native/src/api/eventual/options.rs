@@ -23,7 +23,7 @@ const DW: (&str, &str) =
 const PW: (&str, &str) =
     ("pw", "how many of these must be owners of the key, if other nodes stand in for some of them");
 const R_OF_WRITES: (&str, &str) =
-    ("r", "how many replicas must answer the read before a write without KV-Context");
+    ("r", "how many replicas must answer the read that precedes a write without KV-Context");
 const TTL: (&str, &str) = ("ttl_ms", "the lifetime in milliseconds; no limit if omitted");
 const SIBLINGS_MAX: (&str, &str) =
     ("siblings_max", "refuse the write if it would leave more siblings on its coordinator");

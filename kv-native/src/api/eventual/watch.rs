@@ -51,7 +51,7 @@ pub(super) fn register(api: Api) -> Api {
             ("prefix", "only keys with this prefix"),
             ("after", "continue after the event with this id; only new changes if omitted"),
         ],
-        headers: &[("Last-Event-ID", "the same as after, and takes precedence over it")],
+        headers: &[("Last-Event-ID", "the same as after, but takes precedence over it")],
         body: Body::None,
         answers: &[
             (

@@ -73,7 +73,7 @@ pub(crate) fn register(api: Api) -> Api {
     let query = Operation::plain(
         Method::POST,
         "/query",
-        "Which of many keys exist",
+        "Which of the given keys exist",
         RequestBody::Json(KEYS),
         &[(200, "[{\"key\", \"value\": true or false}]"), SOME_UNKNOWN, MALFORMED],
     );

@@ -60,7 +60,7 @@ pub(super) fn register(api: Api) -> Api {
             ("after", "continue after the event with this id; only new changes if omitted"),
             ("timeout_ms", "how long each shard may take to return the starting position"),
         ],
-        headers: &[("Last-Event-ID", "the same as after, and takes precedence over it")],
+        headers: &[("Last-Event-ID", "the same as after, but takes precedence over it")],
         body: Body::None,
         answers: &[
             (
