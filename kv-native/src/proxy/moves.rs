@@ -82,15 +82,16 @@ impl RemotePairs {
 
     async fn move_key(&self, key: &[u8], from: &Server, home: &Server) -> Result<(), Failure> {
         let path = format!("/v1/eventual/keys/{}", query::encoded(key));
-        let old = self.call(from, Method::GET, &path, Bytes::new()).await?;
+        // The home is read first, so that its context covers nothing that is newer than the value that moves.
         let at_home = self.call(home, Method::GET, &path, Bytes::new()).await?;
+        let old = self.call(from, Method::GET, &path, Bytes::new()).await?;
         // Siblings do not move, and a value at home is newer.
         if old.status != StatusCode::OK || at_home.status != StatusCode::NOT_FOUND {
             return Ok(());
         }
         let ttl = old.headers.get(TTL).and_then(|ttl| ttl.to_str().ok()?.parse::<u64>().ok());
         let ttl = ttl.map(|ttl| format!("&ttl_ms={}", ttl.max(1))).unwrap_or_default();
-        // If somebody has written the key since that read, this write would add a sibling, and is refused.
+        // If somebody has written the key at home since then, this write would add a sibling, and is refused.
         let unless_written = format!("{path}?siblings_max=1{ttl}");
         self.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
         self.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
