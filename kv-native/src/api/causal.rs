@@ -39,7 +39,7 @@ pub(crate) fn register(api: Api) -> Api {
     let list = Operation {
         method: Method::GET,
         path: "/v1/causal/keys",
-        summary: "Keys with their values, page by page, as one replica of each shard has them",
+        summary: "Keys with their values, page by page, as stored on one replica of each shard",
         query: &[
             ("prefix", "only keys with this prefix"),
             ("after", "the previous page's `next` field"),

@@ -37,7 +37,7 @@ pub(crate) fn register(api: Api) -> Api {
                 "Merges this node's cluster with that of the node at the given address",
                 super::Body::Json("{\"address\": \"127.0.0.1:7102\"}"),
                 &[
-                    (200, "{\"name\"} of the node at that address: both clusters are now one"),
+                    (200, "{\"name\"} of the node at that address: the two clusters are now one"),
                     (400, "The address is missing, or is that of this node"),
                     (409, "The node is already a member, or the clusters cannot be merged"),
                     (502, "No node can be reached there"),

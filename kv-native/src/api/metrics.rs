@@ -66,7 +66,7 @@ async fn metrics(app: App) -> Result<Response, Failure> {
         ("kv_peers_linked", "Other members with a link.", linked),
         (
             "kv_links_dormant",
-            "Links without a connection, because nothing is sent on them.",
+            "Links without a connection, because nothing is being sent on them.",
             app.handle.status().dormant as u64,
         ),
         ("kv_peers_alive", "Other members that are not suspected.", alive),

@@ -55,7 +55,7 @@ pub(crate) fn register(api: Api) -> Api {
             headers: &[],
             body: super::Body::Json("{\"peer_url\": \"http://127.0.0.1:7102\"}"),
             answers: &[
-                (200, "{\"message\": …}: both clusters are now one"),
+                (200, "{\"message\": …}: the two clusters are now one"),
                 (400, "The URL is that of this node"),
                 (409, "The node is already a member, or the clusters cannot be merged"),
                 (422, "The body contains no valid URL"),

@@ -22,7 +22,7 @@ pub(crate) fn register(api: Api) -> Api {
         &[
             (
                 200,
-                "The node is a member, reaches a quorum for every key, and knows the leaders of its shards",
+                "The node is a member, can reach a quorum for every key, and knows the leaders of its shards",
             ),
             (503, "Requests may fail; the error says why"),
         ],

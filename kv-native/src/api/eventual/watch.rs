@@ -39,7 +39,7 @@ const RETRY: Duration = Duration::from_millis(500);
 const READS: usize = 16;
 /// For how many keys the last event is remembered, because every owner reports each change.
 const REMEMBERED_MAX: usize = 4_096;
-const MISSED: &str = "changes may have been missed, because all owners of some keys have restarted or forgotten them. Start a watch without an id, then read the keys";
+const MISSED: &str = "changes may have been missed, because all owners of some keys have restarted or discarded those changes. Start a watch without an id, then read the keys";
 
 /// Registers this path.
 pub(super) fn register(api: Api) -> Api {

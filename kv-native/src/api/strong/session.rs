@@ -37,7 +37,7 @@ pub(super) fn register(api: Api) -> Api {
             ),
             (
                 503,
-                "A shard has no leader backed by a majority, or the node is busy, or every session that it can keep was used within the last minute; use one session for many writes",
+                "A shard has no leader backed by a majority, or the node is busy, or the session limit has been reached and every session was used within the last minute; use one session for many writes",
             ),
             (504, "The request timed out; if a session was opened, it will expire"),
         ],
