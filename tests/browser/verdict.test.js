@@ -127,6 +127,8 @@ for (const [width, height] of [
 
 test('a search finds a missed write, shrinks the run, and opens it', async ({ playground }) => {
   const { page } = playground;
+  // Several workers search, even on a small machine.
+  await page.evaluate(() => Object.defineProperty(navigator, 'hardwareConcurrency', { value: 4 }));
   await page.getByRole('button', { name: 'Break it for me' }).focus();
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'One server’s word is enough' }).focus();

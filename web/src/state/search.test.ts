@@ -65,6 +65,20 @@ it('shrinks a failing run as far as possible and turns it into a script', async 
   expect(last.script).toBe('script after 2 trials');
 });
 
+it('goes on shrinking when the calls of the other workers fail because they are closed', async () => {
+  let fail: (error: Error) => void;
+  const busy: Simulator = {
+    call: () => new Promise((_, reject) => (fail = reject)),
+    close: () => fail(new Error('closed')),
+  };
+  const pool = [busy, failingSimulator(5).start()];
+  const last = await new Promise<Progress>((resolve) => {
+    const changed = (progress: Progress) => ['found', 'failed'].includes(progress.phase) && resolve(progress);
+    new Search(attack, () => pool.pop()!, 2, changed);
+  });
+  expect([last.phase, last.error]).toEqual(['found', '']);
+});
+
 it('keeps the smallest run so far if it is stopped while shrinking', async () => {
   const { start } = failingSimulator(1_000);
   const last = await new Promise<Progress>((resolve) => {

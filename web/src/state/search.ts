@@ -30,7 +30,8 @@ export const RUNS_MAX = 1_000;
 export class Search {
   progress: Progress;
 
-  private readonly pool: Simulator[];
+  /** The workers that have not been closed. */
+  private pool: Simulator[];
   private events = 0;
   private seed: number;
   private isStopped = false;
@@ -76,14 +77,15 @@ export class Search {
       const { phase, runs, limit } = this.progress;
       if (phase === 'trying' && runs >= limit) this.end({ phase: 'nothing' });
     } catch (error) {
-      // Calls to closed workers fail too. That is expected once the search has ended.
-      const isRunning = this.progress.phase === 'trying' || this.progress.phase === 'shrinking';
-      if (isRunning) this.end({ phase: 'failed', error: error instanceof Error ? error.message : String(error) });
+      // Closing a worker makes its call fail too. Such a worker has left the pool.
+      if (this.pool.includes(worker))
+        this.end({ phase: 'failed', error: error instanceof Error ? error.message : String(error) });
     }
   }
 
   private async shrink(worker: Simulator, first: FailingRun): Promise<void> {
     for (const other of this.pool) if (other !== worker) other.close();
+    this.pool = [worker];
     let found: FailingRun | undefined = first;
     this.update({ phase: 'shrinking', found });
     while (!found.smallest && !this.isStopped) {
@@ -102,6 +104,7 @@ export class Search {
   private end(last: Partial<Progress>): void {
     this.progress = { ...this.progress, ...last };
     for (const worker of this.pool) worker.close();
+    this.pool = [];
     this.changed(this.progress);
   }
 
