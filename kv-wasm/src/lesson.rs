@@ -53,6 +53,16 @@ impl LessonTape {
         Ok(serde_wasm_bindgen::to_value(&self.0.player().scene())?)
     }
 
+    /// Explains the mark with this index; `undefined` if there is none.
+    pub fn why_mark(&self, index: usize) -> Result<JsValue, JsError> {
+        Ok(serde_wasm_bindgen::to_value(&self.0.player().why_mark(index))?)
+    }
+
+    /// Explains the answer of the client with this index, or why it has none.
+    pub fn why_client(&self, index: usize) -> Result<JsValue, JsError> {
+        Ok(serde_wasm_bindgen::to_value(&self.0.player().why_client(index))?)
+    }
+
     /// The run up to the current frame as text for a share link.
     pub fn link(&self) -> Result<String, JsError> {
         share_link::share(&self.0.player().world().run()).map_err(refusal)

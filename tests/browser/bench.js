@@ -35,30 +35,34 @@ try {
 
 async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limitMs }) {
   const [shown, moving, live, early, sizes] = [[], [], [], [], []];
-  let [sent, freeAt] = [0, 0];
+  let freeAt = 0;
+  let responses = [];
+  /** A file counts in full from the moment it is requested. */
+  const kilobytesUntil = (time) => responses.reduce((sum, { at, bytes }) => sum + (at <= time ? bytes / 1_000 : 0), 0);
   // The server does the throttling, so that it applies to workers too. All responses share one line.
   const line = await servePage(PAGE, (bytes) => {
-    sent += bytes;
+    responses.push({ at: Date.now(), bytes });
     freeAt = Math.max(freeAt, performance.now() + roundTripMs) + (8_000 * bytes) / bitsPerSecond;
     return sleep(Math.max(0, freeAt - performance.now()));
   });
   for (let i = 0; i < LOADS; i += 1) {
     const { page, devtools } = await newPage();
     await devtools.send('Emulation.setCPUThrottlingRate', { rate: slowdown });
-    sent = 0;
+    responses = [];
+    await page.addInitScript(watchLoading);
     await page.goto(line.url, { waitUntil: 'commit' });
-    shown.push(await timeOf(page, '.lessons h1'));
-    moving.push(await timeOf(page, '.lessons[data-started=true]'));
-    const underWay = freeAt > performance.now() ? ((freeAt - performance.now()) * bitsPerSecond) / 8_000 : 0;
-    early.push((sent - underWay) / 1_000);
-    live.push(await timeOf(page, '.lessons[data-live=true]'));
-    sizes.push(sent / 1_000);
+    const times = await (await page.waitForFunction(() => globalThis.loading?.live && globalThis.loading)).jsonValue();
+    shown.push(times.shown - times.start);
+    moving.push(times.moving - times.start);
+    live.push(times.live - times.start);
+    early.push(kilobytesUntil(times.moving));
+    sizes.push(kilobytesUntil(times.live));
     await page.context().close();
   }
   line.close();
   print(`first lesson on screen, ${name}`, percentile(shown, 0.5), 'ms', limitMs);
   print(`first lesson moves, ${name}`, percentile(moving, 0.5), 'ms', limitMs);
-  print('sent until then', percentile(early, 0.5), 'kB', 450);
+  print('sent until then', Math.max(...early), 'kB', 450, ', with recorded frames');
   print(
     `the core takes over, ${name}`,
     percentile(live, 0.5),
@@ -68,9 +72,16 @@ async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limi
   );
 }
 
-/** The time from the start of the navigation until an element exists. */
-async function timeOf(page, selector) {
-  return (await page.waitForFunction((one) => document.querySelector(one) && performance.now(), selector)).jsonValue();
+/** Runs in the page: notes the time of day of the frame that draws each stage of loading. */
+function watchLoading() {
+  const stages = { shown: '.lessons h1', moving: '.lessons[data-started=true]', live: '.lessons[data-live=true]' };
+  const times = (globalThis.loading = { start: performance.timeOrigin });
+  requestAnimationFrame(function look() {
+    for (const [stage, selector] of Object.entries(stages)) {
+      if (document.querySelector(selector)) times[stage] ??= Date.now();
+    }
+    if (!times.live) requestAnimationFrame(look);
+  });
 }
 
 async function measureFrames(nodes, limitMs) {

@@ -80,6 +80,19 @@ test('the first screen stands before the core has loaded, and then moves by itse
   await expect(sentence(page)).toContainText(/The phone got .*“milk”/);
 });
 
+test('the core is not requested before the first lesson has moved', async ({ page, open }) => {
+  await page.addInitScript(() => {
+    globalThis.Worker = class extends Worker {
+      constructor(...parameters) {
+        super(...parameters);
+        globalThis.hadMoved ??= document.querySelector('.lessons[data-started=true]') !== null;
+      }
+    };
+  });
+  await open();
+  expect(await page.evaluate(() => globalThis.hadMoved)).toBe(true);
+});
+
 test('servers, cables and sliders can be used on the first screen, and Replay undoes that', async ({ page, open }) => {
   await open();
   await button(page, /^Cut the cable between n1 and n2/).click();
@@ -110,6 +123,30 @@ test('an old answer is shown, explained, rewound and remembered as finished', as
   await page.reload();
   await button(page, /^Lessons/).click();
   await expect(page.getByRole('link', { name: /finished/ })).toContainText('Can a read be wrong?');
+});
+
+test('"Why?" explains a missing answer, a late one, and each mark at its moment', async ({ page, open }) => {
+  await open('#learn/election/1');
+  await finish(page);
+  await button(page, 'Why no answer?').press('Enter');
+  await expect(sentence(page)).toContainText(/has been waiting .* needs its leader, but n\d lost power/);
+  await expect(button(page, 'Close')).toBeFocused();
+  await button(page, 'Continue').click();
+  await reaches(page, 'asking');
+  await finish(page);
+  await button(page, 'Why so slow?').click();
+  await expect(sentence(page)).toContainText(/The phone waited .* became the leader/);
+  await button(page, /^Why\? n\d stands/).click();
+  await expect(sentence(page)).toContainText('timer ran out');
+  await expect(button(page, /has milk/)).toHaveCount(2);
+  await expect(page.locator('.lit')).toHaveCount(2);
+  await expect(page.locator('.dim')).toHaveCount(1);
+  expect(await seriousFindings(page)).toEqual([]);
+  await button(page, 'Later').click();
+  await expect(sentence(page)).toContainText('a majority of the voters chose');
+  await page.keyboard.press('Escape');
+  await expect(button(page, /has eggs/)).toHaveCount(2);
+  await expect(page.locator('.dim')).toHaveCount(0);
 });
 
 test('a moment of a lesson opens in the Lab, and becomes a lesson again', async ({ page, open }) => {
@@ -173,6 +210,12 @@ test('the snippet embeds a lesson in a page of another origin, down to 320 by 24
     for (const part of await frame.locator('.server, .client, .main, a').all()) {
       await expect(part).toBeInViewport({ ratio: 0.99 });
     }
+    // A wider frame shows the text too, and asks for the height that it needs.
+    await page.locator('iframe').evaluate((iframe) => {
+      addEventListener('message', ({ data }) => data.kv === 'height' && (iframe.height = data.height));
+      iframe.width = 600;
+    });
+    for (const part of ['h1', '.takeaway']) await expect(frame.locator(part)).toBeInViewport({ ratio: 0.99 });
   } finally {
     host.close();
   }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::causality;
-use kv_core::model::id::NodeId;
+use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::message::Message;
 use kv_core::model::message::anti_entropy::AntiEntropy;
 use kv_core::model::message::causal::CausalMessage;
@@ -30,6 +30,11 @@ impl World {
             (Keyspace::Causal, _) => layout.causal.replicas(causality::partition_of(key)).collect(),
         };
         (0..self.nodes()).filter(|node| ids.contains(&self.node_id(*node))).collect()
+    }
+
+    /// The Raft group that stores a strong key, if a running node knows it.
+    pub(crate) fn group_of(&self, key: &[u8]) -> Option<GroupId> {
+        (0..self.nodes()).find_map(|node| Some(self.view(node)?.layout?.shard_of(key)?.group()))
     }
 
     /// The numbers of the messages under way that name a key, each with a word such as "save eggs". Replies

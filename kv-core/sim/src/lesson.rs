@@ -11,6 +11,7 @@ mod condition;
 mod draft;
 mod picture;
 mod player;
+mod reason;
 pub mod scene;
 mod stage;
 mod story;

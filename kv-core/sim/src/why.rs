@@ -1,4 +1,4 @@
-//! "Why?": explains an answer, an action or an election in one sentence, with the steps that led to it.
+//! "Why?": explains an answer, an action or an event in one sentence, with the steps that led to it.
 //!
 //! An explanation uses only what the run has recorded: the actions, the receipts of answers, and the events of
 //! the nodes with their causes. It names the faults that stood between the nodes concerned at that time. It
@@ -6,9 +6,11 @@
 
 mod actions;
 mod answers;
+mod events;
 mod finding;
 mod obstacles;
 
+pub(crate) use finding::is_overdue;
 pub use finding::{Finding, answer, finding};
 
 use alloc::format;
@@ -30,6 +32,8 @@ use crate::{TraceEntry, World};
 pub struct Why<'a> {
     world: &'a World,
     client_name: &'a dyn Fn(Option<u16>) -> String,
+    /// Whether an event may be named as a reaction to an action.
+    mentions: &'a dyn Fn(&EventKind) -> bool,
 }
 
 /// The answer to "Why?".
@@ -62,7 +66,12 @@ impl<'a> Why<'a> {
     /// `client_name` returns what a sentence calls a client, such as "the laptop".
     #[must_use]
     pub fn new(world: &'a World, client_name: &'a dyn Fn(Option<u16>) -> String) -> Self {
-        Self { world, client_name }
+        Self { world, client_name, mentions: &|_| true }
+    }
+
+    /// Names only these events as reactions to an action.
+    pub(crate) fn mentioning(self, mentions: &'a dyn Fn(&EventKind) -> bool) -> Self {
+        Self { mentions, ..self }
     }
 
     /// Explains the answer to an operation, or why it has none. `None` if the world no longer has the operation.
@@ -75,13 +84,18 @@ impl<'a> Why<'a> {
     /// Explains what followed from the action with this index. `None` if it has not happened yet.
     #[must_use]
     pub fn action(&self, index: usize) -> Option<Explanation> {
-        self.explain_action(self.world.actions().get(index)?)
+        let timed = self.world.actions().get(index)?;
+        self.explain_action(timed, &actions::clause(&timed.action))
     }
 
     /// Explains the latest election of the metadata group, which `previous` led before.
     #[must_use]
     pub fn election(&self, previous: Option<u16>) -> Option<Explanation> {
-        self.explain_election(previous)
+        Some(self.explain_election(
+            self.latest_win(METADATA, self.world.now())?,
+            METADATA,
+            previous,
+        ))
     }
 
     /// The events of all nodes in a period, including both ends.
@@ -135,6 +149,15 @@ impl<'a> Why<'a> {
             EventKind::Raft { event: RaftEvent::Stood { term }, .. } => {
                 format!("asked for votes in term {}", term.0)
             }
+            EventKind::Raft { event: RaftEvent::SteppedDown { .. }, .. } => {
+                String::from("stopped being the leader")
+            }
+            EventKind::Repaired { replica, .. } => {
+                format!("repaired the copy on {}", name(*replica))
+            }
+            EventKind::Differs { from, .. } => {
+                format!("found that it differs from {}", name(*from))
+            }
             other => format!("reported \"{}\"", other.describe(name)),
         }
     }
@@ -185,6 +208,6 @@ fn span(time: Micros) -> String {
     }
 }
 
-fn moment(at: Mono) -> String {
+pub(crate) fn moment(at: Mono) -> String {
     span(Micros(at.0))
 }

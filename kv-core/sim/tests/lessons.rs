@@ -49,6 +49,68 @@ fn lessons_do_not_depend_on_a_lucky_seed() {
 }
 
 #[test]
+fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
+    assert_told(&[
+        (
+            "stale",
+            "Why “milk”? The laptop got milk: n3 was cut off from n1 … without knowing of eggs",
+        ),
+        ("quorum", "Why “error”? The phone was told “error”: … lost power … lost power"),
+        ("ticket", "Why “too late”? Bob was told “too late”: Ann had written first"),
+        ("timeout", "Why “not sure”? … n1 was cut off from n2 and n3"),
+        (
+            "election",
+            "Why no answer? The phone has been waiting … needs its leader, but … lost power",
+        ),
+        ("election", "Why so slow? The phone waited … lost power … became the leader in term"),
+    ]);
+    assert!(!play(SMALL).unwrap().contains("\n    Why"), "a good answer raises no question");
+}
+
+#[test]
+fn marks_are_traced_to_their_causes() {
+    assert_told(&[
+        ("repair", "n1 repaired the copy on n3: n3 lost power … before eggs was written"),
+        ("power", "n2 read … from its log: n2 lost power"),
+        ("silence", "n3 froze at … no server reported a change"),
+        ("silence", "suspected n3 after … n3 froze"),
+        ("silence", "heard from n3 again: n3 woke up"),
+        ("election", "asked for votes … lost power … timer ran out"),
+        ("election", "became the leader … lost power … a majority"),
+        ("tie", "asked for votes … the last election had no winner"),
+        ("cut-off", "stopped being the leader: … was cut off"),
+        ("hint", "n1 gave n3 the writes that it had missed: n3 lost power"),
+        ("merkle", "differs from … n2 was cut off from n1 … before eggs was written"),
+    ]);
+}
+
+#[test]
+fn each_cable_that_the_reader_cuts_has_a_mark_that_shows_its_moment() {
+    let mut player = Player::new(Lesson::parse(SMALL).unwrap()).unwrap();
+    let mut expected = Vec::new();
+    for (command, link) in
+        [("toggle n1 n2", (0, 1)), ("toggle n3 n2", (1, 2)), ("toggle n1 n2", (0, 1))]
+    {
+        player.act(command).unwrap();
+        expected.push((vec![link], player.scene().picture));
+    }
+    player.finish().unwrap();
+    for (index, expected) in expected.into_iter().enumerate() {
+        let reason = player.why_mark(index).unwrap();
+        assert_eq!((reason.links, reason.picture), expected);
+    }
+}
+
+#[test]
+fn an_attack_uses_the_quorums_that_the_reader_has_chosen() {
+    let text = "title Test\ncluster\nask Safe?\n= Yes | survived\n- No | stale\ndo Try\nattack runs=20\ntake Done.";
+    let mut player = Player::new(Lesson::parse(text).unwrap()).unwrap();
+    player.act("set all read_quorum=1 write_quorum=1").unwrap();
+    player.finish().unwrap();
+    assert_eq!(player.scene().text.happened, Some(1));
+}
+
+#[test]
 fn the_example_for_teachers_plays() {
     let guide = include_str!("../../../docs/lessons.md");
     let (_, example) = guide.split_once("```text\n").unwrap();
@@ -122,6 +184,22 @@ fn a_lesson_made_of_a_run_repeats_it_exactly() {
     assert_eq!(player.world().hash(), world.hash());
 }
 
+/// Checks that each lesson tells the reader a line with this pattern, in which ` … ` stands for any text.
+fn assert_told(cases: &[(&str, &str)]) {
+    let lessons = lessons();
+    for (lesson, pattern) in cases {
+        let (_, text) = lessons.iter().find(|(name, _)| name.contains(lesson)).unwrap();
+        let transcript = play(text).unwrap();
+        let matches = |line: &str| {
+            pattern
+                .split(" … ")
+                .try_fold(line, |rest, part| Some(rest.split_once(part)?.1))
+                .is_some()
+        };
+        assert!(transcript.lines().any(matches), "{pattern}\n{transcript}");
+    }
+}
+
 /// The names and texts of the lessons of the page.
 fn lessons() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web/lessons");
@@ -136,7 +214,7 @@ fn lessons() -> Vec<(String, String)> {
     lessons
 }
 
-/// Plays all steps of a lesson, and returns what happened in them.
+/// Plays all steps of a lesson, and returns what happened in them and why. Each mark must have a reason.
 fn play(text: &str) -> Result<String, ActionRefused> {
     let lesson = Lesson::parse(text)?;
     let steps = lesson.steps();
@@ -146,7 +224,16 @@ fn play(text: &str) -> Result<String, ActionRefused> {
         player.finish()?;
         let scene = player.scene();
         transcript += &format!("  step {step}, {} s\n", scene.frame / 60);
-        transcript.extend(scene.marks.iter().map(|mark| format!("    {}\n", mark.sentence)));
+        for (index, mark) in scene.marks.iter().enumerate() {
+            let reason = player.why_mark(index).unwrap();
+            assert!(reason.sentence != mark.sentence && !reason.nodes.is_empty(), "{reason:?}");
+            transcript += &format!("    {}\n      Why? {}\n", mark.sentence, reason.sentence);
+        }
+        for (index, client) in scene.picture.clients.iter().enumerate() {
+            let Some(question) = &client.question else { continue };
+            transcript +=
+                &format!("    {question} {}\n", player.why_client(index).unwrap().sentence);
+        }
         if step < steps {
             player.next_step()?;
         }

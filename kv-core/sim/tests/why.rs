@@ -44,7 +44,7 @@ fn an_old_answer_is_traced_to_the_cut_that_kept_the_write_away() {
             "n3 was cut off from n1",
             "the laptop asked n1 to set cart to eggs",
             "n1 stored eggs",
-            "the laptop was told \"saved\": it was enough that n1 had it on disk",
+            "the laptop was told “saved”: it was enough that n1 had it on disk",
             "the laptop asked n3 for cart",
             "the laptop got milk: the word of n3 was enough",
         ]
@@ -57,15 +57,12 @@ fn a_sentence_names_the_faults_that_lasted_and_not_those_that_were_repaired() {
     for (commands, expected) in [
         (
             "crash n1; restart n1; crash n2; crash n3; get n1 cart",
-            "refused: cart needs a quorum of n1, n2 and n3, but n2 lost power at 30.0 s and n3 lost power at 40.0 s.",
+            "refused: cart needs a quorum among n1, n2 and n3, but n2 lost power at 30.0 s and n3 lost power at 40.0 s.",
         ),
         ("partition n1 n2-n3; strong_get n1 cart", "but n1 was cut off from n2 and n3 at 10.0 s."),
         ("pause n1; get n1 cart", "got no answer: it asked n1, but n1 was suspended at 10.0 s."),
         ("network latency=200ms..200ms; get n1 cart", "waited 400 ms for its answer: cart needs"),
-        (
-            "crash n3; put n1 cart tea",
-            "told \"saved\": it was enough that n1 and n2 had it on disk.",
-        ),
+        ("crash n3; put n1 cart tea", "told “saved”: it was enough that n1 and n2 had it on disk."),
         ("crash n3", "suspected n3 after"),
         ("crash n3; put n1 cart tea; restart n3", "n1 gave n3 the writes that it had missed"),
     ] {

@@ -8,23 +8,34 @@
   import MainButton from './MainButton.svelte';
   import Question from './Question.svelte';
   import { Runner } from './runner.svelte';
+  import Sentence from './Sentence.svelte';
   import Sliders from './Sliders.svelte';
   import Stage from './Stage.svelte';
   import Tape from './Tape.svelte';
+
+  /** The heights in pixels that an embedded lesson asks for: at least for its stage, and for what is below. */
+  const [STAGE_HEIGHT, FOOTER_HEIGHT] = [380, 64];
 
   const runner = new Runner();
   const { mode } = runner;
   void runner.enter();
 
   let root: HTMLElement;
+  let width = $state(0);
+  let height = $state(0);
   let isBlack = $state(false);
   /** The step whose choices the presenter has revealed. */
   let revealed = $state('');
   const scene = $derived(runner.scene);
   const title = $derived(scene?.text.title ?? 'Lessons');
-  /** A client whose answer calls for an explanation. */
-  const puzzled = $derived(scene?.picture.clients.findLast((client) => client.why));
-  const reason = $derived(runner.isExplaining ? puzzled?.why : undefined);
+  /** Changes whenever the text may need another height. */
+  const textShape = $derived(
+    scene && [title, scene.text.step, scene.text.phase, scene.text.changed, width, height].join(),
+  );
+
+  $effect(() => {
+    if (mode === 'embed' && textShape) void document.fonts.ready.then(reportHeight);
+  });
 
   onMount(() => {
     let isVisible = false;
@@ -48,10 +59,18 @@
     const presents = mode === 'present';
     if (key === 'ArrowRight' || (presents && key === 'PageDown')) runner.proceed();
     else if (key === 'ArrowLeft' || (presents && key === 'PageUp')) runner.retreat();
+    else if (key === 'Escape' && runner.reason) runner.reason = null;
     else if (presents && (key === 'b' || key === '.')) isBlack = !isBlack;
     else if (presents && key === 'Enter' && target === document.body) revealed = runner.fragment;
     else return;
     event.preventDefault();
+  }
+
+  /** Tells the page around this one how high the frame must be to show the text without scrolling. */
+  function reportHeight() {
+    const last = root.querySelector<HTMLElement>('article > :last-child');
+    const text = last ? last.offsetTop + last.offsetHeight : 0;
+    window.parent.postMessage({ kv: 'height', height: Math.max(text, STAGE_HEIGHT) + FOOTER_HEIGHT }, '*');
   }
 
   function onmessage({ source, data }: MessageEvent) {
@@ -63,7 +82,12 @@
 </script>
 
 <svelte:head><title>{title} · kv</title></svelte:head>
-<svelte:window onhashchange={() => runner.enter()} {onkeydown} {onmessage} />
+<svelte:window
+  onhashchange={() => runner.enter()}
+  {onkeydown}
+  {onmessage}
+  bind:innerWidth={width}
+  bind:innerHeight={height} />
 
 <div
   class="lessons {mode}"
@@ -91,15 +115,8 @@
     <main class="step">
       <Question {runner} text={scene.text} showsChoices={mode !== 'present' || revealed === runner.fragment} />
       <div class="view">
-        <Stage {runner} {scene} causes={reason?.nodes} />
-        <p class="sentence">
-          <span role="status">{runner.refusal || (reason ?? scene).sentence}</span>
-          {#if puzzled}
-            <button class="link" onclick={() => (runner.isExplaining = !reason)}>
-              {reason ? 'Hide' : `Why “${puzzled.told?.text}”?`}
-            </button>
-          {/if}
-        </p>
+        <Stage {runner} {scene} />
+        <Sentence {runner} {scene} />
         {#if scene.picture.sliders && mode === 'page'}<Sliders {runner} sliders={scene.picture.sliders} />{/if}
       </div>
     </main>
@@ -134,16 +151,6 @@
     display: flex;
     flex-direction: column;
     padding: 0 12px;
-  }
-  .sentence {
-    align-content: center;
-    min-height: 2.9em;
-    max-width: 46em;
-    margin: 0 auto 0.3em;
-    font-weight: 520;
-    line-height: 1.35;
-    text-align: center;
-    text-wrap: balance;
   }
   footer,
   .time,
@@ -184,6 +191,9 @@
     inset: 0;
     background: #000;
   }
+  .embed footer {
+    font-size: var(--small);
+  }
   .present .time {
     font-size: 0.65em;
   }
@@ -191,9 +201,8 @@
     .page .step {
       grid-template: 47% minmax(0, 1fr) / minmax(0, 1fr);
     }
-    .page .sentence {
-      margin-bottom: 0;
-      font-size: 14px;
+    .page footer {
+      border-top: 1px solid var(--line);
     }
   }
   @media (max-width: 559px) {
@@ -203,9 +212,15 @@
     .embed :global(article) {
       display: none;
     }
-    .embed .sentence {
-      margin-bottom: 0;
-      font-size: 13px;
+  }
+  @media (max-width: 559px) and (min-height: 440px) {
+    .embed .step {
+      grid-template-rows: 230px minmax(0, 1fr);
+    }
+    .embed :global(article) {
+      display: flex;
+      order: 1;
+      border-block: 1px solid var(--line);
     }
   }
   @media (max-width: 440px) {

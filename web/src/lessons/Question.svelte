@@ -159,6 +159,13 @@
   :global(:is(.embed, .present)) .choices button {
     padding: 0.3em 0.6em;
   }
+  :global(.embed) .result {
+    padding-bottom: 0.5em;
+  }
+  :global(.present) .choices button {
+    flex-wrap: wrap;
+    row-gap: 0;
+  }
   :global(.present) article {
     gap: 0.6em;
   }

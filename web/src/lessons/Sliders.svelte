@@ -7,15 +7,18 @@
 
   const LATENCIES_MS = [2, 5, 10, 20, 50, 100, 200, 500, 1_200];
   const QUORUMS = [
-    { setting: 'read_quorum', letter: 'R', meaning: 'copies to read' },
-    { setting: 'write_quorum', letter: 'W', meaning: 'copies to write' },
+    { setting: 'read_quorum', letter: 'R', meaning: 'to read' },
+    { setting: 'write_quorum', letter: 'W', meaning: 'to write' },
   ] as const;
 </script>
 
 <div class="sliders">
   {#each QUORUMS as { setting, letter, meaning } (setting)}
     <label>
-      <span><b>{letter} = {sliders[setting]}</b> <span class="meaning">{meaning}</span></span>
+      <span>
+        <b>{letter} = {sliders[setting]}</b> <span class="noun">{sliders[setting] === 1 ? 'copy' : 'copies'}</span>
+        {meaning}
+      </span>
       <input
         type="range"
         min="1"
@@ -57,8 +60,8 @@
     background: linear-gradient(var(--wire) 0 0) center / 100% 2px no-repeat;
   }
   @media (max-width: 520px) {
-    .meaning {
-      font-size: 0;
+    .noun {
+      display: none;
     }
   }
 </style>

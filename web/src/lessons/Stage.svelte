@@ -9,8 +9,7 @@
   import type { Flight, Scene, Server } from './scene';
   import ServerDisc from './ServerDisc.svelte';
 
-  /** `causes` are the servers that stay lit while an answer is explained. */
-  const { runner, scene, causes }: { runner: Runner; scene: Scene; causes: number[] | undefined } = $props();
+  const { runner, scene }: { runner: Runner; scene: Scene } = $props();
 
   const COMMANDS = { up: 'crash', down: 'restart', frozen: 'resume' };
   const SIGNS = { plain: '', new: ' ✓', old: ' ✕', failed: '' };
@@ -18,7 +17,8 @@
 
   let width = $state(0);
   let height = $state(0);
-  const picture = $derived(scene.picture);
+  const reason = $derived(runner.reason);
+  const picture = $derived((reason ?? scene).picture);
   // Every frame brings new arrays. A number and a text change only if the layout has to.
   const count = $derived(picture.servers.length);
   const homes = $derived(picture.clients.map(({ node }) => node).join(''));
@@ -30,7 +30,8 @@
   const name = (node: number) => `n${node + 1}`;
   const place = (node: number) => layout.servers[node]!;
   const isCut = (a: number, b: number) => picture.cuts.some((cut) => cut.includes(a) && cut.includes(b));
-  const isDim = (...nodes: number[]) => causes !== undefined && !nodes.every((node) => causes.includes(node));
+  const isDim = (node: number) => reason?.nodes.includes(node) === false;
+  const isLit = (a: number, b: number) => reason?.links.some((link) => link.includes(a) && link.includes(b));
   const hull = (nodes: number[]) => `M${nodes.map((node) => `${place(node).x} ${place(node).y}`).join('L')}z`;
   /** With reduced motion, a message stands near its sender and then near its receiver. */
   const share = (progress: number) => (reducedMotion.current ? (progress < 500 ? 0.25 : 0.75) : progress / 1_000);
@@ -58,9 +59,15 @@
     return { x: x - (to.y - from.y) * aside, y: y + (to.x - from.x) * aside + 34 * ahead.length };
   }
 
+  /** An explanation shows the past, which a click cannot change. It returns to the present instead. */
+  function act(command: string) {
+    if (reason) runner.reason = null;
+    else runner.act(command);
+  }
+
   function pressServer(node: number, { state }: Server) {
-    if (node === scene.text.target) runner.proceed();
-    else runner.act(`${COMMANDS[state]} ${name(node)}`);
+    if (node === scene.text.target && !reason) runner.proceed();
+    else act(`${COMMANDS[state]} ${name(node)}`);
   }
 </script>
 
@@ -81,7 +88,12 @@
 
     {#each cables as { a, b, half, transform } (`${a}-${b}`)}
       {@const cut = isCut(a, b)}
-      <g class:cut class:dim={isDim(a, b)} {transform}>
+      <g
+        class:cut
+        class:broken={cut || [a, b].some((node) => picture.servers[node]?.state !== 'up')}
+        class:lit={isLit(a, b)}
+        class:dim={reason && !isLit(a, b)}
+        {transform}>
         <path class="wire" d={cut ? `M-14 0H${-half}M14 0H${half}` : `M${-half} 0H${half}`} />
         {#if cut}<path class="bars" d="M-7-16v32M7-16v32" />{/if}
       </g>
@@ -99,12 +111,14 @@
         <circle
           class="halo"
           r={CLIENT_RADIUS + 7}
-          {...pressable(`${label}. Read now`, () => runner.act(`${client.name}: look`))}>
+          {...pressable(`${label}. Read now`, () => act(`${client.name}: look`))}>
           <title>Read now</title>
         </circle>
         <g pointer-events="none" aria-hidden="true">
           <circle r={CLIENT_RADIUS} fill="var(--ink)" />
-          <text fill="var(--ground)" font-size={Math.min(21, 128 / client.name.length)}>{client.name}</text>
+          <text fill="var(--ground)" font-size={Math.min(zoom > 1 ? 24.5 : 21, 147 / client.name.length)}>
+            {client.name}
+          </text>
         </g>
         <g class="words" transform="translate(0 {seat.side * WORDS_OFFSET})">
           {#if told}<text class="told {told.tone}" y="-14">“{told.text}”{SIGNS[told.tone]}</text>{/if}
@@ -136,7 +150,7 @@
         height="32"
         rx="16"
         {transform}
-        {...pressable(label, () => runner.act(`toggle ${name(a)} ${name(b)}`))}>
+        {...pressable(label, () => act(`toggle ${name(a)} ${name(b)}`))}>
         <title>{label}</title>
       </rect>
     {/each}
@@ -145,7 +159,7 @@
       <Buckets buckets={picture.buckets} at={{ x: layout.width / 2, y: layout.height * 0.3 + 115 }} />
     {/if}
 
-    {#each picture.messages as flight (flight.number)}
+    {#each reason ? [] : picture.messages as flight (flight.number)}
       {@const isLost = flight.lost && flight.progress > 600}
       <Pill
         kind="message"
@@ -154,7 +168,7 @@
         opacity={isLost ? Math.min(1, (1_000 - flight.progress) / 150) : 1} />
     {/each}
     {#each picture.clients as { message, node }, index (index)}
-      {#if message}
+      {#if message && !reason}
         <Pill
           kind="message"
           word={message[0]}
@@ -174,6 +188,7 @@
     position: absolute;
     width: 100%;
     height: 100%;
+    overflow: visible;
     font-weight: 620;
     text-anchor: middle;
     stroke-linecap: round;
@@ -205,6 +220,14 @@
   .wire {
     stroke: var(--wire);
     stroke-width: 1.75;
+  }
+  .lit .wire {
+    stroke: var(--new);
+    stroke-width: 4;
+  }
+  .lit.broken .wire {
+    stroke: var(--old);
+    stroke-dasharray: 3 9;
   }
   .cut .wire {
     stroke-dasharray: 3 9;

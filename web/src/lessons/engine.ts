@@ -2,11 +2,17 @@
 import type { Answer, Calls } from './worker';
 
 export class Engine {
-  private readonly worker = new Worker(new URL('./worker.ts', import.meta.url), { type: 'module' });
+  private worker: Worker | null = null;
+  /** The calls that were made before the start. */
+  private readonly early: unknown[] = [];
   private readonly pending: ((answer: Answer) => void)[] = [];
   private failure: Answer | null = null;
 
-  constructor() {
+  /** Starts the worker, which downloads the core. Calls wait until then. */
+  start(): void {
+    if (this.worker !== null) return;
+    this.worker = new Worker(new URL('./worker.ts', import.meta.url), { type: 'module' });
+    for (const call of this.early.splice(0)) this.worker.postMessage(call);
     this.worker.onmessage = ({ data }: MessageEvent<Answer>) => this.pending.shift()?.(data);
     this.worker.onerror = () => {
       this.failure = { error: 'the simulator could not be loaded; reload the page' };
@@ -19,7 +25,8 @@ export class Engine {
   }
 
   async call<Name extends keyof Calls>(name: Name, ...parameters: Parameters<Calls[Name]>) {
-    this.worker.postMessage([name, parameters]);
+    if (this.worker === null) this.early.push([name, parameters]);
+    else this.worker.postMessage([name, parameters]);
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
     if ('error' in answer) throw new Error(answer.error);
     return answer.value as ReturnType<Calls[Name]>;
@@ -27,6 +34,6 @@ export class Engine {
 
   /** Stops the worker, whatever it is doing. Pending calls are never answered. */
   close(): void {
-    this.worker.terminate();
+    this.worker?.terminate();
   }
 }

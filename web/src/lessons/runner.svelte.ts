@@ -3,7 +3,7 @@ import recording from 'virtual:first-scene';
 import { parseAddress, parseMode, unpack } from './address';
 import { LESSONS, loadFinished, saveFinished } from './catalog';
 import { Engine } from './engine';
-import { FRAMES_PER_SECOND, type Scene } from './scene';
+import { FRAMES_PER_SECOND, type Reason, type Scene, type Subject } from './scene';
 import type { View } from './worker';
 
 /** The most frames that are played at once to catch up with the clock. */
@@ -22,8 +22,8 @@ export class Runner {
   isLive = $state(false);
   isPaused = $state(false);
   isEditing = $state(false);
-  /** Whether the causes of a wrong answer are shown. */
-  isExplaining = $state(false);
+  /** The answer to "Why?". Time stands still while it is shown. */
+  reason = $state.raw<Reason | null>(null);
   /** The position of the lesson among those of the page; -1 for any other. */
   index = $state(-1);
   source = $state('');
@@ -87,8 +87,10 @@ export class Runner {
         const lesson = LESSONS[this.index];
         if (lesson === undefined) throw new Error(`there is no lesson named “${address.name}”`);
         if (this.index === 0) this.showRecorded(0);
+        else this.engine.start();
         [this.base, this.source] = [`#learn/${lesson.name}`, lesson.source];
       } else if (address.kind !== 'lab') {
+        this.engine.start();
         const source = await (address.kind === 'draft'
           ? this.engine.call('draft', address.run)
           : address.packed && unpack(address.packed));
@@ -109,11 +111,13 @@ export class Runner {
     const due = Math.round((nowMs - this.playedUntilMs) / frameMs);
     this.playedUntilMs = due > CATCH_UP_MAX ? nowMs : this.playedUntilMs + due * frameMs;
     if (this.recordedFrame !== null) {
+      // The core is most of the download, so it waits until the lesson has moved.
+      if (this.recordedFrame > 0 || this.isPaused) this.engine.start();
       if (!this.isPaused) this.showRecorded(this.recordedFrame + Math.min(due, CATCH_UP_MAX));
     } else if (this.wantedFrame !== null) {
       void this.show(this.engine.call('seek', this.wantedFrame));
       this.wantedFrame = null;
-    } else if (due > 0 && this.scene?.moving && !this.isPaused) {
+    } else if (due > 0 && this.scene?.moving && !this.isPaused && this.reason === null) {
       void this.show(this.engine.call('play', this.isSkipping ? SKIP : Math.min(due, CATCH_UP_MAX)));
     }
   }
@@ -121,6 +125,8 @@ export class Runner {
   /** Does what the main button says: starts the step, skips to its result, or goes on. */
   proceed(): void {
     const phase = this.scene?.text.phase;
+    // Until the next step has opened, the scene is that of the last one. Going on from it would skip a lesson.
+    if (!this.isLive && phase !== 'asking') return;
     this.resume();
     if (phase === 'asking') void this.show(this.engine.call('go'));
     else if (phase === 'playing') this.isSkipping = true;
@@ -155,7 +161,14 @@ export class Runner {
   }
 
   seek(frame: number): void {
-    [this.isPaused, this.wantedFrame] = [true, frame];
+    [this.isPaused, this.wantedFrame, this.reason] = [true, frame, null];
+  }
+
+  /** Answers "Why?". */
+  async explain(subject: Subject): Promise<void> {
+    const visit = this.visit;
+    const reason = await this.engine.call('why', subject).catch(() => null);
+    if (visit === this.visit) [this.reason, this.refusal] = [reason ?? null, ''];
   }
 
   /** Carries out a command of the reader. */
@@ -180,8 +193,8 @@ export class Runner {
   }
 
   private resume(): void {
-    this.isPaused = this.isSkipping = this.isExplaining = false;
-    [this.refusal, this.wantedFrame] = ['', null];
+    this.isPaused = this.isSkipping = false;
+    [this.refusal, this.wantedFrame, this.reason] = ['', null, null];
   }
 
   private async show(call: Promise<View>, refused?: (message: string) => void): Promise<void> {

@@ -53,13 +53,20 @@ export interface Device {
   told?: Word;
   note: string;
   message?: [Word, number];
-  why?: Reason;
+  question?: string;
 }
 
 export interface Reason {
   sentence: string;
   nodes: number[];
+  links: [number, number][];
+  picture: Picture;
+  time: string;
+  mark?: number;
 }
+
+/** What "Why?" can be asked about: a mark or a client, by its index. */
+export type Subject = { mark: number } | { client: number };
 
 export interface Flight {
   number: number;

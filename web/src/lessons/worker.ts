@@ -1,7 +1,7 @@
 /** The worker that plays lessons. It answers each call with its result or an error, in the order of the calls. */
 import init, { draft_lesson, LessonTape } from 'kv-wasm';
 import wasm from '../../../kv-wasm/pkg/kv_wasm_bg.wasm?url';
-import type { Scene } from './scene';
+import type { Reason, Scene, Subject } from './scene';
 
 /** A scene, and the last frame to which the reader can go. */
 export interface View {
@@ -28,6 +28,8 @@ const calls = {
   act: (command: string) => after((tape) => tape.act(command)),
   play: (frames: number) => after((tape) => tape.play(frames)),
   seek: (frame: number) => after((tape) => tape.seek(frame)),
+  why: (subject: Subject): Reason | undefined =>
+    'mark' in subject ? current().why_mark(subject.mark) : current().why_client(subject.client),
   link: () => current().link(),
   draft: (run: string) => draft_lesson(run),
   /** Plays all steps of a lesson, and fails at its first mistake. */

@@ -4,7 +4,10 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
+use kv_core::model::settings::Setting;
+
 use super::command::pairs;
+use super::stage::Stage;
 use super::story::count;
 use crate::action::command::{number, settings_of};
 use crate::action::{Action, ClientOperation};
@@ -31,15 +34,23 @@ pub(super) enum Verdict {
 }
 
 impl Attack {
-    pub(super) fn new(text: &str) -> Result<Self, ActionRefused> {
+    /// If the text names no settings, the quorums are those on the stage.
+    pub(super) fn new(text: &str, stage: &Stage) -> Result<Self, ActionRefused> {
         let pairs = pairs(text)?;
         let [("runs", runs), settings @ ..] = pairs.as_slice() else {
             return refuse("an attack begins with its number of runs, as in `attack runs=20`");
         };
+        let settings = match stage.sliders().filter(|_| settings.is_empty()) {
+            Some(now) => {
+                [(Setting::ReadQuorum, now.read_quorum), (Setting::WriteQuorum, now.write_quorum)]
+                    .into()
+            }
+            None => settings_of(settings)?,
+        };
         let plan = Plan {
             rounds: ROUNDS,
             nodes: Some(3),
-            settings: Some(settings_of(settings)?),
+            settings: Some(settings),
             requirements: Requirements { properties: [Property::Latest].into(), recovers: false },
             ..Plan::default()
         };
@@ -61,6 +72,13 @@ impl Attack {
             }
         }
         Ok(Verdict::Open)
+    }
+
+    pub(super) fn why_survived(&self) -> String {
+        let runs = count(self.survived.into(), "run");
+        format!(
+            "The database survived: in {runs} with random faults, no answer missed a saved write."
+        )
     }
 
     pub(super) fn sentence(&self) -> String {

@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::collections;
@@ -18,7 +19,8 @@ use crate::action::command::name;
 use crate::action::{Action, ClientOperation};
 use crate::clients::{OperationRecord, Outcome};
 use crate::config::{ActionRefused, refuse};
-use crate::why::{self, Finding, Why};
+use crate::why::{self, Explanation, Finding};
+use crate::world::World;
 
 /// The most clients that fit on the stage.
 pub(super) const CLIENTS_MAX: usize = 4;
@@ -38,7 +40,9 @@ pub(super) struct Client {
     /// Whether it repeats its request while the reader thinks.
     pub(super) repeats: bool,
     request: Option<ClientOperation>,
-    pub(super) answer: Option<Answer>,
+    pub(super) answer: Option<Arc<Answer>>,
+    /// Why it got its latest answer.
+    pub(super) reason: Option<Arc<Reason>>,
     state: State,
     /// For how many frames it has been in this state.
     frames: u32,
@@ -51,7 +55,7 @@ enum State {
     Sending,
     /// It waits for the outcome of the operation with this number.
     Waiting(u64),
-    Receiving(Answer),
+    Receiving(Arc<Answer>),
 }
 
 #[derive(Clone, Debug)]
@@ -64,7 +68,8 @@ pub(super) struct Answer {
     word: Word,
     note: String,
     sentence: String,
-    why: Option<Reason>,
+    finding: Finding,
+    explanation: Explanation,
 }
 
 impl Client {
@@ -88,7 +93,13 @@ impl Client {
         (self.request, self.answer, self.state) = (None, None, State::Idle);
     }
 
-    pub(super) fn device(&self) -> Device {
+    /// The operation for which it has been waiting for too long.
+    pub(super) fn overdue<'a>(&self, world: &'a World) -> Option<&'a OperationRecord> {
+        let State::Waiting(number) = self.state else { return None };
+        world.operations_since(number).next().filter(|record| why::is_overdue(world, record))
+    }
+
+    pub(super) fn device(&self, world: &World) -> Device {
         let progress = self.frames.min(HOP) * 1_000 / HOP;
         Device {
             name: self.name.clone(),
@@ -105,7 +116,12 @@ impl Client {
                 State::Receiving(answer) => Some((answer.word.clone(), 1_000 - progress)),
                 State::Idle | State::Waiting(_) => None,
             },
-            why: self.answer.as_ref().and_then(|answer| answer.why.clone()),
+            question: match self.answer.as_deref() {
+                _ if self.overdue(world).is_some() => Some("Why no answer?".into()),
+                None | Some(Answer { finding: Finding::Fine, .. }) => None,
+                Some(Answer { finding: Finding::Late, .. }) => Some("Why so slow?".into()),
+                Some(answer) => Some(format!("Why “{}”?", answer.word.text)),
+            },
         }
     }
 
@@ -197,10 +213,14 @@ impl Stage {
                 continue;
             }
             if let State::Receiving(answer) = client.state.clone() {
-                let label = answer.word.tone.word(format!("{}: {}", client.name, answer.word.text));
+                let slow = if answer.finding == Finding::Late { ", slow" } else { "" };
+                let label =
+                    answer.word.tone.word(format!("{}: {}{slow}", client.name, answer.word.text));
                 client.answer = Some(answer.clone());
                 client.enter(State::Idle);
-                self.tell(label, answer.sentence);
+                let reason = Arc::new(self.reason(answer.explanation.clone()));
+                self.clients[index].reason = Some(reason.clone());
+                self.tell(label, answer.sentence.clone(), reason);
             } else {
                 let number = client.request.clone().and_then(|operation| {
                     let action =
@@ -221,7 +241,7 @@ impl Stage {
             if let Some(answer) =
                 record.and_then(|record| self.answer(&client.called("The"), record))
             {
-                self.clients[index].enter(State::Receiving(answer));
+                self.clients[index].enter(State::Receiving(answer.into()));
             }
         }
     }
@@ -233,7 +253,8 @@ impl Stage {
         if let (false, Ok(Reply::Causal(reply))) = (writes, outcome) {
             word = joined(reply.value().map(|it| Tone::New.word(text(it))).into_iter().collect());
         }
-        if !writes && why::finding(&self.world, record) == Finding::Old {
+        let finding = why::finding(&self.world, record);
+        if !writes && finding == Finding::Old {
             word.tone = Tone::Old;
         }
         let confirmed = match outcome {
@@ -274,23 +295,27 @@ impl Stage {
             _ if *at == record.called => "at once".into(),
             _ => format!("after {}", span(*at - record.called)),
         };
-        let why = (outcome.is_err() || word.tone == Tone::Old)
-            .then(|| self.reason(record.number))
-            .flatten();
-        Some(Answer { number: record.number, writes, quorum, word, note, sentence, why })
+        let mut explanation = self.ask(|why| why.explain_answer(record));
+        for term in ["was refused", "got no answer"] {
+            explanation.sentence =
+                explanation.sentence.replace(term, &format!("was told “{told}”"));
+        }
+        Some(Answer {
+            number: record.number,
+            writes,
+            quorum,
+            word,
+            note,
+            sentence,
+            finding,
+            explanation,
+        })
     }
 
-    fn reason(&self, operation: u64) -> Option<Reason> {
-        let name = |id: Option<u16>| match self.clients.iter().find(|client| Some(client.id) == id)
-        {
-            Some(client) => client.called("the"),
-            None => "another client".into(),
-        };
-        let explanation = Why::new(&self.world, &name).operation(operation)?;
-        Some(Reason {
-            sentence: explanation.sentence,
-            nodes: explanation.nodes.into_iter().collect(),
-        })
+    /// What a sentence calls the client with this number.
+    pub(super) fn client_name(&self, id: Option<u16>) -> String {
+        let client = self.clients.iter().find(|client| Some(client.id) == id);
+        client.map_or_else(|| "another client".into(), |client| client.called("the"))
     }
 }
 

@@ -81,7 +81,7 @@ impl Player {
     }
 
     fn go_on_attacking(&mut self, pairs: &str) -> Result<Progress, ActionRefused> {
-        let mut attack = self.attack.take().map_or_else(|| Attack::new(pairs), Ok)?;
+        let mut attack = self.attack.take().map_or_else(|| Attack::new(pairs, &self.stage), Ok)?;
         match attack.step()? {
             Verdict::Open => {
                 self.attack = Some(attack);
@@ -89,7 +89,8 @@ impl Player {
             }
             Verdict::Survived => {
                 self.stage.survived = true;
-                self.stage.tell(Tone::New.word("survived"), attack.sentence());
+                let reason = self.stage.general_reason(&attack.why_survived());
+                self.stage.tell(Tone::New.word("survived"), attack.sentence(), reason.into());
                 Ok(Progress::Done)
             }
             Verdict::Broken(schedule) => {
@@ -133,7 +134,7 @@ impl Stage {
             let action = Action::parse(&self.world, &command)?;
             self.world.act(action.clone())?;
             if let Some((label, sentence)) = story::of_action(&action) {
-                self.tell(Tone::Plain.word(label), sentence);
+                self.tell_action(self.world.actions().len() - 1, label, sentence);
             }
         }
         self.observe();
@@ -142,21 +143,26 @@ impl Stage {
 
     /// Cuts a link in both directions, or reconnects it. All other links stay as they are.
     fn toggle(&mut self, a: u16, b: u16) -> Result<(), ActionRefused> {
-        let mut cuts = self.cuts();
-        let was_cut = self.world.is_cut(a, b) || self.world.is_cut(b, a);
-        if was_cut {
+        let (own, others): (Vec<_>, Vec<_>) =
+            self.cuts().into_iter().partition(|cut| [(a, b), (b, a)].contains(cut));
+        let (first, was_cut) = (self.world.actions().len(), !own.is_empty());
+        let mut since_healed =
+            self.world.actions().iter().rev().take_while(|it| it.action != Action::Heal);
+        let cut = |(from, to)| Action::Cut { from, to };
+        let actions: Vec<Action> = if !was_cut {
+            [(a, b), (b, a)].map(cut).into()
+        } else if since_healed.any(|it| matches!(it.action, Action::Partition { .. })) {
             // A partition can only be healed as a whole.
-            self.world.act(Action::Heal)?;
-            cuts.retain(|cut| *cut != (a, b) && *cut != (b, a));
+            [Action::Heal].into_iter().chain(others.into_iter().map(cut)).collect()
         } else {
-            cuts = [(a, b), (b, a)].into();
-        }
-        for (from, to) in cuts {
-            self.world.act(Action::Cut { from, to })?;
+            own.into_iter().map(|(from, to)| Action::Reconnect { from, to }).collect()
+        };
+        for action in actions {
+            self.world.act(action)?;
         }
         let verb = if was_cut { "repaired" } else { "cut" };
         let sentence = format!("The cable between {} and {} was {verb}.", name(a), name(b));
-        self.tell(Tone::Plain.word(format!("cable {verb}")), sentence);
+        self.tell_action(first, format!("cable {verb}"), sentence);
         Ok(())
     }
 

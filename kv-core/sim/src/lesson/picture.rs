@@ -14,7 +14,6 @@ use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, PeerView};
 use kv_core::raft::{GroupView, RoleView};
 
-use super::client::Client;
 use super::scene::{Picture, Server, Sliders, Tone, Word};
 use super::stage::{Extra, Stage};
 use super::story::{count, span};
@@ -30,7 +29,7 @@ impl Stage {
         };
         Picture {
             servers: (0..self.world.nodes()).map(|node| self.server(node)).collect(),
-            clients: self.clients.iter().map(Client::device).collect(),
+            clients: self.clients.iter().map(|client| client.device(&self.world)).collect(),
             messages: self.messages.flights(&self.world),
             cuts: self.cuts(),
             written: quorum(true),
@@ -180,7 +179,7 @@ impl Stage {
         })
     }
 
-    fn sliders(&self) -> Option<Sliders> {
+    pub(super) fn sliders(&self) -> Option<Sliders> {
         let settings = (0..self.world.nodes()).find_map(|node| self.world.node(node))?.settings();
         Some(Sliders {
             replicas: settings.get(Setting::Replicas),

@@ -1,6 +1,7 @@
 //! What the reader of a lesson sees in one frame, as plain data. `web/src/lessons/scene.ts` has the same types.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::Serialize;
@@ -58,7 +59,8 @@ pub(super) enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Picture {
     pub(super) servers: Vec<Server>,
-    pub(super) clients: Vec<Device>,
+    /// The clients, in the order in which the lesson has placed them.
+    pub clients: Vec<Device>,
     pub(super) messages: Vec<Flight>,
     /// The directions of links that are cut.
     pub(super) cuts: Vec<(u16, u16)>,
@@ -83,21 +85,32 @@ pub(super) struct Server {
 
 /// A client, and what it was told.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Device {
+pub struct Device {
     pub(super) name: String,
     pub(super) node: u16,
     pub(super) told: Option<Word>,
     pub(super) note: String,
     /// Its request or answer, and how far that is from the client, in thousandths of the way to the node.
     pub(super) message: Option<(Word, u32)>,
-    pub(super) why: Option<Reason>,
+    /// What the reader may ask if its answer is old, refused, late or missing.
+    pub question: Option<String>,
 }
 
-/// Why an answer was old, refused or unknown, and the nodes that had a part in it.
+/// The answer to "Why?".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Reason {
-    pub(super) sentence: String,
-    pub(super) nodes: Vec<u16>,
+pub struct Reason {
+    /// What happened and why.
+    pub sentence: String,
+    /// The nodes that had a part in it.
+    pub nodes: Vec<u16>,
+    /// The links that had a part in it. The smaller node comes first.
+    pub links: Vec<(u16, u16)>,
+    /// The stage when it happened.
+    pub picture: Picture,
+    /// The simulated time of the picture, as sentences state it.
+    pub(super) time: String,
+    /// The index of its mark, if it has one.
+    pub(super) mark: Option<usize>,
 }
 
 /// A message between two nodes.
@@ -127,6 +140,11 @@ pub struct Mark {
     pub(super) label: Word,
     /// What happened, in the past tense, so that it stays true.
     pub sentence: String,
+    #[serde(skip)]
+    pub(super) reason: Arc<Reason>,
+    /// The index of the action that it stands for, if any.
+    #[serde(skip)]
+    pub(super) action: Option<usize>,
 }
 
 /// A word or two on the stage.

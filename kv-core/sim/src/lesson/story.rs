@@ -2,13 +2,14 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
 use kv_core::model::time::Micros;
 
-use super::scene::{Mark, Tone, Word};
+use super::scene::{Mark, Reason, Tone, Word};
 use super::stage::{Extra, Stage};
 use super::words::joined;
 use crate::action::Action;
@@ -38,22 +39,42 @@ impl Story {
         Self { first_event, next_event: first_event, ..Self::default() }
     }
 
-    fn mark(&mut self, frame: u32, label: Word, sentence: String) {
-        if self.marks.last().is_some_and(|last| last.label == label) {
+    /// Adds a mark, unless it repeats the last one.
+    fn mark(&mut self, mark: Mark) {
+        if self.marks.last().is_some_and(|last| mark.repeats(last)) {
             return;
         }
         if self.marks.len() == MARKS_MAX {
             self.marks.remove(0);
         }
-        self.marks.push(Mark { frame, label, sentence });
+        self.marks.push(mark);
+    }
+
+    /// Adds a mark whose sentence replaces any other. It also replaces a mark that it repeats, whose reason
+    /// may be out of date.
+    fn tell(&mut self, mark: Mark) {
+        (self.is_urgent, self.sentence) = (mark.label.tone.is_wrong(), mark.sentence.clone());
+        self.marks.pop_if(|last| mark.repeats(last));
+        self.mark(mark);
+    }
+}
+
+impl Mark {
+    fn repeats(&self, other: &Self) -> bool {
+        (&self.label, self.action) == (&other.label, other.action)
     }
 }
 
 impl Stage {
-    /// Tells of an action or an answer.
-    pub(super) fn tell(&mut self, label: Word, sentence: String) {
-        (self.story.is_urgent, self.story.sentence) = (label.tone.is_wrong(), sentence.clone());
-        self.story.mark(self.frame, label, sentence);
+    /// Tells of an answer, or of the result of an attack.
+    pub(super) fn tell(&mut self, label: Word, sentence: String, reason: Arc<Reason>) {
+        self.story.tell(Mark { frame: self.frame, label, sentence, reason, action: None });
+    }
+
+    /// Tells of the action with this index.
+    pub(super) fn tell_action(&mut self, index: usize, label: String, sentence: String) {
+        let (label, reason) = (Tone::Plain.word(label), self.general_reason(&sentence).into());
+        self.story.tell(Mark { frame: self.frame, label, sentence, reason, action: Some(index) });
     }
 
     /// Says who holds what. This is the sentence until something happens.
@@ -94,7 +115,12 @@ impl Stage {
             if !self.story.is_urgent {
                 self.story.sentence.clone_from(&sentence);
             }
-            self.story.mark(self.frame, Tone::Plain.word(label), sentence);
+            let reason = Arc::new(match self.ask(|why| why.event(entry)) {
+                Some(explanation) => self.reason(explanation),
+                None => self.general_reason(&sentence),
+            });
+            let label = Tone::Plain.word(label);
+            self.story.mark(Mark { frame: self.frame, label, sentence, reason, action: None });
         }
         self.story.next_event = self.world.trace_len();
     }

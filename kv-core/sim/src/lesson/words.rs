@@ -211,6 +211,10 @@ impl Labeller<'_> {
         match message {
             StrongMessage::Ask { token, request, .. } => match &**request {
                 StrongRequest::Write { operations, .. } => in_order(self.write(*token, operations)),
+                StrongRequest::Get { key, .. } => {
+                    self.ask(*token, key)?;
+                    Some(Tone::Plain.word(format!("{}?", text(key))))
+                }
                 _ => None,
             },
             StrongMessage::Answer { token, result } => {

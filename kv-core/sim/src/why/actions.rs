@@ -1,4 +1,4 @@
-//! Explains the marks of a timeline: what followed from an action, and what led to an election.
+//! Explains what followed from an action.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
-use kv_core::model::time::{Micros, Mono};
-use kv_core::node::metadata::METADATA;
+use kv_core::model::time::Micros;
 
 use super::obstacles::ends;
 use super::{Explanation, Why, listed, moment, names, span};
@@ -20,7 +19,8 @@ const REACTION_TIME: Micros = Micros::from_millis(10_000);
 const REACTIONS_MAX: usize = 5;
 
 impl Why<'_> {
-    pub(super) fn explain_action(&self, timed: &TimedAction) -> Option<Explanation> {
+    /// `what` is the clause that tells of the action itself.
+    pub(crate) fn explain_action(&self, timed: &TimedAction, what: &str) -> Option<Explanation> {
         let TimedAction { at, action } = timed;
         if let Action::Client { client, node, operation } = action {
             let record = self.world.operations().find(|one| {
@@ -30,13 +30,19 @@ impl Why<'_> {
             return Some(self.explain_answer(record));
         }
         let mut chain = Explanation::default();
-        chain.add(*at, clause(action));
+        chain.add(*at, what.into());
         chain.nodes.extend(action.node());
         if let Action::Cut { from, to }
         | Action::Reconnect { from, to }
         | Action::Link { from, to, .. } = action
         {
             chain.connect(*from, *to);
+        }
+        if let Action::Partition { groups } = action {
+            for (a, side) in (0..).zip(groups) {
+                let beyond = (0..a).zip(groups).filter(|(_, other)| *other != side);
+                beyond.for_each(|(b, _)| chain.connect(a, b));
+            }
         }
         let mut later = self.world.actions().iter().filter(|later| later.at > *at);
         let repair = later.find(|later| ends(&later.action, action));
@@ -46,43 +52,21 @@ impl Why<'_> {
         for entry in self.events(*at, until).filter(|entry| self.is_reaction(entry, action)) {
             let kind = entry.event.kind.name();
             let earlier = kinds.iter().filter(|other| **other == kind).count();
-            if earlier < REACTIONS_MAX {
+            if earlier < REACTIONS_MAX && (self.mentions)(&entry.event.kind) {
                 let text = self.add_event(&mut chain, entry);
                 reactions.extend((earlier == 0).then_some(text));
                 kinds.push(kind);
                 last = entry.at;
             }
         }
+        if chain.nodes.is_empty() {
+            chain.nodes.extend(0..self.world.nodes());
+        }
         let sequel = match reactions.is_empty() {
             true => format!("no node reported it in the next {}", span(until - *at)),
             false => format!("then {}", listed(&reactions)),
         };
-        Some(chain.conclude(last, &format!("{} at {}; {sequel}", clause(action), moment(*at))))
-    }
-
-    pub(super) fn explain_election(&self, previous: Option<u16>) -> Option<Explanation> {
-        let (mut stood, mut latest) = (Vec::new(), None);
-        for entry in self.events(Mono(0), self.world.now()) {
-            match entry.event.kind {
-                EventKind::Raft { group: METADATA, event: RaftEvent::Stood { .. } } => {
-                    stood.push(entry)
-                }
-                EventKind::Raft { group: METADATA, event: RaftEvent::Elected { .. } } => {
-                    latest = Some((entry, core::mem::take(&mut stood)));
-                }
-                _ => {}
-            }
-        }
-        let (won, candidacies) = latest?;
-        let mut chain = Explanation::default();
-        let period = (candidacies.first().unwrap_or(&won).at, won.at);
-        let mut reasons = self.add_obstacles(&mut chain, won.node, previous.as_slice(), period);
-        for entry in candidacies {
-            self.add_event(&mut chain, entry);
-        }
-        reasons.push(format!("a majority of the voters chose {}", name(won.node)));
-        let result = self.add_event(&mut chain, won);
-        Some(chain.conclude(won.at, &format!("{result}: {}", reasons.join(", and "))))
+        Some(chain.conclude(last, &format!("{what} at {}; {sequel}", moment(*at))))
     }
 
     /// Whether an event is one with which nodes react to this action.
@@ -116,6 +100,7 @@ impl Why<'_> {
                 E::Raft { event: RaftEvent::Elected { .. }, .. },
             )
             | (A::Remove { .. }, E::LayoutChanged { .. }) => true,
+            (A::Reconnect { .. } | A::Heal, E::Repaired { replica, .. }) => is_about(*replica),
             (A::Set { changes, .. }, E::SettingChanged { setting, value, .. }) => {
                 changes.contains(&(*setting, *value))
             }

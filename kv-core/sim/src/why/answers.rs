@@ -6,10 +6,8 @@ use alloc::vec::Vec;
 
 use kv_core::model::auth::Keyspace;
 use kv_core::model::event::EventKind;
-use kv_core::model::event::raft::RaftEvent;
 use kv_core::model::request::Reply;
 use kv_core::model::time::Mono;
-use kv_core::node::metadata::METADATA;
 use kv_core::{hash, text};
 
 use super::finding::{MissedWrite, missed_write, receipt};
@@ -19,7 +17,7 @@ use crate::action::command::name;
 use crate::checker::{Kind, Operation};
 
 impl Why<'_> {
-    pub(super) fn explain_answer(&self, record: &OperationRecord) -> Explanation {
+    pub(crate) fn explain_answer(&self, record: &OperationRecord) -> Explanation {
         let key = Some((record.operation.keyspace(), text::of_bytes(record.operation.key())));
         let mut chain = Explanation { key, ..Explanation::default() };
         let reason = match (missed_write(self.world, record), finding(self.world, record)) {
@@ -76,37 +74,58 @@ impl Why<'_> {
         if finding(self.world, record) == Finding::Refused
             && matches!(record.outcome, Some((_, Ok(_))))
         {
-            return String::from("the key did not meet the condition of the write");
+            return self.why_unmet(chain, record);
         }
         let period = (record.called, self.end(record));
         let replicas = self.replicas(record);
         let own = self.add_obstacles(chain, record.node, &[record.node], period);
         let faults = self.add_obstacles(chain, record.node, &replicas, period);
-        let mut election = None;
-        for entry in self.events(period.0, period.1).filter(|_| record.operation.is_strong()) {
-            if let EventKind::Raft { group, event: RaftEvent::Elected { .. } } = entry.event.kind
-                && group != METADATA
-            {
-                election = Some(self.add_event(chain, entry));
-            }
-        }
+        let group =
+            self.world.group_of(record.operation.key()).filter(|_| record.operation.is_strong());
+        let win_by = |at| self.latest_win(group?, at);
+        let election =
+            win_by(period.1).filter(|won| won.at > period.0).map(|won| self.add_event(chain, won));
+        let mut stopped = replicas.clone();
+        stopped.retain(|replica| self.is_stopped(record.node, *replica, period));
+        let lacks_only_leader = 2 * stopped.len() < replicas.len()
+            && win_by(period.0).is_some_and(|won| stopped.contains(&won.node));
         chain.nodes.extend(replicas.iter().copied());
         let key = text::of_bytes(record.operation.key());
         let need = match record.operation.keyspace() {
             Keyspace::Causal => format!("{key} needs a replica with all that the client has seen"),
+            Keyspace::Strong if lacks_only_leader => format!("{key} needs its leader"),
             Keyspace::Eventual | Keyspace::Strong => {
-                format!("{key} needs a quorum of {}", names(&replicas))
+                format!("{key} needs a quorum among {}", names(&replicas))
             }
         };
         match (&record.outcome, election) {
             _ if !own.is_empty() && (faults == own || replicas.is_empty()) => {
                 format!("it asked {}, but {}", name(record.node), listed(&own))
             }
+            (_, Some(election)) if lacks_only_leader => {
+                format!("{need}, but {}, and only later {election}", listed(&faults))
+            }
             _ if !faults.is_empty() => format!("{need}, but {}", listed(&faults)),
             (Some((_, Err(error))), _) => error.to_string(),
             (_, Some(election)) => format!("it waited until {election}"),
             _ => format!("{need}, and messages take time"),
         }
+    }
+
+    /// Why a conditional write changed nothing.
+    fn why_unmet(&self, chain: &mut Explanation, record: &OperationRecord) -> String {
+        let unmet = "the key did not meet the condition of the write";
+        let rivals = self.world.operations().filter(|other| {
+            other.operation.is_strong()
+                && other.operation.key() == record.operation.key()
+                && !is_read(other)
+                && self.end(other) <= self.end(record)
+                && matches!(finding(self.world, other), Finding::Fine | Finding::Late)
+        });
+        let Some(rival) = rivals.last() else { return unmet.into() };
+        self.add_request(chain, rival);
+        self.add_answer(chain, rival);
+        format!("{} had written first, and {unmet}", (self.client_name)(rival.client))
     }
 
     fn replicas(&self, record: &OperationRecord) -> Vec<u16> {
@@ -124,6 +143,9 @@ impl Why<'_> {
         };
         let nodes = names(&self.indices(&receipt.acknowledged));
         match is_read(record) {
+            true if receipt.acknowledged.len() > 1 => {
+                format!("the answers of {nodes} were enough, and the newest counts")
+            }
             true => format!("the word of {nodes} was enough"),
             false => format!("it was enough that {nodes} had it on disk"),
         }
@@ -149,6 +171,13 @@ impl Why<'_> {
                 chain.connect(coordinator, node);
             }
             text = format!("{text}: {}", self.quorum(record));
+        } else if let Some((at, Ok(Reply::Strong(_)))) = record.outcome
+            && let Some(group) = self.world.group_of(record.operation.key())
+            && let Some(won) = self.latest_win(group, at)
+        {
+            let mut nodes = self.replicas(record);
+            nodes.retain(|replica| !self.is_stopped(won.node, *replica, (at, at)));
+            nodes.into_iter().chain([record.node]).for_each(|node| chain.connect(won.node, node));
         }
         chain.add(self.end(record), text);
     }
@@ -164,7 +193,7 @@ impl Why<'_> {
             Finding::Unknown => format!("{client} got no answer"),
             Finding::Late => format!("{client} waited {waited} for its answer"),
             Finding::Fine | Finding::Old if is_read(record) => format!("{client} got {answer}"),
-            Finding::Fine => format!("{client} was told \"{answer}\""),
+            Finding::Fine => format!("{client} was told “{answer}”"),
             Finding::Old => format!("{client} wrote without seeing the latest write"),
         }
     }

@@ -38,15 +38,21 @@ const HOPS_MAX: u64 = 8;
 /// What is wrong with the answer to an operation of this world.
 #[must_use]
 pub fn finding(world: &World, record: &OperationRecord) -> Finding {
-    let hop = world.config().network.latency_max.0 + world.config().sync.0;
     match &record.outcome {
         None => Finding::Waiting,
         Some((_, Err(RequestError::Unknown(_)))) => Finding::Unknown,
         Some((_, Err(_) | Ok(Reply::Strong(StrongReply::Unmet { .. })))) => Finding::Refused,
         Some(_) if missed_write(world, record).is_some() => Finding::Old,
-        Some((at, _)) if (*at - record.called).0 > HOPS_MAX * hop => Finding::Late,
+        Some(_) if is_overdue(world, record) => Finding::Late,
         Some(_) => Finding::Fine,
     }
+}
+
+/// Whether an answer was late, or will be if it still comes.
+pub(crate) fn is_overdue(world: &World, record: &OperationRecord) -> bool {
+    let hop = world.config().network.latency_max.0 + world.config().sync.0;
+    let end = record.outcome.as_ref().map_or_else(|| world.now(), |(at, _)| *at);
+    (end - record.called).0 > HOPS_MAX * hop
 }
 
 /// What a client was told, in a word or two, such as "milk" or "saved". `None` while it waits.

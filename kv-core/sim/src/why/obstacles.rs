@@ -41,6 +41,27 @@ impl<'a> Why<'a> {
         clauses
     }
 
+    /// Adds the repair of the latest fault between two nodes to the chain. Returns a clause for it.
+    pub(super) fn add_repair(
+        &self,
+        chain: &mut Explanation,
+        a: u16,
+        b: u16,
+        until: Mono,
+    ) -> Option<String> {
+        let fault = self.obstacle(a, b, (Mono(0), until))?;
+        let mut later = self.world.actions().iter().skip_while(|timed| *timed != fault).skip(1);
+        let repair = later.find(|timed| timed.at <= until && ends(&timed.action, &fault.action))?;
+        chain.add(repair.at, clause(&repair.action));
+        Some(format!("{} at {}", clause(&repair.action), moment(repair.at)))
+    }
+
+    /// Whether a fault kept two nodes from working together at all.
+    pub(super) fn is_stopped(&self, a: u16, b: u16, period: (Mono, Mono)) -> bool {
+        self.obstacle(a, b, period).and_then(|fault| self.harm(&fault.action, a, b))
+            == Some(Harm::Stops)
+    }
+
     /// The worst fault of two nodes or their link that lasted into a period. Of equal ones, the latest.
     fn obstacle(&self, a: u16, b: u16, (from, until): (Mono, Mono)) -> Option<&'a TimedAction> {
         let mut faults: Vec<(Harm, &TimedAction)> = Vec::new();
