@@ -48,6 +48,7 @@ test('after a click, Space plays or pauses instead of repeating the click', asyn
   await expect(page.getByRole('button', { name: 'Pause' })).toBeVisible();
   await expect(playground.node('n4')).toHaveAttribute('data-state', 'down');
   await expect(jumps).toHaveCount(1);
+  await playground.inspect('n1');
   // A control that was reached by keyboard is activated.
   await playground.disc('n4').focus();
   await jump.click();

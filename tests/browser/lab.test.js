@@ -23,6 +23,8 @@ test('the Lab opens with a wide stage, a value on its owners, and no failed requ
   }
   await page.getByRole('button', { name: 'Skip to the nodes' }).press('Enter');
   await expect(playground.disc('n1')).toBeFocused();
+  await page.keyboard.press('Enter');
+  await expect(playground.panel('Inspector').getByRole('button', { name: /^Restart/ })).toBeEnabled();
 });
 
 test('an old answer shows on the stage, and "Why?" traces it to the cut', async ({ playground }) => {
@@ -69,7 +71,7 @@ test('a twin with a smaller read quorum answers where the run refuses', async ({
   await startSmallRun(playground);
   await isolateN3(playground);
   await playground.ask('n3', 'Get', 'cart');
-  await expect(playground.story()).toContainText('cart needs a quorum of n1, n2 and n3, but n3 was cut off');
+  await expect(playground.story()).toContainText('cart needs a quorum among n1, n2 and n3, but n3 was cut off');
   const panel = await playground.show('Twin');
   const compare = async (quorum) => {
     await panel.getByLabel('Value in the twin').fill(quorum);

@@ -71,7 +71,7 @@ export class Playground {
     return this.page.locator(`.node[data-node="${Number(name.slice(1)) - 1}"]`);
   }
 
-  /** The disc of a node, which crashes or restarts it. */
+  /** The disc of a node, which crashes or restarts it and shows it in the inspector. */
   disc(name) {
     return this.node(name).locator('.body');
   }
@@ -97,6 +97,11 @@ export class Playground {
     const tabs = this.page.getByRole('group', { name: 'Panels' });
     if (await this.panel(name).isHidden()) await tabs.getByText(name === 'Event log' ? 'Log' : name).click();
     return this.panel(name);
+  }
+
+  /** Shows a node in the inspector. */
+  async inspect(name) {
+    await this.node(name).locator('.info').click();
   }
 
   /** The latest request of the user in the client panel. */

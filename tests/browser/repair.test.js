@@ -17,12 +17,13 @@ test('a node that was down gets the writes that it missed', async ({ playground 
     await expect(envelope).toBeVisible({ timeout: 1_000 });
   }).toPass();
   await expect(envelope).toHaveText(/^n3 · \d+$/);
-  await playground.show('Inspector');
+  await playground.inspect('n1');
   await expect(kept).toBeVisible();
 
   // The restarted node does not have the write yet.
   await playground.pause();
   await playground.disc('n3').click();
+  await playground.inspect('n1');
   const replicas = (await playground.show('Clients')).locator('.replicas');
   await expect(replicas.getByRole('listitem').filter({ hasText: 'kept' })).toHaveCount(2);
   await expect(playground.node('n1')).toHaveAttribute('data-copy', 'current');
@@ -61,8 +62,8 @@ test('the inspector shows where the copies of two owners differ', async ({ playg
   await playground.disc('n3').click();
   await expect(playground.node('n3')).toHaveAttribute('data-state', 'down');
   await expect(await playground.ask('n1', 'Put', 'ours', 'new')).toContainText('written');
-  await playground.show('Inspector');
   await playground.disc('n3').click();
+  await playground.inspect('n1');
   const comparison = inspector.getByRole('button', { name: /^Partition \d+ with n3: the trees differ in bucket \d+/ });
   await expect(comparison).toBeVisible({ timeout: 60_000 });
   await playground.pause();

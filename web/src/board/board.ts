@@ -67,9 +67,14 @@ export class Board {
   /** Starts a new run and plays it. */
   async begin(config: RunConfig): Promise<void> {
     this.sharing.status = null;
-    const error = await this.playback.session.begin(config, prelude);
+    const { session } = this.playback;
+    const begun = session.begin(config, prelude);
+    const { run } = session;
+    const error = await begun;
+    // A link that was opened in the meantime must stay paused at its end.
+    if (run !== session.run) return;
     if (error !== null && this.playback.halt === null) this.toast.show(error);
-    if (error === null) this.playback.session.play(true);
+    if (error === null) session.play(true);
     this.reset();
   }
 

@@ -107,7 +107,7 @@
           </span>{/if}
         {#if (board.selection.key?.keyspace ?? 'eventual') === 'eventual'}<label>
             <meter value={convergence}></meter>
-            {formatShare(convergence)} current
+            {formatShare(convergence)} current, all keys
           </label>
           <button
             disabled={first === null}

@@ -23,7 +23,11 @@
 
   $effect(() => {
     const stage = new Stage(host, {
-      onNode: (node) => void board.faults.toggleNode(node),
+      onNode(node) {
+        void board.faults.toggleNode(node);
+        // The inspector knows nothing of a twin, and would hide its differences.
+        if (board.twin.change === null) board.inspect(node);
+      },
       onInspect: (node) => board.inspect(node),
       onLink: (from, to, oneWay) => void board.faults.toggleLink(from, to, oneWay),
       onMessage: (number) => (board.selection.message = isTwin ? null : number),

@@ -1,7 +1,7 @@
 <script lang="ts">
   // The transport bar: the timeline, the playback controls, and a hint or the next event.
   import type { Board } from '../board/board';
-  import { EVERY_MESSAGE_UP_TO, SPEEDS } from '../state/clock';
+  import { EVERY_MESSAGE_UP_TO, speedReached, SPEEDS } from '../state/clock';
   import { dueText, nextDue } from '../state/due';
   import { formatClock, formatSpeed } from '../state/format';
   import { hint } from '../state/hint';
@@ -17,6 +17,9 @@
   const note = $derived.by(() => {
     const { hover } = board.selection;
     if (hover === null && frame && !playing) return dueText(nextDue(frame, view), view);
+    const reached = speedReached(board.playback.clock);
+    if (hover === null && reached !== null)
+      return `Runs at ${formatSpeed(reached)}: this computer cannot simulate faster.`;
     if (hover === null && speed > EVERY_MESSAGE_UP_TO)
       return 'At this speed, only some messages and the busiest links are drawn.';
     return hint(hover, frame);

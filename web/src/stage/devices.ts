@@ -13,6 +13,8 @@ export interface DeviceHandlers {
 
 /** The room beside the ring that a device needs for its full size, in pixels. */
 const ROOM = 130;
+/** Up to this many nodes are so far apart that a cable can reach one from the side. */
+const FEW_NODES = 6;
 
 export class Devices {
   readonly root = make('svg', { class: 'devices', role: 'group', 'aria-label': 'Your devices' });
@@ -95,13 +97,15 @@ function toldText({ answer = '', finding }: OperationLine): string {
   return `“${shortened(answer, 13)}”${finding === 'fine' ? '' : finding === 'old' ? ' ✕' : ', late'}`;
 }
 
-/** A cable to a distant node runs around the ring, so that it crosses no other node. */
+/** A cable is straight if it reaches its node from outside. Otherwise it runs around the ring, past the others. */
 function cablePath(plan: Plan, device: Point, node: number, nodes: number): string {
   const radius = plan.ringOuter + 9;
   const [from, to] = [Math.atan2(device.y - plan.centre.y, device.x - plan.centre.x), angleOf(node / nodes)];
-  const isNear = Math.cos(to - from) > 0.85;
-  if (isNear) return `M${xy(device)}L${xy(toward(nodePoint(plan, node, nodes), device, plan.disc))}`;
+  const target = nodePoint(plan, node, nodes);
+  const isNear =
+    Math.cos(to - Math.atan2(device.y - target.y, device.x - target.x)) > (nodes <= FEW_NODES ? -0.1 : 0.6);
+  if (isNear) return `M${xy(device)}L${xy(toward(target, device, plan.disc))}`;
   const turn = polar(plan, to, radius);
   const arc = `A${radius} ${radius} 0 0 ${Math.sin(to - from) > 0 ? 1 : 0} ${xy(turn)}`;
-  return `M${xy(device)}L${xy(polar(plan, from, radius))}${arc}L${xy(toward(nodePoint(plan, node, nodes), turn, plan.disc))}`;
+  return `M${xy(device)}L${xy(polar(plan, from, radius))}${arc}L${xy(toward(target, turn, plan.disc))}`;
 }

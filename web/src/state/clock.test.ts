@@ -1,6 +1,6 @@
 /** Tests of the page's clock: slow speeds are exact, and it neither catches up nor runs far ahead. */
 import { describe, expect, it } from 'vitest';
-import { nextSpeed, setTo, stopped, tick } from './clock';
+import { nextSpeed, setTo, speedReached, stopped, tick } from './clock';
 
 const playing = { ...stopped, playing: true };
 
@@ -23,6 +23,17 @@ describe('tick', () => {
     const ahead = { ...playing, speed: 64, view: 5_000_000 };
     expect(tick(ahead, 16, 0).view).toBe(5_000_000);
     expect(tick(playing, 10, 0).view).toBe(10_000);
+  });
+});
+
+describe('speedReached', () => {
+  it('names the speed of a simulator only if it falls behind', () => {
+    const reached = [12, 64].map((limit) => {
+      let clock = { ...playing, speed: 64 };
+      for (let i = 0; i < 1_000; i += 1) clock = tick(clock, 16, i * 16_000 * limit);
+      return speedReached(clock);
+    });
+    expect(reached).toEqual([12, null]);
   });
 });
 

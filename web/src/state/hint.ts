@@ -12,7 +12,7 @@ export function hint(hover: Hover | null, frame: Frame | null): string {
   if (hover.kind === 'message') return 'Click this message to drop or delay it.';
   if (hover.kind === 'node') {
     const action = nodesDown(frame).includes(hover.node) ? 'restart' : 'crash';
-    return `Click to ${action} ${nodeName(hover.node)}. The small i opens the inspector.`;
+    return `Click to ${action} ${nodeName(hover.node)}. The small i only inspects it.`;
   }
   const { from, to } = hover;
   const link = `${nodeName(from)} – ${nodeName(to)}`;

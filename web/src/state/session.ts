@@ -130,7 +130,7 @@ export class Session {
   }
 
   setSpeed(speed: number): void {
-    this.clock = { ...this.clock, speed };
+    this.clock = { ...this.clock, speed, keptUp: 1 };
     this.changed();
   }
 
