@@ -128,7 +128,9 @@ test('an old answer is shown, explained, rewound and remembered as finished', as
 test('"Why?" explains a missing answer, a late one, and each mark at its moment', async ({ page, open }) => {
   await open('#learn/election/1');
   await finish(page);
-  await button(page, 'Why no answer?').press('Enter');
+  await page.keyboard.press('Tab');
+  await expect(button(page, 'Why no answer?')).toBeFocused();
+  await page.keyboard.press('Enter');
   await expect(sentence(page)).toContainText(/has been waiting .* needs its leader, but n\d lost power/);
   await expect(button(page, 'Close')).toBeFocused();
   await button(page, 'Continue').click();

@@ -115,8 +115,9 @@
     <main class="step">
       <Question {runner} text={scene.text} showsChoices={mode !== 'present' || revealed === runner.fragment} />
       <div class="view">
-        <Stage {runner} {scene} />
+        <!-- The sentence stands below the stage, but the keyboard reaches its "Why?" first. -->
         <Sentence {runner} {scene} />
+        <Stage {runner} {scene} />
         {#if scene.picture.sliders && mode === 'page'}<Sliders {runner} sliders={scene.picture.sliders} />{/if}
       </div>
     </main>

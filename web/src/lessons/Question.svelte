@@ -169,6 +169,17 @@
   :global(.present) article {
     gap: 0.6em;
   }
+  /* A long result scrolls the text, but not its title. */
+  @media (min-width: 761px) and (min-height: 600px) {
+    :global(.page) h1 {
+      position: sticky;
+      top: 0;
+      background: var(--ground);
+      box-shadow:
+        0 0 0 5px var(--ground),
+        0 -1em var(--ground);
+    }
+  }
   @media (max-width: 760px) and (orientation: portrait) {
     :global(.page) article {
       order: 1;

@@ -182,6 +182,7 @@
   .frame {
     position: relative;
     flex: 1;
+    order: -1;
     min-height: 0;
   }
   svg {

@@ -37,7 +37,7 @@
   const pace = $derived.by(() => {
     const factor = (scene.pace * FRAMES_PER_SECOND) / 1e6;
     if (!runner.isLive) return 'starting…';
-    if (runner.reason) return `at ${runner.reason.time}`;
+    if (runner.reason) return `${runner.reason.time} since start`;
     if (!isRunning) return runner.isPaused ? 'paused' : 'waiting for you';
     return factor < 0.9 ? 'slow motion' : factor > 1.5 ? `${Math.round(factor)} × as fast` : 'real time';
   });
@@ -161,7 +161,7 @@
     width: calc(100% + 16px);
   }
   .pace {
-    width: 7.6em;
+    width: 8.8em;
     color: var(--muted);
     font-size: var(--small);
     white-space: nowrap;

@@ -281,6 +281,7 @@ impl Stage {
             Ok(_) if word.tone == Tone::Old => {
                 format!("{client} got “{told}” from {source}, although a newer value was saved.")
             }
+            Ok(Reply::Strong(_)) if writes => format!("{client} was told “{told}” by the leader."),
             Ok(_) if writes && !quorum.is_empty() => {
                 format!("{client} was told “{told}” once {nodes} had it on disk.")
             }
