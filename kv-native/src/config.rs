@@ -108,8 +108,8 @@ pub struct NodeArgs {
     /// The first shards of the `causal` keyspace, and the format of its API.
     #[command(flatten)]
     pub causal: CausalArgs,
-    /// Size of this machine compared with the others: with 2, the node stores twice as many keys of the
-    /// eventual keyspace as with 1
+    /// Size of this machine compared with the others: a node with weight 2 stores twice as much of the
+    /// eventual keyspace as one with weight 1
     #[arg(
         long,
         env = "KV_WEIGHT",

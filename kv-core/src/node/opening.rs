@@ -178,7 +178,8 @@ impl Node {
     /// Continues as a member, or takes the first step towards becoming one.
     fn resume(&mut self, now: Now, at: LogPosition, disk: &mut impl Disk) -> Result<(), OpenError> {
         self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
-        let promise = read(&mut self.store, &*disk, PROMISE, "the promise to a founder")?;
+        let promise =
+            read(&mut self.store, &*disk, PROMISE, "the promise made to a founding node")?;
         self.cluster.promise_read(promise, at);
         self.cluster.layout_read(at);
         self.gossip.document_written(at);

@@ -58,7 +58,7 @@ pub(super) fn register(mut api: Api) -> Api {
     api = on(api, get("/key-value-store-shard/shard-ids", "The causal shards"), shard_ids);
     api = on(api, get("/key-value-store-shard/node-shard-id", "This node's shard"), own_shard);
     let path = "/key-value-store-shard/shard-id-members/{id}";
-    api = on(api, get(path, "The nodes of the view that are in a shard"), members);
+    api = on(api, get(path, "The nodes in the view that belong to a shard"), members);
     let path = "/key-value-store-shard/shard-id-key-count/{id}";
     api = on(api, get(path, "The number of keys in a shard"), key_count);
     let path = "/key-value-store-shard/add-member/{id}";

@@ -33,7 +33,7 @@ pub(super) fn register(api: Api) -> Api {
         answers: &[
             (
                 200,
-                "{\"session\", \"window\", \"idle_ms\"}: the value for KV-Session, how many writes may be open at a time, and the idle time in ms after which the session may end",
+                "{\"session\", \"window\", \"idle_ms\"}: the value for KV-Session, how many writes may be outstanding, and the idle time in ms after which the session may end",
             ),
             (
                 503,
