@@ -319,6 +319,7 @@ impl Trial {
             Ok(()) => {
                 self.drain();
                 self.converge();
+                self.check_shards_are_independent();
             }
         }
         let (healthy_since, final_reads) = (self.world.now(), self.history.end());

@@ -8,12 +8,42 @@ use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
+use kv_core::model::time::Micros;
 
-use super::Trial;
+use super::{Trial, end_state};
 use crate::checker::{Guarantee, Property};
 use crate::{Action, ClientOperation};
 
+/// How long a healthy replica may take for a request. A write takes much longer than this to become stable.
+const PROMPTLY: Micros = Micros::from_millis(100);
+
 impl Trial {
+    /// Checks that a client can write in one shard and then read in another without a wait. A replica that waited
+    /// for the other shard would answer only when the write is stable, and never while a node there is down.
+    pub(super) fn check_shards_are_independent(&mut self) {
+        let replicas = |key: &Bytes| self.world.replicas(Keyspace::Causal, key).first().copied();
+        let keys = self.keys(Keyspace::Causal).into_iter();
+        let key_on: Map<u16, Bytes> = keys.filter_map(|key| Some((replicas(&key)?, key))).collect();
+        let mut shards = key_on.into_iter();
+        let (Some(written), Some(read)) = (shards.next(), shards.next()) else { return };
+        // Otherwise, the write below could hide that an earlier one was lost.
+        if end_state::is_damaged(&self.world) || self.check_causal_replicas().is_err() {
+            return;
+        }
+        let put = ClientOperation::Put { key: written.1, value: Bytes::from_static(b"final") };
+        for (node, operation) in [(written.0, put), (read.0, ClientOperation::Get { key: read.1 })]
+        {
+            self.act(Action::Client { client: Some(0), node, operation: operation.in_causal() });
+            self.pass(PROMPTLY);
+        }
+        let last = self.history.records().last().filter(|record| record.outcome.is_none());
+        if let Some(record) = last {
+            let problem =
+                format!("#{} ({}) waits for another shard", record.number, record.operation);
+            self.report_violation(Guarantee::AnswersInTime, problem);
+        }
+    }
+
     /// Lets every client read once more with its context, which no replica may keep waiting now.
     pub(super) fn read_with_contexts(&mut self) {
         let records = self.history.covered_by(Property::Causal);
