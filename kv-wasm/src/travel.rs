@@ -40,7 +40,7 @@ pub struct Mark {
 pub struct VerdictObject {
     /// The name of the property.
     pub property: String,
-    /// Whether the store guarantees this property with its current quorums.
+    /// Whether the store guarantees this property with its current settings.
     pub guaranteed: bool,
     /// The result of the check.
     pub result: VerdictResult,
@@ -148,7 +148,7 @@ pub(crate) fn verdicts(
     objects
 }
 
-/// Whether every read quorum overlaps every write quorum, with the latest settings that a running node knows.
+/// Whether quorums overlap, with the latest settings that a running node knows.
 fn quorums_overlap(world: &World) -> bool {
     let views = (0..world.nodes()).filter_map(|index| world.view(index));
     let Some(latest) = views.max_by_key(|view| view.choices.latest()) else { return true };
@@ -158,5 +158,5 @@ fn quorums_overlap(world: &World) -> bool {
         0 => (value(Setting::ReadQuorum), value(Setting::WriteQuorum)),
         asked => (asked, asked),
     };
-    read + write > value(Setting::Replicas)
+    kv_sim::checker::quorums_overlap(read, write, &latest.settings)
 }

@@ -25,7 +25,7 @@ mod history;
 mod property;
 
 pub use history::{Answer, End, Kind, Operation, Outcome, Versions, overlapping};
-pub use property::Property;
+pub use property::{Property, quorums_overlap};
 
 use alloc::format;
 use alloc::string::String;

@@ -93,8 +93,8 @@
           The checker could not decide: {open.description}.
         {/if}
         {#if !open.guaranteed}
-          <strong>With its current quorums, the cluster does not guarantee this:</strong>
-          a read may miss the latest write.
+          <strong>With its current settings, the cluster does not guarantee this:</strong>
+          a read may miss the latest write, even one that an earlier read has returned.
         {/if}
       </p>
       {#if open.result === 'wrong'}

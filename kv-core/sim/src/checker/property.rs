@@ -5,6 +5,7 @@
 //! strong keyspace can be linearizable, because the eventual one returns concurrent writes as siblings.
 
 use kv_core::model::auth::Keyspace;
+use kv_core::model::settings::{Setting, Settings};
 
 use super::{Operation, Verdict, causal, linearizability, sessions, versions};
 
@@ -46,7 +47,7 @@ impl Property {
         Self::ALL.into_iter().find(|property| property.name() == name)
     }
 
-    /// Whether the store guarantees this property. `quorums_overlap` says whether R + W > N.
+    /// Whether the store guarantees this property. `quorums_overlap` is the result of [`quorums_overlap`].
     #[must_use]
     pub fn is_guaranteed(self, quorums_overlap: bool) -> bool {
         match self {
@@ -84,5 +85,25 @@ impl Property {
                 linearizability::check(history, linearizability::Bounds::default())
             }
         }
+    }
+}
+
+/// Whether every read meets a replica that has what earlier writes have stored and earlier reads have returned.
+#[must_use]
+pub fn quorums_overlap(read: u64, write: u64, settings: &Settings) -> bool {
+    read + read.min(write) > settings.get(Setting::Replicas)
+        && settings.is_on(Setting::ReadRepair)
+        && settings.is_on(Setting::BlockingReadRepair)
+        && !settings.is_on(Setting::SloppyQuorum)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_quorums_must_overlap_each_other_too() {
+        let overlap = |(read, write)| quorums_overlap(read, write, &Settings::default());
+        assert_eq!([(2, 2), (3, 1), (1, 3), (2, 1)].map(overlap), [true, true, false, false]);
     }
 }
