@@ -88,7 +88,7 @@ impl Search {
     pub fn attack(&mut self, seed: u32) -> Result<Ts<Attempt>, JsError> {
         let report = trial::of_seed(u64::from(seed), &self.plan).map_err(refusal)?;
         let (events, operations) = (report.run.steps, report.operations);
-        self.shrinking = Shrinking::new(report);
+        self.shrinking = Shrinking::new(report).map(Shrinking::keeping_settings);
         to_js(&Attempt { events, operations, found: self.found() })
     }
 

@@ -28,6 +28,7 @@ pub struct Shrinking {
     stage: Stage,
     /// Whether anything was removed since the stages last started over.
     progress: bool,
+    keeps_settings: bool,
 }
 
 /// What to try next.
@@ -62,7 +63,20 @@ impl Shrinking {
     pub fn new(failed: Report) -> Option<Self> {
         let guarantee = failed.violation.as_ref()?.guarantee;
         let stage = Stage::Script;
-        Some(Self { guarantee, best: failed, trials: 0, stage, progress: false })
+        Some(Self {
+            guarantee,
+            best: failed,
+            trials: 0,
+            stage,
+            progress: false,
+            keeps_settings: false,
+        })
+    }
+
+    /// Removes no settings. If a person has chosen them, a failure with other ones would prove nothing.
+    #[must_use]
+    pub fn keeping_settings(self) -> Self {
+        Self { keeps_settings: true, ..self }
     }
 
     /// The smallest failing trial so far.
@@ -105,6 +119,7 @@ impl Shrinking {
                     false => Stage::Setting(0),
                 };
             }
+            Stage::Setting(FIXED) if self.keeps_settings => self.stage = Stage::Pause(0),
             Stage::Setting(which) => {
                 self.stage = match simpler(&self.best.schedule, which) {
                     Simpler::Schedule(schedule) => {

@@ -5,6 +5,7 @@
 use std::fs;
 use std::path::Path;
 
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_sim::lesson::{Lesson, Player, Tape, draft};
 use kv_sim::{Action, ActionRefused, SimConfig, World};
@@ -105,9 +106,13 @@ fn each_cable_that_the_reader_cuts_has_a_mark_that_shows_its_moment() {
 fn an_attack_uses_the_quorums_that_the_reader_has_chosen() {
     let text = "title Test\ncluster\nask Safe?\n= Yes | survived\n- No | stale\ndo Try\nattack runs=20\ntake Done.";
     let mut player = Player::new(Lesson::parse(text).unwrap()).unwrap();
-    player.act("set all read_quorum=1 write_quorum=1").unwrap();
+    player.act("set all write_quorum=1").unwrap();
     player.finish().unwrap();
     assert_eq!(player.scene().text.happened, Some(1));
+    assert_eq!(
+        player.world().config().settings,
+        [(Setting::ReadQuorum, 2), (Setting::WriteQuorum, 1)]
+    );
 }
 
 #[test]

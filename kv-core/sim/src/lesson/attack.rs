@@ -67,7 +67,7 @@ impl Attack {
             None if self.survived == self.runs => return Ok(Verdict::Survived),
             None => {
                 let report = trial::of_seed(u64::from(self.survived) + 1, &self.plan)?;
-                self.shrinking = Shrinking::new(report);
+                self.shrinking = Shrinking::new(report).map(Shrinking::keeping_settings);
                 self.survived += u16::from(self.shrinking.is_none());
             }
         }

@@ -1,7 +1,7 @@
 //! The commands that lessons have in addition to those of scenario scripts.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use kv_core::collections;
@@ -19,6 +19,8 @@ use crate::config::{ActionRefused, refuse};
 
 /// When a lesson ends at the latest: after an hour.
 const END: Mono = Mono(3_600_000_000);
+/// The command that ends the run of an attack. In the text of a lesson it is a comment, so it cannot be faked.
+const EXPOSE: &str = "#expose";
 
 impl Player {
     /// Carries out a command, or goes on with it. It was first tried at `since`.
@@ -73,6 +75,7 @@ impl Player {
                 return refuse(format!("`{rest}` is false. {}", stage.story.sentence));
             }
             ("until" | "check", _) => {}
+            (EXPOSE, []) => stage.expose(),
             ("attack", _) => return self.go_on_attacking(rest),
             _ if stage.is_repeating(word.trim_end_matches(':')) => return Ok(Progress::Waits),
             _ => stage.act(line)?,
@@ -97,7 +100,7 @@ impl Player {
                 self.assign("actions", story::count(schedule.actions.len() as u64, "action"));
                 let (mut commands, actions) = draft::commands(&schedule)?;
                 commands.extend(actions);
-                commands.push("until quiet".to_string());
+                commands.extend(["until quiet", EXPOSE].map(String::from));
                 Ok(Progress::Becomes(commands))
             }
         }

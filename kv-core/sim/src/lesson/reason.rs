@@ -6,9 +6,9 @@ use kv_core::model::auth::Keyspace;
 use kv_core::model::event::EventKind;
 
 use super::player::Player;
-use super::scene::Reason;
+use super::scene::{Reason, Tone};
 use super::stage::Stage;
-use crate::why::{self, Explanation, Why};
+use crate::why::{self, Explanation, Finding, Why};
 
 /// Phrases of the Lab, and what lessons say instead.
 const PLAIN_WORDS: [(&str, &str); 10] = [
@@ -77,6 +77,23 @@ impl Stage {
             time: why::moment(self.world.now()),
             mark: None,
         }
+    }
+
+    /// Marks the failure that an attack has found, unless the reader has seen an old answer already. It may
+    /// concern a write, or a client that is not drawn.
+    pub(super) fn expose(&mut self) {
+        if self.story.marks.iter().any(|mark| mark.label.tone == Tone::Old) {
+            return;
+        }
+        let old =
+            self.world.operations().filter(|it| why::finding(&self.world, it) == Finding::Old);
+        let reason = match old.last() {
+            Some(record) => self.reason(self.ask(|why| why.explain_answer(record))),
+            None => self
+                .general_reason("The checker found an answer that knew less than an earlier one."),
+        };
+        let sentence = "A request missed a write that a client already knew of.";
+        self.tell(Tone::Old.word("missed write"), sentence.into(), reason.into());
     }
 
     /// A reason that concerns the whole cluster.

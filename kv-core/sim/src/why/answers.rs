@@ -64,7 +64,8 @@ impl Why<'_> {
         let ignorance = format!("{} answered without knowing of {value}", names(&readers));
         if faults.is_empty() {
             let age = span(record.called - missed.known);
-            format!("{ignorance}, which {} had confirmed {age} earlier", names(&holders))
+            let verb = if is_read(missed.witness) { "shown to a reader" } else { "confirmed" };
+            format!("{ignorance}, which {} had {verb} {age} earlier", names(&holders))
         } else {
             format!("{}, and {ignorance}", listed(&faults))
         }
