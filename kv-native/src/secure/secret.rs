@@ -192,7 +192,8 @@ fn parse_secrets(text: &str) -> Result<Vec<&str>, String> {
     match (secrets.len(), short) {
         (0, _) => Err("is empty; remove it, and create a new one with kv secret FILE".into()),
         (_, Some(at)) => Err(format!(
-            "has a secret of fewer than {CHARACTERS_MIN} characters (number {}), which can be guessed; create a better one with kv secret",
+            "has a secret that can be guessed: secret {} is shorter than {CHARACTERS_MIN} \
+             characters; create a better one with kv secret",
             at + 1
         )),
         (SECRETS_MAX.., _) => Err(format!("has more than {SECRETS_MAX} secrets; remove old ones")),
