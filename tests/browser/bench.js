@@ -115,7 +115,7 @@ async function measureFrames(nodes, limitMs) {
 async function measureSeeks() {
   const { page } = await openLab(9);
   await speedUp(page, 64);
-  const timeline = await page.getByRole('slider', { name: 'Moment of the run' }).elementHandle();
+  const timeline = await page.getByRole('slider', { name: 'Position in the run' }).elementHandle();
   await page.waitForFunction(([input, end]) => input.valueAsNumber > end, [timeline, RUN_US]);
   const times = [];
   for (let i = 1; i <= SEEKS; i += 1) {

@@ -35,7 +35,8 @@ test('an old answer shows on the stage, and "Why?" traces it to the cut', async 
   await playground.ask('n1', 'Put', 'cart', 'eggs');
   await page.getByRole('button', { name: 'Use the laptop' }).click();
   await expect(await playground.ask('n3', 'Get', 'cart')).toHaveAttribute('data-outcome', 'old');
-  const sentence = /^The laptop got milk: n3 was cut off from n1 at [\d.]+ s, and n3 answered without knowing of eggs/;
+  const sentence =
+    /^The laptop got milk: n3 was cut off from n1 at [\d.]+ s, and n3 answered without knowing about eggs/;
   await expect(playground.story()).toHaveText(sentence);
   await expect(value(playground, 'n1')).toHaveText('eggs');
   await expect(playground.node('n3').locator('.value.stale')).toHaveText('milk');

@@ -116,7 +116,7 @@ test('an old answer is shown, explained, rewound and remembered as finished', as
   await expect(button(page, /has milk \(old\)/)).toHaveCount(2);
   await button(page, 'Why “milk”?').click();
   await expect(sentence(page)).toContainText(/n3.*eggs/);
-  await page.getByRole('slider', { name: 'Moment' }).fill('10');
+  await page.getByRole('slider', { name: 'Position' }).fill('10');
   await expect(page.locator('.message')).toHaveText('cart?');
   await button(page, 'Back').click();
   await expect(page).toHaveURL(/stale\/1$/);

@@ -130,7 +130,7 @@ export class Playground {
 
   /** The timeline of the run. */
   timeline() {
-    return this.page.getByRole('slider', { name: 'Moment of the run' });
+    return this.page.getByRole('slider', { name: 'Position in the run' });
   }
 
   /** The moment of the timeline, in simulated microseconds. */

@@ -135,7 +135,7 @@ test('a search finds a missed write, shrinks the run, and opens it', async ({ pl
   await page.keyboard.press('Enter');
   const found = page.locator('.found');
   await expect(found).toContainText(/\d nodes?, (\d+ actions?|no faults)/, { timeout: 60_000 });
-  await expect(found.locator('.sentence')).toContainText('answered without knowing of');
+  await expect(found.locator('.sentence')).toContainText('answered without knowing about');
   const sentence = await found.locator('.sentence').textContent();
   await found.getByText('Details').click();
   expect(await found.getByRole('listitem').count()).toBeLessThanOrEqual(8);

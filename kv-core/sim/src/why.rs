@@ -156,7 +156,7 @@ impl<'a> Why<'a> {
                 format!("repaired the copy on {}", name(*replica))
             }
             EventKind::Differs { from, .. } => {
-                format!("found that it differs from {}", name(*from))
+                format!("found that it differed from {}", name(*from))
             }
             other => format!("reported \"{}\"", other.describe(name)),
         }

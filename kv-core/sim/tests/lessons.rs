@@ -54,7 +54,7 @@ fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
     assert_told(&[
         (
             "stale",
-            "Why “milk”? The laptop got milk: n3 was cut off from n1 … without knowing of eggs",
+            "Why “milk”? The laptop got milk: n3 was cut off from n1 … without knowing about eggs",
         ),
         ("quorum", "Why “error”? The phone was told “error”: … lost power … lost power"),
         ("ticket", "Why “too late”? Bob was told “too late”: Ann had written first"),
@@ -81,7 +81,7 @@ fn marks_are_traced_to_their_causes() {
         ("tie", "asked for votes … the last election had no winner"),
         ("cut-off", "stopped being the leader: … was cut off"),
         ("hint", "n1 gave n3 the writes that it had missed: n3 lost power"),
-        ("merkle", "differs from … n2 was cut off from n1 … before eggs was written"),
+        ("merkle", "differed from … n2 was cut off from n1 … before eggs was written"),
     ]);
 }
 

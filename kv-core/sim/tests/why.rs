@@ -36,7 +36,7 @@ fn an_old_answer_is_traced_to_the_cut_that_kept_the_write_away() {
     let explanation = explain_last(STALE_READ);
     assert_eq!(
         explanation.sentence,
-        "The laptop got milk: n3 was cut off from n1 at 30.0 s, and n3 answered without knowing of eggs."
+        "The laptop got milk: n3 was cut off from n1 at 30.0 s, and n3 answered without knowing about eggs."
     );
     assert_eq!(
         explanation.steps.iter().map(|step| &step.text).collect::<Vec<_>>(),
@@ -46,7 +46,7 @@ fn an_old_answer_is_traced_to_the_cut_that_kept_the_write_away() {
             "n1 stored eggs",
             "the laptop was told “saved”: it was enough that n1 had it on disk",
             "the laptop asked n3 for cart",
-            "the laptop got milk: the word of n3 was enough",
+            "the laptop got milk: hearing from n3 was enough",
         ]
     );
     assert!(explanation.nodes.iter().eq(&[0, 2]) && explanation.links.iter().eq(&[(0, 2)]));

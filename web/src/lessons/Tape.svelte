@@ -63,7 +63,7 @@
   {/each}
   <input
     type="range"
-    aria-label="Moment of this step"
+    aria-label="Position in this step"
     aria-valuetext={scene.sentence}
     max={span}
     value={scene.frame}

@@ -22,7 +22,7 @@
 </script>
 
 <div class="split" role="group" aria-label="Partition the network">
-  <p class="muted">Select the nodes of one side. The two sides cannot reach each other until you heal the network.</p>
+  <p class="muted">Select the nodes on one side. The two sides cannot reach each other until you heal the network.</p>
   <div class="row">
     <button
       class="button small"
@@ -38,7 +38,7 @@
       Only the leader
     </button>
   </div>
-  <div class="nodes" role="group" aria-label="Nodes of one side">
+  <div class="nodes" role="group" aria-label="Nodes on one side">
     {#each { length: nodes } as _, node (node)}
       <button class="button small" aria-pressed={selected.includes(node)} onclick={() => toggle(node)}>
         {nodeName(node)}

@@ -130,7 +130,7 @@
     </div>
     <input
       type="range"
-      aria-label="Moment of the run"
+      aria-label="Position in the run"
       min="0"
       step="1"
       bind:this={slider}

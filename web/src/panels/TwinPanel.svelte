@@ -24,7 +24,7 @@
 <form onsubmit={(event) => void set(event, { name, value })}>
   <select
     class="field"
-    aria-label="Setting of the twin"
+    aria-label="Setting in the twin"
     bind:value={name}
     onchange={(event) => (value = board.settings.value(event.currentTarget.value) ?? 0)}>
     {#each board.playback.table as one (one.name)}<option value={one.name}>
@@ -59,7 +59,7 @@
     {:else}<li>None so far. Try a crash or a cut.</li>{/each}
   </ol>
   <p class="muted">
-    Messages take other times in the twin, so a race can also go the other way.
+    Message timing differs in the twin, so a race can also go the other way.
     {#if leftOut > 0}The twin could not repeat {count(leftOut, 'action')}.{/if}
   </p>
 {/if}

@@ -104,7 +104,7 @@ const calls: Calls = {
     return search.attack(seed);
   },
   shrink() {
-    if (search === null) throw new Error('no failing run was found yet');
+    if (search === null) throw new Error('no failing run has been found yet');
     return search.shrink();
   },
   script() {
@@ -129,7 +129,7 @@ function troubleOf(devices: Device[]): WhyObject | null {
 }
 
 function current(): Sim {
-  if (sim === null) throw new Error('no run was started yet');
+  if (sim === null) throw new Error('no run has been started yet');
   return sim;
 }
 

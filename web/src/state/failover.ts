@@ -51,7 +51,7 @@ export function failoverStory(
   }
   const rivals = [...frame.nodes.role].flatMap((role, node) => (role === Role.candidate ? nodeName(node) : []));
   if (rivals.length > 1) {
-    return { text: `${listed(rivals)} are candidates at once. If the votes split, a new term begins.`, suggestion };
+    return { text: `${listed(rivals)} are candidates at once. If the vote is split, a new term begins.`, suggestion };
   }
   const candidate = [...frame.nodes.role].findIndex((role) => role === Role.candidate || role === Role.preCandidate);
   if (candidate >= 0) {

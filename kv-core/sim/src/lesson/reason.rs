@@ -92,7 +92,7 @@ impl Stage {
             None => self
                 .general_reason("The checker found an answer that knew less than an earlier one."),
         };
-        let sentence = "A request missed a write that a client already knew of.";
+        let sentence = "A request missed a write that a client already knew about.";
         self.tell(Tone::Old.word("missed write"), sentence.into(), reason.into());
     }
 

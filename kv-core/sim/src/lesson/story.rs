@@ -146,7 +146,7 @@ impl Stage {
             EventKind::Differs { from, buckets, .. } if self.has(Extra::Comparisons) => (
                 "difference".into(),
                 format!(
-                    "found that it differs from {} in {}",
+                    "found that it differed from {} in {}",
                     self.name_of(*from),
                     count(*buckets, "bucket")
                 ),

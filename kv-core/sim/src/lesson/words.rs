@@ -197,7 +197,7 @@ impl Labeller<'_> {
             RaftBody::AppendReply(Appended::UpTo(index)) if is_shown() => {
                 return self.answer(index.0).map(|_| Tone::Plain.word("ok"));
             }
-            RaftBody::PreVote { .. } => "may I stand?",
+            RaftBody::PreVote { .. } => "may I run?",
             RaftBody::PreVoteReply { granted: true } => "go ahead",
             RaftBody::Vote { .. } => "vote for me",
             RaftBody::VoteReply { granted: true } => "my vote",

@@ -139,12 +139,12 @@ pub(super) fn clause(action: &Action) -> String {
         Action::Link { from, to, own: Some(own) } => {
             format!("{} {}", link(from, to), quality(*own))
         }
-        Action::Fill { .. } => format!("the disk of {node} filled up"),
+        Action::Fill { .. } => format!("{node}’s disk filled up"),
         Action::Exhaust { .. } => format!("{node} ran out of file descriptors"),
-        Action::Free { .. } => format!("the disk of {node} got room again"),
-        Action::Slow { wait, .. } => format!("each sync of {node} began to take {}", span(*wait)),
-        Action::FailSync { .. } => format!("the disk of {node} began to fail"),
-        Action::Flip { .. } => format!("a bit flipped on the disk of {node}"),
+        Action::Free { .. } => format!("{node}’s disk had room again"),
+        Action::Slow { wait, .. } => format!("each sync on {node} began to take {}", span(*wait)),
+        Action::FailSync { .. } => format!("{node}’s disk began to fail"),
+        Action::Flip { .. } => format!("a bit flipped on {node}’s disk"),
         Action::Workload(workload) => {
             format!("generated clients began to send {} requests per second", workload.per_second)
         }
@@ -154,7 +154,7 @@ pub(super) fn clause(action: &Action) -> String {
 
 fn quality(link: LinkConfig) -> String {
     match link.loss.numerator {
-        0 => format!("began to take up to {} for a message", span(link.latency_max)),
+        0 => format!("began to take up to {} per message", span(link.latency_max)),
         _ => String::from("began to lose messages"),
     }
 }

@@ -61,7 +61,7 @@ impl Why<'_> {
             }
         }
         self.add_answer(chain, missed.witness);
-        let ignorance = format!("{} answered without knowing of {value}", names(&readers));
+        let ignorance = format!("{} answered without knowing about {value}", names(&readers));
         if faults.is_empty() {
             let age = span(record.called - missed.known);
             let verb = if is_read(missed.witness) { "shown to a reader" } else { "confirmed" };
@@ -104,7 +104,7 @@ impl Why<'_> {
                 format!("it asked {}, but {}", name(record.node), listed(&own))
             }
             (_, Some(election)) if lacks_only_leader => {
-                format!("{need}, but {}, and only later {election}", listed(&faults))
+                format!("{need}, but {}, and it was a while before {election}", listed(&faults))
             }
             _ if !faults.is_empty() => format!("{need}, but {}", listed(&faults)),
             (Some((_, Err(error))), _) => error.to_string(),
@@ -115,7 +115,7 @@ impl Why<'_> {
 
     /// Why a conditional write changed nothing.
     fn why_unmet(&self, chain: &mut Explanation, record: &OperationRecord) -> String {
-        let unmet = "the key did not meet the condition of the write";
+        let unmet = "the key did not meet the write’s condition";
         let rivals = self.world.operations().filter(|other| {
             other.operation.is_strong()
                 && other.operation.key() == record.operation.key()
@@ -137,7 +137,7 @@ impl Why<'_> {
     fn quorum(&self, record: &OperationRecord) -> String {
         if let Some((_, Ok(Reply::Causal(reply)))) = &record.outcome {
             let replica = names(&self.indices(&[reply.replica]));
-            return format!("in the causal keyspace, the word of {replica} was enough");
+            return format!("in the causal keyspace, hearing from {replica} was enough");
         }
         let Some(receipt) = receipt(record) else {
             return format!("a majority of {} agreed", names(&self.replicas(record)));
@@ -145,9 +145,9 @@ impl Why<'_> {
         let nodes = names(&self.indices(&receipt.acknowledged));
         match is_read(record) {
             true if receipt.acknowledged.len() > 1 => {
-                format!("the answers of {nodes} were enough, and the newest counts")
+                format!("the answers from {nodes} were enough, and the newest counts")
             }
-            true => format!("the word of {nodes} was enough"),
+            true => format!("hearing from {nodes} was enough"),
             false => format!("it was enough that {nodes} had it on disk"),
         }
     }

@@ -132,7 +132,7 @@ impl<'a> Why<'a> {
         } else {
             let faults =
                 self.add_obstacles(chain, entry.node, leader.as_slice(), (entry.at, entry.at));
-            (faults, "no leader was heard before the timer ran out")
+            (faults, "no leader was heard from before the timer ran out")
         }
     }
 
