@@ -209,7 +209,7 @@ impl Memtable {
             ordering => ordering == Ordering::Less,
         };
         let leaf = self.firsts.partition_point(before).saturating_sub(1);
-        let slot = self.leaves.get(leaf).map_or(0, |slots| slots.partition_point(before));
+        let slot = self.leaves.get(leaf).map_or(0, |slots| count_before(slots, before));
         Cursor { leaf, slot }
     }
 
@@ -220,6 +220,14 @@ impl Memtable {
             _ => cursor,
         }
     }
+}
+
+/// Counts the slots at the start of a leaf for which `before` holds. A leaf is rarely in the processor's cache.
+/// Steps of a fixed size let the processor load slots in parallel, whereas a binary search waits for each.
+fn count_before(slots: &[Slot], before: impl Fn(&Slot) -> bool) -> usize {
+    const STEP: usize = 8;
+    let skipped = STEP * slots.chunks_exact(STEP).take_while(|run| before(&run[STEP - 1])).count();
+    skipped + slots[skipped..].iter().take_while(|slot| before(slot)).count()
 }
 
 impl Head {
