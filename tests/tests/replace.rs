@@ -1,4 +1,4 @@
-//! Replaces three machines, one after the other, as the README describes, while clients write.
+//! Replaces three machines, one after the other, as the manual describes, while clients write.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,17 +8,17 @@ use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, command, eventually, free_port};
 
-/// The arguments of the two commands in the section "Replace a machine" of the README.
+/// The arguments of the two commands in the section "Replace a machine" of the manual.
 fn commands() -> [Vec<String>; 2] {
-    let readme = include_str!("../../README.md");
-    let section = readme.split("## Replace a machine").nth(1).expect("the README has the section");
+    let manual = include_str!("../../docs/replace.md");
+    let section = manual.split("## Replace a machine").nth(1).expect("the manual has the section");
     let block = section.split("```").nth(1).expect("the section begins with commands");
     let arguments_of = |line: &str| line.split(' ').skip(1).map(str::to_owned).collect();
     let lines: Vec<Vec<String>> = block.trim().lines().map(arguments_of).collect();
     lines.try_into().expect("there are two commands")
 }
 
-/// Replaces the names and addresses in the arguments of a command from the README.
+/// Replaces the names and addresses in the arguments of a command from the manual.
 fn with_names(arguments: &[String], names: &[(&str, &str)]) -> Vec<String> {
     let name = |word: &String| {
         let found = names.iter().find(|(old, _)| word == old);
