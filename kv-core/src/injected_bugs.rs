@@ -1,23 +1,22 @@
 //! Known bugs that tests can inject, to prove that the checkers find them.
 //!
 //! A checker that has never found anything proves nothing. With the cargo feature `bugs`, which only tests
-//! enable, a test can inject one bug at a time into the whole process. The affected code calls
+//! enable, a test can inject one bug at a time into its own thread. The affected code calls
 //! [`is_injected`]. Without the feature, that is `false` at compile time, and the bugs are not in the
 //! build.
 //!
 //! To add a bug, append it to [`Bug`] and to one of its lists, and check [`is_injected`] in the code that
-//! it affects. `kv-core/sim/tests/bugs.rs` and `kv-core/tests/raft_bugs.rs` then require that a search
+//! it affects. `kv-core/sim/tests/bugs.rs` and `kv-core/tests/raft/bugs.rs` then require that a search
 //! finds it.
 
 #[cfg(feature = "bugs")]
-use core::sync::atomic::{AtomicU8, Ordering};
+extern crate std;
 
 /// A known bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
 pub enum Bug {
     /// A replica confirms a write that is not durable yet.
-    AcknowledgeBeforeSync = 1,
+    AcknowledgeBeforeSync,
     /// A replica returns a value that is not durable yet.
     ReadBeforeSync,
     /// A write is acknowledged with one confirmation too few.
@@ -217,18 +216,20 @@ impl Bug {
 }
 
 #[cfg(feature = "bugs")]
-static INJECTED: AtomicU8 = AtomicU8::new(0);
+std::thread_local! {
+    static INJECTED: core::cell::Cell<Option<Bug>> = const { core::cell::Cell::new(None) };
+}
 
-/// Injects a bug into every node of this process. It replaces the previous one.
+/// Injects a bug into every node that this thread runs. It replaces the previous one.
 #[cfg(feature = "bugs")]
 pub fn inject(bug: Option<Bug>) {
-    INJECTED.store(bug.map_or(0, |bug| bug as u8), Ordering::Relaxed);
+    INJECTED.set(bug);
 }
 
 /// Whether this bug is injected.
 #[cfg(feature = "bugs")]
 pub(crate) fn is_injected(bug: Bug) -> bool {
-    INJECTED.load(Ordering::Relaxed) == bug as u8
+    INJECTED.get() == Some(bug)
 }
 
 /// Whether this bug is injected. In this build, it never is.

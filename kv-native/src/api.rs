@@ -3,31 +3,9 @@
 //! Each part is a file that translates HTTP requests into those of `kv-core`. It registers every handler
 //! together with its [`Operation`], so `/openapi.json` always describes what the router serves.
 
-mod answer;
-mod auth;
-mod batch;
-mod body;
-mod caller;
-mod causal;
-mod config;
-mod dkv;
-mod docs;
-mod eventual;
-mod groups;
-mod guard;
-mod items;
-mod members;
-mod metrics;
-mod moves;
-pub(crate) mod pairs;
-mod peers;
-mod plan;
-pub(crate) mod query;
-mod ready;
-mod shards;
-mod standard;
-mod status;
-mod strong;
+pub(crate) mod compat;
+pub(crate) mod http;
+pub(crate) mod v1;
 
 use std::sync::Arc;
 
@@ -40,19 +18,25 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, any, get, on};
 use tokio::sync::watch;
 
-use crate::config::CausalConfig;
-use crate::connections::Peer;
-use crate::connections::{self, Connections};
-use crate::driver::Handle;
-use crate::log::AuditLog;
-use crate::secure::Security;
-use crate::transport::{self, Transport};
-pub(crate) use answer::{Failure, Style};
-pub(crate) use causal::choose_first_shards;
+use crate::server::config::CausalConfig;
+use crate::server::connections::{Connections, Peer};
+use crate::server::driver::Handle;
+use crate::server::log::AuditLog;
+use crate::server::secure::Security;
+use crate::server::transport::Transport;
+use crate::server::{connections, transport};
+pub(crate) use compat::causal::shards::choose_first_shards;
+use compat::items::{self, peers};
+use compat::{dkv, pairs};
 pub(crate) use dkv::is_grpc;
 pub(crate) use eventual::{CONTEXT, TTL};
 pub(crate) use guard::Guarded;
+pub(crate) use http::error::{Failure, Style};
+use http::{guard, headers};
 pub(crate) use peers::normalized;
+use v1::{
+    auth, causal, docs, eventual, members, metrics, plan, ready, settings, shards, status, strong,
+};
 
 /// The path at which other nodes open links.
 pub(crate) const LINK: &str = "/ws/peer";
@@ -114,7 +98,7 @@ async fn check_all<G: Guarded>(
     next: Next,
 ) -> Response {
     let identify = |request| program.identify(&peer, request, next);
-    let serve = |request| standard::serve(request, identify);
+    let serve = |request| headers::serve(request, identify);
     let admit = |request| connections::admit(&peer, request, serve);
     guard::check(&*program, &peer, request, admit).await
 }
@@ -125,7 +109,7 @@ fn all_parts() -> Api {
         items::register,
         pairs::register,
         peers::register,
-        config::register,
+        settings::register,
         eventual::register,
         strong::register,
         causal::register,

@@ -8,6 +8,16 @@
 //! | 3 | undecided |
 //! | 128 + N | ended by signal N: 130 for Ctrl-C, 141 if the reader of the output has closed the pipe |
 
+mod check;
+mod client;
+mod mgmt;
+mod play;
+mod replay;
+pub(crate) mod serve;
+mod simulate;
+mod storage;
+mod table;
+
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
@@ -18,11 +28,12 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use kv_core::model::ring::WEIGHT_MAX;
 use kv_core::text;
 
-use crate::config::{LISTEN, NodeArgs};
-use crate::mgmt::MgmtArgs;
+use crate::proxy;
 use crate::proxy::ProxyArgs;
-use crate::simulate::SimArgs;
-use crate::{check, client, mgmt, play, proxy, replay, secure, serve, simulate, storage};
+use crate::server::config::{LISTEN, NodeArgs};
+use crate::server::secure;
+use mgmt::MgmtArgs;
+use simulate::SimArgs;
 
 /// A distributed key-value store: try it with kv play, run it with kv node.
 #[derive(Parser, Debug)]

@@ -14,25 +14,7 @@
 #![forbid(unsafe_code)]
 
 pub mod cli;
-pub mod config;
-pub mod disk;
-pub mod secure;
-pub mod workers;
+pub mod server;
 
 mod api;
-mod auth;
-mod check;
-mod client;
-mod clock;
-mod connections;
-mod driver;
-mod log;
-mod mgmt;
-mod play;
 mod proxy;
-mod replay;
-mod serve;
-mod simulate;
-mod storage;
-mod table;
-mod transport;

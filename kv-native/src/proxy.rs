@@ -1,4 +1,4 @@
-//! `kv proxy`: one address in front of many servers, for the requests of [`crate::api::pairs`].
+//! `kv proxy`: one address in front of many servers, for the requests of [`crate::api::compat::pairs`].
 //!
 //! | servers | where a key is | if a server is down |
 //! | --- | --- | --- |
@@ -32,12 +32,12 @@ use tokio::time::timeout;
 use tracing::info;
 
 use crate::api::{Failure, Style, normalized};
-use crate::cli::Exit;
-use crate::config::{Address, ClientArgs, LimitArgs};
-use crate::connections::{Connections, LimitedListener};
-use crate::log::{self, AuditLog};
-use crate::secure::{Reach, Security, SecurityFiles};
-use crate::serve;
+use crate::cli::{Exit, serve};
+use crate::server::config::{Address, ClientArgs, LimitArgs};
+use crate::server::connections::{Connections, LimitedListener};
+use crate::server::log;
+use crate::server::log::AuditLog;
+use crate::server::secure::{Reach, Security, SecurityFiles};
 use placement::Placement;
 use server::Server;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kv_core::rng::Rng;
 use kv_core::storage::{Batch, Direction, Store, StoreOptions};
-use kv_native::disk::FileDisk;
+use kv_native::server::disk::FileDisk;
 
 /// Options so small that tables are written and merged all the time.
 pub const OPTIONS: StoreOptions = StoreOptions { compressed_from: 1, ..StoreOptions::SIMULATED };

@@ -6,7 +6,6 @@
 //!
 //! If a change of the core intentionally changes what nodes do or store, update the file with `UPDATE=1`.
 
-#[path = "parity/storage.rs"]
 mod storage;
 
 use std::fmt::Write as _;

@@ -9,7 +9,7 @@ use kv_core::model::id::{FileId, FileKind};
 use kv_core::rng::Rng;
 use kv_core::storage::Store;
 use kv_core::storage::disk::Disk as _;
-use kv_native::disk::FileDisk;
+use kv_native::server::disk::FileDisk;
 use kv_tests::batches::{self, Contents, OPTIONS};
 
 const KILLS: u64 = 200;

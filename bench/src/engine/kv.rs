@@ -15,8 +15,8 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use kv_core::io::Input;
 use kv_core::model::id::LogPosition;
 use kv_core::storage::{Batch, Direction, Job, Store, StoreError, StoreOptions};
-use kv_native::disk::FileDisk;
-use kv_native::workers::Workers;
+use kv_native::server::disk::FileDisk;
+use kv_native::server::workers::Workers;
 
 use super::{BLOCK_BYTES, CACHE_BYTES, Engine, FILTER_BITS, MEMTABLE_BYTES, by_threads, entry};
 

@@ -3,7 +3,7 @@
 //! A bug is injected into the whole process, so all of this is a single test. With `BUG=NAME`, it searches
 //! for one bug only.
 
-mod script_runner;
+use crate::script_runner;
 
 use std::fs;
 use std::path::Path;

@@ -31,7 +31,7 @@
 //! | `members`, `settings NAME` | prints how each node sees the others, and its value of a setting |
 //! | `events` | prints the events since the last call |
 
-mod script_runner;
+use crate::script_runner;
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};

@@ -4,8 +4,8 @@
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::{Kind, Setting, TABLE};
 
-use crate::net::{Net, get, is_written, put, values};
-use crate::quorum::with_quorums;
+use super::net::{Net, get, is_written, put, values};
+use super::quorum::with_quorums;
 
 #[test]
 fn each_key_is_stored_on_n_nodes() {

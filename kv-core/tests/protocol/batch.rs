@@ -5,7 +5,7 @@ use kv_core::model::request::{Basis, KeyWrite, QuorumOptions, Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
-use crate::net::{Net, get, is_written, put, values};
+use super::net::{Net, get, is_written, put, values};
 
 /// A batch of puts. An empty value stands for a delete.
 fn batch(pairs: &[(&str, &str)], basis: &Basis) -> Request {

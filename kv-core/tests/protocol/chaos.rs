@@ -8,7 +8,7 @@ use kv_core::model::request::Request;
 use kv_core::model::settings::Setting;
 use kv_core::rng::{Ratio, Rng};
 
-use crate::net::{Net, get, id, is_written, name, put, values};
+use super::net::{Net, get, id, is_written, name, put, values};
 
 const NODES: usize = 3;
 

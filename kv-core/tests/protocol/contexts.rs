@@ -3,7 +3,7 @@
 use kv_core::model::request::{Basis, Reply};
 use kv_core::model::version::Context;
 
-use crate::net::{Net, get, put_with, values};
+use super::net::{Net, get, put_with, values};
 
 /// Two clients write in turn, always through another node, and never read. Neither has seen the values of the
 /// other, so one value of each remains, however often they write.

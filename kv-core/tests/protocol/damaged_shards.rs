@@ -10,7 +10,7 @@ use kv_core::model::request::{Reply, Request};
 use kv_core::raft::RoleView;
 use kv_core::storage::disk::Disk;
 
-use crate::net::Net;
+use super::net::Net;
 
 const SHARD: ShardId = ShardId(0);
 

@@ -6,8 +6,8 @@ use kv_core::model::request::Basis;
 use kv_core::storage::Suspect;
 use kv_core::storage::disk::Disk;
 
-use crate::net::{Net, get, id, is_written, put, put_with, values};
-use crate::quorum::with_quorums;
+use super::net::{Net, get, id, is_written, put, put_with, values};
+use super::quorum::with_quorums;
 
 /// Three nodes with 40 keys of 2 kB each, enough that most are in tables.
 fn filled() -> Net {

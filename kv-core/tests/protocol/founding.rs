@@ -8,7 +8,7 @@ use kv_core::model::id::ClusterId;
 use kv_core::model::message::Message;
 use kv_core::rng::{Ratio, Rng};
 
-use crate::net::{Net, get, id, is_written, name, put, values};
+use super::net::{Net, get, id, is_written, name, put, values};
 
 fn listed(order: &[usize]) -> Founding {
     Founding::Listed { nodes: order.iter().copied().map(name).collect() }

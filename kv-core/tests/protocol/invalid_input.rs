@@ -9,7 +9,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Stamp;
 use kv_core::model::version::{Clock, Context, Dot};
 
-use crate::net::{Net, get, is_written, put, put_with, values};
+use super::net::{Net, get, is_written, put, put_with, values};
 
 /// A context that claims to have seen a write of `actor`.
 fn claiming(key: &str, actor: Incarnation, counter: u64) -> Context {

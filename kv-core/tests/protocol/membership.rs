@@ -10,7 +10,7 @@ use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 
-use crate::net::{Net, get, id, is_written, name, put, values};
+use super::net::{Net, get, id, is_written, name, put, values};
 
 /// Two linked clusters of one node each. The node `joiner` will join the other one.
 fn two_clusters(joiner: usize) -> Net {

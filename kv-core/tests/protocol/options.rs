@@ -5,7 +5,7 @@ use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
-use crate::net::{Net, get, id, is_written, put, put_with, values};
+use super::net::{Net, get, id, is_written, put, put_with, values};
 
 fn with(mut request: Request, set: impl FnOnce(&mut QuorumOptions)) -> Request {
     if let Request::Put { options, .. } | Request::Get { options, .. } = &mut request {

@@ -6,7 +6,7 @@ use kv_core::model::request::{QuorumOptions, Request};
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 
-use crate::net::{Net, get, id, is_written, put, values};
+use super::net::{Net, get, id, is_written, put, values};
 
 pub(crate) fn with_quorums(mut request: Request, read: Option<u32>, write: Option<u32>) -> Request {
     if let Request::Put { options, .. } | Request::Get { options, .. } = &mut request {

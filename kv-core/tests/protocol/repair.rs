@@ -10,7 +10,7 @@ use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Object;
 
-use crate::net::{Net, get, id, is_written, put, values};
+use super::net::{Net, get, id, is_written, put, values};
 
 fn set(net: &mut Net, changes: &[(Setting, u64)]) {
     let changes = changes.to_vec();

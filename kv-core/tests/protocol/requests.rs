@@ -4,7 +4,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::request::Basis;
 use kv_core::model::version::Context;
 
-use crate::net::{Net, get, id, is_written, put, put_with};
+use super::net::{Net, get, id, is_written, put, put_with};
 
 #[test]
 fn reads_do_not_wait_for_a_replica_that_is_down() {

@@ -5,7 +5,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::message::Message;
 use kv_core::model::request::{Basis, QuorumOptions, Reply, Request, ScanRequest};
 
-use crate::net::{Net, id, is_written, put, put_with};
+use super::net::{Net, id, is_written, put, put_with};
 
 /// Reads all pages, and returns the keys with their values, sorted.
 fn scan_all(net: &mut Net, index: usize, request: &ScanRequest) -> Vec<(String, Vec<String>)> {

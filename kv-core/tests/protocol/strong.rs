@@ -11,7 +11,7 @@ use kv_core::model::request::strong::{
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 
-use crate::net::{Net, id};
+use super::net::{Net, id};
 
 pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())

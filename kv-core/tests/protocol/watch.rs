@@ -9,8 +9,8 @@ use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_core::strong::{OPERATIONS_MAX, WATCHES_MAX};
 
-use crate::net::{Net, id};
-use crate::strong::{bytes, get, put, value, written};
+use super::net::{Net, id};
+use super::strong::{bytes, get, put, value, written};
 
 const SHARD: ShardId = ShardId(0);
 

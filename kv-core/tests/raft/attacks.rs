@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::sync::Mutex;
 use std::{env, fs, thread};
 
-use crate::harness::fuzz::{Report, attack};
+use super::harness::fuzz::{Report, attack};
 
 #[test]
 fn invariants_hold_under_attack() {

@@ -3,7 +3,7 @@
 use kv_core::model::id::{GroupId, Index};
 use kv_core::model::time::Micros;
 
-use crate::harness::{Cluster, Config};
+use super::harness::{Cluster, Config};
 
 const GROUP: GroupId = GroupId(1);
 

@@ -5,7 +5,7 @@ use kv_core::model::time::Micros;
 use kv_core::raft::RaftEvent;
 use kv_core::rng::Rng;
 
-use crate::harness::{Cluster, Config};
+use super::harness::{Cluster, Config};
 
 const GROUP: GroupId = GroupId(1);
 

@@ -4,8 +4,8 @@ use kv_core::model::id::GroupId;
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::time::Micros;
 
-use crate::harness::network::Envelope;
-use crate::harness::{Cluster, Config};
+use super::harness::network::Envelope;
+use super::harness::{Cluster, Config};
 
 const GROUP: GroupId = GroupId(1);
 

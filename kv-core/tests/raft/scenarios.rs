@@ -2,7 +2,7 @@
 
 use std::env;
 
-use crate::scripts;
+use super::scripts;
 
 #[test]
 fn scenarios_match_their_transcripts() {

@@ -3,7 +3,7 @@
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Job, Store, StoreError};
 
-use crate::history::SMALL;
+use super::history::SMALL;
 
 #[test]
 fn an_overfull_store_recovers_after_it_is_opened_again() {

@@ -7,10 +7,10 @@ use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Recovery, Store, StoreOptions};
 
-use crate::history::{
+use super::history::{
     Change, Contents, History, SMALL, STREAM, Step, after, any_changes, any_step, contents_of,
 };
-use crate::image::{image_of, of_kind};
+use super::image::{image_of, of_kind};
 
 /// How often each event happened, to notice a test that tests nothing.
 #[derive(Debug, Default)]

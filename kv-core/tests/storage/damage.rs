@@ -1,6 +1,6 @@
 //! Damage to durable data is always reported: no value is silently wrong or missing.
 //!
-//! These tests damage every byte of a small store in turn. [`crate::log_damage`] tests the log alone.
+//! These tests damage every byte of a small store in turn. [`super::log_damage`] tests the log alone.
 
 use bytes::Bytes;
 use kv_core::model::id::{FileId, FileKind};
@@ -12,10 +12,10 @@ use kv_core::storage::{
     TableMeta, Unreadable,
 };
 
-use crate::history::{
+use super::history::{
     Change, Contents, Entry, History, SMALL, Step, any_changes, contents_of, entries,
 };
-use crate::image::{Image, disk_of, image_of};
+use super::image::{Image, disk_of, image_of};
 
 /// The result of reading a damaged store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,8 +3,8 @@
 use kv_core::model::id::FileId;
 use kv_core::storage::{Batch, Store, StoreOptions};
 
-use crate::history::{Change, History, SMALL, Step, contents_of};
-use crate::image::{Image, image_of};
+use super::history::{Change, History, SMALL, Step, contents_of};
+use super::image::{Image, image_of};
 
 #[test]
 fn the_bytes_of_a_small_log_never_change() {

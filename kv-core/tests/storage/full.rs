@@ -5,8 +5,8 @@ use kv_core::rng::Rng;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Store, StoreError, StoreOptions, StoreView};
 
-use crate::history::{Change, History, SMALL, Step, any_changes, any_step, contents_of};
-use crate::image::{image_of, of_kind};
+use super::history::{Change, History, SMALL, Step, any_changes, any_step, contents_of};
+use super::image::{image_of, of_kind};
 
 fn batch(key: &str, value: impl Into<Vec<u8>>) -> Batch {
     let mut batch = Batch::default();

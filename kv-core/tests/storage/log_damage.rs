@@ -8,8 +8,8 @@ use kv_core::storage::{
     verify_segment,
 };
 
-use crate::history::{Change, History, Step, any_changes, contents_of};
-use crate::image::{Image, disk_of, image_of};
+use super::history::{Change, History, Step, any_changes, contents_of};
+use super::image::{Image, disk_of, image_of};
 
 /// No memtable is flushed, so everything stays in the log.
 const LOG: StoreOptions = StoreOptions { reserve_bytes: 0, ..StoreOptions::SERVER };
@@ -415,7 +415,7 @@ fn full_segments_are_verified_once_they_are_durable() {
         history
             .store
             .apply(
-                &crate::history::batch_of(&[Change::Put(vec![number], vec![0; 60])]),
+                &super::history::batch_of(&[Change::Put(vec![number], vec![0; 60])]),
                 &mut history.disk,
             )
             .unwrap();

@@ -5,7 +5,7 @@ use kv_core::model::id::LogPosition;
 use kv_core::rng::Rng;
 use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions};
 
-use crate::history::{Change, Contents, History, SMALL, Step, any_step, entries};
+use super::history::{Change, Contents, History, SMALL, Step, any_step, entries};
 
 /// A snapshot with its expected contents.
 struct Held {

@@ -6,7 +6,7 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Job, JobResult, Store};
 
-use crate::history::{SMALL, STREAM, contents_of};
+use super::history::{SMALL, STREAM, contents_of};
 
 /// Runs jobs until none is due or one fails. Returns whether a job failed that installs a root.
 fn work(

@@ -1,6 +1,6 @@
 //! The path of a write: from the log and the memtable to a table.
 
-use crate::history::{History, SMALL, Step};
+use super::history::{History, SMALL, Step};
 
 fn tables(history: &History) -> usize {
     history.store.view().levels.iter().map(|level| level.tables.len()).sum()

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
-use crate::api::pairs::{Element, Encoding, Found, Pair, json};
+use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
 use crate::api::{Failure, Style};
 
 /// For how long failed keys are sent to other servers.

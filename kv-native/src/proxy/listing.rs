@@ -13,8 +13,9 @@ use super::batches::no_server;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Answer;
-use crate::api::pairs::{Element, Page, Pair, Position};
-use crate::api::{Failure, Style, query};
+use crate::api::compat::pairs::{Element, Page, Pair, Position};
+use crate::api::http::query;
+use crate::api::{Failure, Style};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;

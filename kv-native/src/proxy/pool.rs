@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use crate::api::pairs::ANSWER_BYTES_MAX;
+use crate::api::compat::pairs::ANSWER_BYTES_MAX;
 
 /// How long a connection may take to open.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::server::{Answer, Server};
 use super::{PROXY, Proxy};
-use crate::api::pairs::{Element, Found, Page, Pair, PairStore, Position};
+use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
 use crate::api::{CONTEXT, Failure};
 
 /// The pairs on all servers, for one request of a client.

@@ -15,11 +15,13 @@ use serde_json::{Value, json};
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::{PROXY, Proxy};
-use crate::api::pairs::{self, Wanted};
-use crate::api::{self, Failure, Guarded, Style};
-use crate::connections::Peer;
-use crate::log::AuditLog;
-use crate::secure::Security;
+use crate::api;
+use crate::api::compat::pairs;
+use crate::api::compat::pairs::Wanted;
+use crate::api::{Failure, Guarded, Style};
+use crate::server::connections::Peer;
+use crate::server::log::AuditLog;
+use crate::server::secure::Security;
 
 /// The router of a proxy.
 pub(super) fn router(proxy: Arc<Proxy>) -> Router {

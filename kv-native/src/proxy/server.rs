@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};
-use crate::api::pairs::ERROR;
+use crate::api::compat::pairs::ERROR;
 use crate::api::{Failure, Style, normalized};
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.

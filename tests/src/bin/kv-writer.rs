@@ -13,8 +13,8 @@ use kv_core::io::Input;
 use kv_core::model::id::LogPosition;
 use kv_core::storage::disk::DiskError;
 use kv_core::storage::{Store, StoreError};
-use kv_native::disk::FileDisk;
-use kv_native::workers::Workers;
+use kv_native::server::disk::FileDisk;
+use kv_native::server::workers::Workers;
 use kv_tests::batches::{self, OPTIONS};
 
 /// The most batches that may wait for the disk.

@@ -9,7 +9,7 @@ use kv_core::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 
-use crate::machine::{Machine, Process};
+use super::machine::{Machine, Process};
 
 #[test]
 fn random_operations_have_the_same_results_on_both_disks() {

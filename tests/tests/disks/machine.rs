@@ -4,7 +4,7 @@ use kv_core::model::id::LogPosition;
 use kv_core::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{DiskError, JobDisk};
-use kv_native::disk::{FileDisk, LogSync};
+use kv_native::server::disk::{FileDisk, LogSync};
 
 /// A machine with a disk.
 pub(crate) trait Machine {

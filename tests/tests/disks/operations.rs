@@ -19,8 +19,8 @@ use kv_core::model::id::{FileId, LogPosition};
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 
-use crate::machine::{Machine, Process};
-use crate::scripts::{file_named, run_all, shown};
+use super::machine::{Machine, Process};
+use super::scripts::{file_named, run_all, shown};
 
 #[test]
 fn single_operations_have_the_same_results_on_both_disks() {

@@ -29,8 +29,8 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, JobDisk};
 use kv_core::storage::{Batch, Direction, Outcome, Snapshot, Store, StoreOptions};
 
-use crate::machine::{Machine, Process};
-use crate::scripts::{file_named, run_all, shown};
+use super::machine::{Machine, Process};
+use super::scripts::{file_named, run_all, shown};
 
 #[test]
 fn a_store_behaves_the_same_on_both_disks() {

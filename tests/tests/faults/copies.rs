@@ -8,7 +8,7 @@ use kv_tests::eventual_load::{Write, parse_dot};
 use kv_tests::process::{NodeProcess, eventually};
 use serde_json::Value;
 
-use crate::network::{Network, wait_for_peers};
+use super::network::{Network, wait_for_peers};
 
 /// How often each node compares its copies with those of another one, in milliseconds.
 pub(crate) const COMPARISON_INTERVAL_MS: u64 = 250;

@@ -10,8 +10,8 @@ use kv_tests::cluster::Cluster;
 use kv_tests::process::{NodeProcess, eventually, free_port};
 use serde_json::Value;
 
-use crate::namespaces::Namespaces;
-use crate::proxies::Proxies;
+use super::namespaces::Namespaces;
+use super::proxies::Proxies;
 
 /// Several machines, each with a link to every other one.
 pub(crate) struct Network {

@@ -4,7 +4,7 @@ use kv_tests::http::Answer;
 use kv_tests::process::NodeProcess;
 use serde_json::{Value, json};
 
-use crate::{ask, at, cluster, put, refused, revision, shard_of};
+use super::{ask, at, cluster, put, refused, revision, shard_of};
 
 fn batch(node: &NodeProcess, operations: &Value) -> Answer {
     let body = json!({ "operations": operations }).to_string();

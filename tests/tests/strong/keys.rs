@@ -3,7 +3,7 @@
 use kv_tests::process::eventually;
 use serde_json::{Value, json};
 
-use crate::{ask, at, cluster, put, refused, revision, serves};
+use super::{ask, at, cluster, put, refused, revision, serves};
 
 #[test]
 fn conditional_writes_compare_the_revision() {

@@ -3,7 +3,7 @@
 use kv_tests::process::NodeProcess;
 use serde_json::{Value, json};
 
-use crate::{at, cluster, put, refused, shard_of};
+use super::{at, cluster, put, refused, shard_of};
 
 /// Reads all pages of a scan. Returns the keys and the number of pages.
 fn scan(node: &NodeProcess, query: &str) -> (Vec<String>, usize) {

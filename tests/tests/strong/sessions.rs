@@ -4,7 +4,7 @@ use kv_tests::http::Answer;
 use kv_tests::process::NodeProcess;
 use serde_json::json;
 
-use crate::{ask, at, cluster, put, refused, revision};
+use super::{ask, at, cluster, put, refused, revision};
 
 fn open(node: &NodeProcess) -> String {
     let answer = node.post("/v1/strong/sessions", b"").is(200).unwrap().json();
@@ -40,7 +40,7 @@ fn a_repeated_write_is_carried_out_once() {
     for node in &mut cluster.nodes {
         node.start();
     }
-    crate::serves(&cluster);
+    super::serves(&cluster);
     let again = write(&cluster.nodes[2], &session, 1, 0, "one").is(200).unwrap();
     assert_eq!(again.json(), first.json());
     assert_eq!(cluster.nodes[0].get(&at("k")).text(), "two");

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use kv_tests::process::{NodeProcess, command, eventually};
 use serde_json::{Value, json};
 
-use crate::{cluster, put};
+use super::{cluster, put};
 
 /// Runs a client command, and returns its exit code, output and errors.
 fn kv(node: &NodeProcess, arguments: &[&str]) -> (Option<i32>, String, String) {

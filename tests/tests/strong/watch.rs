@@ -4,7 +4,7 @@ use kv_tests::events::{Event, Events};
 use kv_tests::process::{NodeProcess, eventually};
 use serde_json::json;
 
-use crate::{at, cluster, put, refused};
+use super::{at, cluster, put, refused};
 
 const WATCH: &str = "/v1/strong/watch";
 
@@ -132,7 +132,7 @@ fn a_watch_continues_after_leaders_fail() {
         });
         assert_eq!(changes(&events.next_data()), one(&format!("key{number}"), Some("dg==")));
         cluster.nodes[dead].start().wait_healthy();
-        crate::serves(&cluster);
+        super::serves(&cluster);
     }
 }
 
@@ -236,7 +236,7 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
     assert!(events.next().is_none());
     for after in [begin, last] {
         let header = [("last-event-id", &*after)];
-        refused(crate::ask("GET", node, WATCH, &header, None), 410, "no longer available");
+        refused(super::ask("GET", node, WATCH, &header, None), 410, "no longer available");
         refused(node.get(&format!("{WATCH}?after={after}")), 410, "no longer available");
     }
     let (mut events, _) = watch(node, "");

@@ -7,7 +7,7 @@ use kv_core::model::message::raft::{Appended, Entry, Membership, Payload, RaftBo
 use kv_core::raft::log::Log;
 use kv_core::raft::{DropReason, GroupView, RaftEvent};
 
-use crate::harness::network::Envelope;
+use crate::raft::harness::network::Envelope;
 
 /// The name of a replica: `n2`, or `n2.3` if this is the third disk of the host.
 pub(super) fn name(replica: Replica) -> String {

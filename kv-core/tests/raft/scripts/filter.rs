@@ -5,8 +5,8 @@ use std::error::Error;
 use kv_core::model::id::Replica;
 
 use super::forge::NamedArgs;
-use crate::harness::Cluster;
-use crate::harness::network::{Arrival, Envelope};
+use crate::raft::harness::Cluster;
+use crate::raft::harness::network::{Arrival, Envelope};
 
 /// Selects messages. Parts that are not given match everything.
 #[derive(Default)]

@@ -17,8 +17,8 @@ use super::steps::{
     Before, GROUP, compact, cut, deliver, describe_effects, inject, save_every_entry, start, step,
     sync, tick, timeout,
 };
-use crate::harness::network::Envelope;
-use crate::harness::{Cluster, Config};
+use crate::raft::harness::network::Envelope;
+use crate::raft::harness::{Cluster, Config};
 
 /// The maximum number of steps until a cluster is stable.
 const STEPS_MAX: usize = 2_000;

@@ -7,8 +7,8 @@ use kv_core::model::message::raft::{RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, Limits};
 
 use super::describe;
-use crate::harness::Cluster;
-use crate::harness::network::Arrival;
+use crate::raft::harness::Cluster;
+use crate::raft::harness::network::Arrival;
 
 /// The Raft group of all scripts.
 pub(super) const GROUP: GroupId = GroupId(1);

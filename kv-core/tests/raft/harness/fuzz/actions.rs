@@ -6,7 +6,7 @@ use kv_core::model::message::raft::RaftBody;
 use kv_core::model::time::Micros;
 
 use super::{Nemesis, Profile, voter_sets_of};
-use crate::harness::damage::Damage;
+use crate::raft::harness::damage::Damage;
 
 /// An action that injects a fault, ends one, or changes the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

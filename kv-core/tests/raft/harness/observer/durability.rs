@@ -8,7 +8,7 @@ use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, Opened};
 
 use super::{CheckResult, Observer};
-use crate::harness::host::Host;
+use crate::raft::harness::host::Host;
 
 impl Observer {
     /// A host sends a message.

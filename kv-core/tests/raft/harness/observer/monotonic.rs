@@ -9,8 +9,8 @@ use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, RoleView};
 
 use super::{CheckResult, Observer};
-use crate::harness::host::Host;
-use crate::harness::process::Process;
+use crate::raft::harness::host::Host;
+use crate::raft::harness::process::Process;
 
 /// The state of a group on a host after its last turn.
 #[derive(Debug)]

@@ -1,0 +1,121 @@
+//! Injects each known Raft bug and requires that it is found twice: by random attacks within a budget of
+//! seeds, and by a scripted scenario that otherwise passes. Other tests show that neither finds anything
+//! without a bug.
+//!
+//! `BUG=…` restricts the test to one bug, and `BUDGET=…` changes the number of seeds. A bug is injected into
+//! the whole process, so this is a single test.
+
+use super::{harness, scripts};
+
+use std::fs;
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+
+use harness::fuzz::{Profile, attack};
+use kv_core::injected_bugs::{Bug, inject};
+
+/// How many seeds may be needed to find a bug.
+const BUDGET: u64 = 300;
+
+/// Bugs that need several events in a row. Each has a profile that makes these events likely, and its own
+/// budget.
+const RARE: [(Bug, Profile, u64); 6] = [
+    (Bug::ReadNumbersRestart, Profile::Duplicates, BUDGET),
+    (Bug::LateReplyConfirmsRead, Profile::Leaders, BUDGET),
+    // Needs two elections, a truncated log, and a message older than both: about one seed in 200.
+    (Bug::OldAcknowledgementCounts, Profile::Duplicates, 2_000),
+    (Bug::SnapshotOverCommitted, Profile::Compaction, BUDGET),
+    (Bug::LongerLogIsNewer, Profile::Leaders, BUDGET),
+    (Bug::DepartingVoterNeverStands, Profile::Membership, BUDGET),
+];
+
+/// Returns the first seed that finds a violation, and the violation. Searches on all cores.
+fn search(
+    profile: Option<Profile>,
+    budget: u64,
+    forgets_incarnations: bool,
+) -> Option<(u64, String)> {
+    let budget =
+        std::env::var("BUDGET").map_or(budget, |text| text.parse().expect("BUDGET is a number"));
+    let (next, found) = (Mutex::new(0..budget), Mutex::new(None::<(u64, String)>));
+    let work = || {
+        // Seeds are taken in order. When one finds a violation, all smaller ones have been started.
+        loop {
+            let seed = next.lock().unwrap().next();
+            let Some(seed) = seed.filter(|_| found.lock().unwrap().is_none()) else { return };
+            let report = attack(seed, profile, forgets_incarnations);
+            let Some(violation) = report.violation else { continue };
+            let mut found = found.lock().unwrap();
+            if found.as_ref().is_none_or(|(first, _)| seed < *first) {
+                *found = Some((seed, violation));
+            }
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    found.into_inner().unwrap()
+}
+
+/// The beginning of a violation, as a cell of a Markdown table.
+fn cell(violation: &str) -> String {
+    const SHOWN: usize = 80;
+    let line = violation.lines().next().unwrap_or_default().replace('|', "/");
+    let mut cell: String = line.chars().take(SHOWN).collect();
+    if line.chars().count() > SHOWN {
+        cell.push('…');
+    }
+    cell
+}
+
+#[test]
+fn injected_bugs_are_found() {
+    let (mut missed, mut unnoticed) = (Vec::new(), Vec::new());
+    let mut rows = String::from(
+        "| bug | scripts that notice it | first seed | profile | violation |\n\
+         | --- | ---: | ---: | --- | --- |\n",
+    );
+    let chosen = std::env::var("BUG").ok();
+    let is_chosen = |bug: &Bug| chosen.as_ref().is_none_or(|name| format!("{bug:?}") == *name);
+    for bug in Bug::RAFT.into_iter().filter(is_chosen) {
+        inject(Some(bug));
+        let failures = scripts::run_all(false);
+        let mut row = format!("| {bug:?} | {} |", failures.len());
+        match failures.first().and_then(|failure| failure.lines().next()) {
+            Some(first) => println!("{bug:?}: {} scripts: {first}", failures.len()),
+            None => unnoticed.push(bug),
+        }
+        let rare = RARE.iter().find(|(rare, ..)| *rare == bug);
+        let (profile, budget) =
+            rare.map_or((None, BUDGET), |(_, profile, budget)| (Some(*profile), *budget));
+        match search(profile, budget, false) {
+            Some((seed, violation)) => {
+                let first = violation.lines().next().unwrap_or_default();
+                println!("{bug:?}: seed {seed}: {}", first.get(..150).unwrap_or(first));
+                let profile = profile.map_or("any".into(), |profile| format!("{profile:?}"));
+                row += &format!(" {seed} | {} | {} |\n", profile.to_lowercase(), cell(first));
+                rows += &row;
+            }
+            None => missed.push(bug),
+        }
+    }
+    inject(None);
+    let wiped = search(None, BUDGET, true);
+    println!("a wiped disk returns as the same replica: {wiped:?}");
+    if let Some((seed, violation)) = &wiped {
+        rows += &format!(
+            "| a wiped disk returns as the same replica | | {seed} | any | {} |\n",
+            cell(violation)
+        );
+    }
+    if let Some(folder) = std::env::var_os("KV_REPORT") {
+        let file = Path::new(&folder).join("injected-raft-bugs.md");
+        fs::write(file, rows).expect("the report can be written");
+    }
+    assert!(wiped.is_some(), "the search misses wiped disks that return as the same replica");
+    assert!(unnoticed.is_empty(), "no script notices {unnoticed:?}");
+    assert!(missed.is_empty(), "attacks did not find {missed:?} within their budgets");
+}

@@ -1,0 +1,4 @@
+//! The causal API: the keys, shards and view of the `causal` keyspace in JSON.
+
+pub(crate) mod shards;
+pub(crate) mod store;

@@ -1,0 +1,187 @@
+//! The keys of the causal API: `/key-value-store/{key}`, with values and contexts in JSON.
+//!
+//! Existing clients compare the messages of this API word for word. They also expect a read to return exactly the
+//! `causal-metadata` of the write that it has found, so it does not include what else the client had seen.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use kv_core::model::causality::CausalContext;
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Request;
+use kv_core::model::request::causal::{Access, CausalFailure, CausalReply, CausalRequest};
+use kv_core::model::time::Micros;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::shards;
+use crate::api;
+use crate::api::http::{body, query};
+use crate::api::v1::causal::{context, dot_text, failure, key_reply};
+use crate::api::{Api, App, Failure, Operation, Style};
+use crate::server::driver::Caller;
+
+/// The most characters in a key.
+const KEY_CHARACTERS_MAX: usize = 50;
+
+/// How long a request waits for the writes that it depends on, or for a change of the shards.
+pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
+
+/// Registers these paths.
+pub(crate) fn register(api: Api) -> Api {
+    const ANSWERS: &[(u16, &str)] = &[
+        (200, "{\"message\", \"version\", \"causal-metadata\", \"shard-id\", …}"),
+        (201, "The same, after a put of a key that had no value"),
+        (400, "The value is missing, the key has over 50 characters, or the metadata is invalid"),
+        (404, "The key does not exist"),
+        (503, "The shard is down, or dependencies did not arrive within 20 seconds"),
+    ];
+    let operation = |method, summary, body| {
+        Operation::plain(method, "/key-value-store/{*key}", summary, body, ANSWERS)
+    };
+    let put = api::Body::Json(r#"{"value": "eggs", "causal-metadata": ""}"#);
+    let delete = api::Body::Json(r#"{"causal-metadata": ""}"#);
+    let get = "The JSON value of a causal key; the body may contain causal-metadata";
+    api.on(operation(Method::GET, get, api::Body::None), serve)
+        .on(operation(Method::PUT, "Stores a JSON value under a causal key", put), serve)
+        .on(operation(Method::DELETE, "Deletes a causal key that exists", delete), serve)
+}
+
+async fn serve(app: App, method: Method, uri: Uri, headers: HeaderMap, body: Body) -> Response {
+    let key = query::rest_of_path(&uri, "/key-value-store/").into();
+    let answer = async {
+        let wrapping = body::WRAPPING + context::TEXT_BYTES_MAX as u64;
+        let body = body::around_value(&app, wrapping, &headers, body).await?;
+        carry_out(&app, &method, key, &body).await
+    };
+    worded(&method, answer.await)
+}
+
+async fn carry_out(
+    app: &App,
+    method: &Method,
+    key: Bytes,
+    body: &[u8],
+) -> Result<Response, Failure> {
+    let fields: BTreeMap<String, &RawValue> = match body.trim_ascii() {
+        [] => BTreeMap::new(),
+        body => {
+            serde_json::from_slice(body).map_err(|_| bad_request("Body is not a JSON object"))?
+        }
+    };
+    let metadata = fields.get("causal-metadata").map_or("null", |text| text.get());
+    let metadata: Option<String> =
+        serde_json::from_str(metadata).map_err(|_| failure(context::invalid("is not a string")))?;
+    let context = context::decode(app, metadata.unwrap_or_default().as_bytes()).map_err(failure)?;
+    if method == Method::PUT {
+        let value = fields.get("value").ok_or_else(|| bad_request("Value is missing"))?;
+        if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
+            return Err(bad_request("Key is too long"));
+        }
+        let reply = ask(app, key, Access::Put(value.get().to_owned().into()), context).await?;
+        let (status, message) = match reply.existed {
+            true => (StatusCode::OK, "Updated successfully"),
+            false => (StatusCode::CREATED, "Added successfully"),
+        };
+        return Ok((status, Json(success(app, &reply, message, ("replaced", reply.existed))))
+            .into_response());
+    }
+    let mut reader = app.clone();
+    if method == Method::DELETE {
+        // Whoever may delete a key may learn whether it exists.
+        let request = CausalRequest::Key {
+            key: key.clone(),
+            access: Access::Delete,
+            context: context.clone(),
+        };
+        app.handle.check(&Request::Causal { request, timeout: None }).map_err(failure)?;
+        reader.handle = app.handle.on_behalf_of(Caller::Node);
+    }
+    let found = ask(&reader, key.clone(), Access::Get, context).await?;
+    let Some(value) = found.value() else {
+        let mut answer = error("Key does not exist", method);
+        answer["doesExist"] = false.into();
+        return Ok((StatusCode::NOT_FOUND, Json(answer)).into_response());
+    };
+    if method == Method::DELETE {
+        let reply = ask(app, key, Access::Delete, found.context).await?;
+        return Ok(
+            Json(success(app, &reply, "Deleted successfully", ("doesExist", true))).into_response()
+        );
+    }
+    let rest = success(app, &found, "Retrieved successfully", ("doesExist", true));
+    // Other interfaces store any bytes.
+    Ok(match serde_json::from_slice::<&RawValue>(value) {
+        Ok(value) => Json(Retrieved { rest, value }).into_response(),
+        Err(_) => Json(Retrieved { rest, value: String::from_utf8_lossy(value) }).into_response(),
+    })
+}
+
+/// The answer to a read. The value keeps its exact text, such as all digits of a number.
+#[derive(Serialize)]
+struct Retrieved<T> {
+    #[serde(flatten)]
+    rest: Value,
+    value: T,
+}
+
+/// Waits for a shard that is down as long as any request does, but for missing dependencies up to [`WAIT`].
+async fn ask(
+    app: &App,
+    key: Bytes,
+    access: Access,
+    context: CausalContext,
+) -> Result<CausalReply, Failure> {
+    let start = Instant::now();
+    shards::ensure_shards(app).await?;
+    let request = CausalRequest::Key { key, access, context };
+    let mut result =
+        app.handle.request(Request::Causal { request: request.clone(), timeout: None }).await;
+    if result.as_ref().is_err_and(|error| *error == CausalFailure::DependenciesMissing.into()) {
+        let timeout = Some(Micros(WAIT.0.saturating_sub(start.elapsed().as_micros() as u64)));
+        result = app.handle.request_once(Request::Causal { request, timeout }).await;
+    }
+    key_reply(result)
+}
+
+fn success(app: &App, reply: &CausalReply, message: &str, (flag, value): (&str, bool)) -> Value {
+    let version = reply.version.as_ref();
+    json!({
+        "message": message,
+        "version": version.map(|version| dot_text(version.dot)),
+        "causal-metadata": version.map(|version| context::encode(app, &version.context)),
+        "shard-id": shards::id(app, reply.shard as usize),
+        flag: value,
+    })
+}
+
+/// Gives a failure the form and the words of this API.
+pub(crate) fn worded(method: &Method, answer: Result<Response, Failure>) -> Response {
+    answer.unwrap_or_else(|failure| {
+        let is = |known: CausalFailure| failure.message() == RequestError::from(known).to_string();
+        let body = if is(CausalFailure::DependenciesMissing) {
+            json!({ "error": "Causal dependencies not satisfied; try again later" })
+        } else if is(CausalFailure::TooFewNodes) {
+            json!({ "message": "Not enough nodes to provide fault-tolerance with the given shard count!" })
+        } else if is(CausalFailure::ShardDown) {
+            error("Main instance is down", method)
+        } else {
+            error(failure.message(), method)
+        };
+        (failure.status(), Json(body)).into_response()
+    })
+}
+
+fn error(problem: &str, method: &Method) -> Value {
+    json!({ "error": problem, "message": format!("Error in {method}") })
+}
+
+pub(crate) fn bad_request(problem: &str) -> Failure {
+    Failure::new(Style::Error, StatusCode::BAD_REQUEST, problem)
+}

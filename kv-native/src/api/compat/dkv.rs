@@ -1,0 +1,33 @@
+//! The API of the store `dkv`: the `strong` keyspace over gRPC, and the same over REST.
+//!
+//! `proto/dkv/v0/dkv.proto` defines the services, and is compiled into the program. Both interfaces use the
+//! same few calls ([`service`]) and the error codes of gRPC. REST returns these codes with the HTTP status
+//! that gRPC gateways give them. Every address of the node serves gRPC, together with its health and
+//! reflection services, in the same router as everything else.
+//!
+//! Left out: compression and gRPC-Web.
+
+mod base64;
+mod grpc;
+mod health;
+mod rest;
+mod service;
+
+pub(crate) use grpc::{is_grpc, refused_call, services as grpc_services, unknown_method};
+pub(crate) use rest::{refused, register};
+
+/// The messages and services, generated from their definition.
+#[allow(
+    missing_docs,
+    unreachable_pub,
+    unused_qualifications,
+    clippy::allow_attributes_without_reason,
+    clippy::use_self,
+    reason = "it is generated"
+)]
+mod proto {
+    tonic::include_proto!("dkv.v0");
+
+    /// The compiled definition, for the reflection service.
+    pub(crate) const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("dkv.v0");
+}

@@ -1,0 +1,83 @@
+//! The gRPC health service (`grpc.health.v1`). As for `/health`, a node is healthy while it is a member of
+//! a cluster. All its services have the same health, and so does the node as a whole, which has the empty
+//! name.
+
+use std::sync::Arc;
+
+use futures_util::stream::{self, BoxStream, StreamExt};
+use tokio::sync::watch;
+use tonic::{Request, Response, Status, async_trait};
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_server::Health;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+use super::grpc;
+use crate::server::driver::{Handle, NodeStatus};
+
+/// Implements the service.
+#[derive(Clone)]
+pub(super) struct Served(pub(super) Handle);
+
+#[async_trait]
+impl Health for Served {
+    type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
+
+    async fn check(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<HealthCheckResponse>, Status> {
+        let service = request.into_inner().service;
+        if !is_known(&service) {
+            let message =
+                format!("unknown service {service:?}; the reflection service lists all services");
+            return Err(Status::not_found(message));
+        }
+        Ok(Response::new(answer(serving(&self.0.status()))))
+    }
+
+    /// Sends the status now and whenever it changes. An unknown service is not an error, because it may
+    /// appear later.
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let known = is_known(&request.into_inner().service);
+        let statuses =
+            stream::unfold((self.0.status_watch(), None), move |(status, last)| async move {
+                let (status, now) = next(status, known, last).await?;
+                Some((Ok(answer(now)), (status, Some(now))))
+            });
+        Ok(Response::new(statuses.boxed()))
+    }
+}
+
+/// Waits for a status other than the last one sent; `None` when the node has stopped.
+async fn next(
+    mut status: watch::Receiver<Arc<NodeStatus>>,
+    known: bool,
+    last: Option<ServingStatus>,
+) -> Option<(watch::Receiver<Arc<NodeStatus>>, ServingStatus)> {
+    loop {
+        let now = if known {
+            serving(&status.borrow_and_update())
+        } else {
+            ServingStatus::ServiceUnknown
+        };
+        if Some(now) != last {
+            return Some((status, now));
+        }
+        status.changed().await.ok()?;
+    }
+}
+
+fn is_known(service: &str) -> bool {
+    service.is_empty() || grpc::NAMES.contains(&service)
+}
+
+fn serving(status: &NodeStatus) -> ServingStatus {
+    if status.is_member() { ServingStatus::Serving } else { ServingStatus::NotServing }
+}
+
+fn answer(status: ServingStatus) -> HealthCheckResponse {
+    HealthCheckResponse { status: status.into() }
+}

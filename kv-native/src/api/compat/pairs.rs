@@ -1,0 +1,283 @@
+//! `/set`, `/fetch`, `/query` and `/locate`: many typed keys in one request, for programs written for another
+//! store.
+//!
+//! Nodes and proxies serve these paths with the same code. They differ only in where the keys are
+//! ([`PairStore`]): in the `eventual` keyspace of the node's cluster ([`keyspace`]), or on the servers behind
+//! the proxy ([`crate::proxy`]).
+//!
+//! A list is read in batches, one after the other, so a request takes little memory however long its list is.
+//! A failure of some keys does not affect the others: the answer then has the status 206 and names them, and
+//! the header `KV-Error` contains the first reason.
+
+mod element;
+mod incoming;
+mod keyspace;
+mod listing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+
+use axum::body::Body;
+use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+
+pub(crate) use element::{Element, Encoding, Pair};
+use incoming::{Incoming, Refusal};
+pub(crate) use keyspace::register;
+pub(crate) use listing::{Page, Position, list};
+
+use crate::api::http::error::{Failure, Style};
+use crate::api::http::query;
+use crate::api::v1::eventual;
+
+/// Why the first of the failed keys failed.
+pub(crate) const ERROR: HeaderName = HeaderName::from_static("kv-error");
+
+/// The most bytes of JSON in the answer to a read of given keys, which is complete before it is sent.
+pub(crate) const ANSWER_BYTES_MAX: usize = 128 << 20;
+
+/// What is known of each key after a read. Absent keys are missing.
+pub(crate) type Found = BTreeMap<Element, Result<Element, Failure>>;
+
+/// Where the keys are. All elements that it gets are valid.
+pub(crate) trait PairStore: Send + Sync {
+    /// Stores pairs with different keys. Returns the keys that are not certainly stored.
+    fn put(&self, pairs: Vec<Pair>) -> impl Future<Output = BTreeMap<Element, Failure>> + Send;
+
+    /// Reads different keys.
+    fn get(&self, keys: Vec<Element>) -> impl Future<Output = Found> + Send;
+
+    /// The parts in which all pairs can be listed, each with its beginning, or the reason why it cannot be
+    /// read now.
+    fn parts(&self) -> impl Future<Output = Vec<Result<Position, Failure>>> + Send;
+
+    /// Lists some pairs from a position on.
+    fn page(&self, from: Position) -> impl Future<Output = Result<Page, Failure>> + Send;
+}
+
+/// Stores the pairs in a body.
+pub(crate) async fn set(store: &impl PairStore, body: Body) -> Result<Response, Failure> {
+    let mut incoming = Incoming::<Pair>::new(body);
+    let mut outcome = Outcome::default();
+    loop {
+        match incoming.next().await {
+            Ok(Some(pairs)) => outcome.put(store, pairs).await,
+            Ok(None) => return outcome.answer(),
+            Err(refusal) => return Err(outcome.interrupted(&refusal)),
+        }
+    }
+}
+
+/// The outcome of storing pairs.
+#[derive(Default, Serialize)]
+struct Outcome {
+    keys_added: u64,
+    /// All keys that are not certainly stored.
+    keys_failed: Vec<Element>,
+    /// Those of them that may be stored nevertheless.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    keys_unknown: Vec<Element>,
+    /// Why the first key failed.
+    #[serde(skip)]
+    failure: Option<Failure>,
+}
+
+impl Outcome {
+    /// Stores pairs. If a key occurs several times, its last value counts.
+    async fn put(&mut self, store: &impl PairStore, pairs: Vec<Pair>) {
+        let mut keys = Vec::new();
+        let mut latest = BTreeMap::new();
+        for Pair { key, value } in pairs {
+            match key.fault().or_else(|| value.fault()) {
+                Some(fault) => self.fail(key, invalid(fault)),
+                None => {
+                    keys.push(key.clone());
+                    latest.insert(key, value);
+                }
+            }
+        }
+        let latest = latest.into_iter().map(|(key, value)| Pair { key, value });
+        let failed = store.put(latest.collect()).await;
+        for key in keys {
+            match failed.get(&key) {
+                Some(failure) => self.fail(key, failure.clone()),
+                None => self.keys_added += 1,
+            }
+        }
+    }
+
+    fn fail(&mut self, key: Element, failure: Failure) {
+        if failure.is_unknown() {
+            self.keys_unknown.push(key.clone());
+        }
+        self.keys_failed.push(key);
+        self.failure.get_or_insert(failure);
+    }
+
+    fn answer(mut self) -> Result<Response, Failure> {
+        let failure = self.failure.take();
+        respond(json(&[&self]), failure, self.keys_added > 0)
+    }
+
+    /// The failure if the rest of the list cannot be read.
+    fn interrupted(&self, refusal: &Refusal) -> Failure {
+        let Refusal { status, message } = refusal;
+        if self.keys_added == 0 && self.keys_failed.is_empty() {
+            return Failure::new(
+                Style::Error,
+                *status,
+                format!(
+                    "{message}; nothing was changed. Send a list like [{{\"key\": {{\"encoding\": \"string\", \"data\": \"foo\"}}, \"value\": …}}]"
+                ),
+            );
+        }
+        let message = format!(
+            "{message}; of the keys before that, {} were stored and {} failed. Correct the list and send it again",
+            self.keys_added,
+            self.keys_failed.len()
+        );
+        Failure::new(Style::Error, *status, message).unknown()
+    }
+}
+
+/// What a read returns about each key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wanted {
+    /// Its value.
+    Values,
+    /// Whether it has one.
+    Presence,
+}
+
+/// Reads the keys in a body.
+pub(crate) async fn read(
+    store: &impl PairStore,
+    wanted: Wanted,
+    body: Body,
+) -> Result<Response, Failure> {
+    let mut incoming = Incoming::<Element>::new(body);
+    let (mut text, mut failure, mut has_read) = (vec![b'['], None, false);
+    while let Some(keys) = incoming.next().await.map_err(|refusal| unreadable(&refusal))? {
+        let valid: BTreeSet<&Element> = keys.iter().filter(|key| key.fault().is_none()).collect();
+        let found = store.get(valid.into_iter().cloned().collect()).await;
+        for key in &keys {
+            let value = match (key.fault().map(invalid), found.get(key)) {
+                (Some(fault), _) => Err(fault),
+                (None, Some(Err(error))) => Err(error.clone()),
+                (None, Some(Ok(value))) => Ok(Some(value)),
+                (None, None) => Ok(None),
+            };
+            has_read |= value.is_ok();
+            let value = match (value, wanted) {
+                (Ok(value), Wanted::Presence) => Shown::Presence(value.is_some()),
+                (Ok(Some(value)), Wanted::Values) => Shown::Value(value),
+                (Ok(None), Wanted::Values) => Shown::Absent {},
+                (Err(error), _) => {
+                    failure.get_or_insert(error);
+                    Shown::Unknown
+                }
+            };
+            if text.len() > 1 {
+                text.push(b',');
+            }
+            // Writing to memory cannot fail.
+            let _ = serde_json::to_writer(&mut text, &Row { key, value });
+            // A key may occur many times in a batch.
+            if text.len() > ANSWER_BYTES_MAX {
+                incoming.discard().await;
+                return Err(too_much());
+            }
+        }
+    }
+    text.push(b']');
+    respond(text, failure, has_read)
+}
+
+/// The failure for keys whose values would take too much memory.
+pub(crate) fn too_much() -> Failure {
+    let message = format!(
+        "the values of these keys take more than {} MiB; ask for fewer keys at a time",
+        ANSWER_BYTES_MAX >> 20
+    );
+    Failure::new(Style::Error, StatusCode::PAYLOAD_TOO_LARGE, message)
+}
+
+/// A key in the answer to a read.
+#[derive(Serialize)]
+struct Row<'a> {
+    key: &'a Element,
+    value: Shown<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Shown<'a> {
+    Value(&'a Element),
+    Presence(bool),
+    /// `{}`.
+    Absent {},
+    /// `null`, because the key could not be read.
+    Unknown,
+}
+
+/// The key in the query string of `/locate`.
+pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
+    let (mut key, mut encoding) = (None, "string".to_owned());
+    for (name, value) in query::pairs(uri) {
+        let value = String::from_utf8_lossy(&value).into_owned();
+        match name.as_str() {
+            "key" => key = Some(value),
+            "encoding" => encoding = value,
+            _ => return Err(eventual::unsupported_option(&name, "key, encoding")),
+        }
+    }
+    let key = key.ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
+    let key = Element::new(encoding.into(), key);
+    key.fault().map_or(Ok(key), |fault| Err(invalid(fault)))
+}
+
+fn invalid(fault: String) -> Failure {
+    Failure::new(Style::Error, StatusCode::BAD_REQUEST, fault)
+}
+
+fn unreadable(refusal: &Refusal) -> Failure {
+    let Refusal { status, message } = refusal;
+    let message =
+        format!("{message}. Send a list like [{{\"encoding\": \"string\", \"data\": \"foo\"}}]");
+    Failure::new(Style::Error, *status, message)
+}
+
+/// Answers with JSON: 200, or 206 if some keys failed. A client that may access none of the keys gets only
+/// the refusal.
+fn respond(
+    json: Vec<u8>,
+    failure: Option<Failure>,
+    some_succeeded: bool,
+) -> Result<Response, Failure> {
+    let refusals = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
+    let mut response =
+        ([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))], json)
+            .into_response();
+    if let Some(failure) = failure {
+        if !some_succeeded && refusals.contains(&failure.status()) {
+            return Err(failure);
+        }
+        mark_partial(&mut response, &failure);
+    }
+    Ok(response)
+}
+
+/// Marks an answer from which something is missing.
+fn mark_partial(response: &mut Response, failure: &Failure) {
+    *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    // A reason that cannot be in a header is left out.
+    if let Ok(reason) = HeaderValue::from_str(failure.message()) {
+        response.headers_mut().insert(ERROR, reason);
+    }
+}
+
+/// The JSON text of a value that consists of strings, numbers and lists, which can always be written.
+pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).unwrap_or_default()
+}

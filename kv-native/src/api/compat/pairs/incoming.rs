@@ -1,0 +1,275 @@
+//! Reads a JSON list from a body while it arrives, so that a long list takes little memory.
+
+use axum::body::{Body, BodyDataStream};
+use axum::http::StatusCode;
+use futures_util::StreamExt;
+use serde::de::DeserializeOwned;
+use tonic::{Code, Status};
+
+use crate::server::connections;
+
+/// How many bytes of the body arrive before their elements are passed on.
+const BATCH_BYTES: usize = 1 << 20;
+/// The longest JSON text of one element. The largest value that a cluster can allow fits.
+const ELEMENT_BYTES_MAX: usize = 65 << 20;
+/// How much of a refused body is still read, in bytes, so that the client gets to read the answer.
+const DISCARDED_MAX: usize = 96 << 20;
+
+/// A list of `T` that arrives in a body.
+pub(super) struct Incoming<T> {
+    body: BodyDataStream,
+    list: List<T>,
+    ended: bool,
+}
+
+/// Why the rest of a list was not read.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    /// The status of the answer.
+    pub(super) status: StatusCode,
+    /// What is wrong.
+    pub(super) message: String,
+}
+
+impl<T: DeserializeOwned + Send> Incoming<T> {
+    /// Reads the list in this body.
+    pub(super) fn new(body: Body) -> Self {
+        Self { body: body.into_data_stream(), list: List::default(), ended: false }
+    }
+
+    /// Waits for the next elements; `None` after the end of the list.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<T>>, Refusal> {
+        if self.ended {
+            return Ok(None);
+        }
+        match self.read().await {
+            Ok(elements) => Ok(Some(elements)),
+            Err(refusal) => {
+                self.discard().await;
+                Err(refusal)
+            }
+        }
+    }
+
+    async fn read(&mut self) -> Result<Vec<T>, Refusal> {
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES {
+            match self.body.next().await {
+                Some(Ok(part)) => {
+                    bytes += part.len();
+                    self.list.read(&part)?;
+                }
+                Some(Err(error)) => return Err(interrupted(&error)),
+                None => {
+                    self.ended = true;
+                    self.list.end()?;
+                    break;
+                }
+            }
+        }
+        Ok(std::mem::take(&mut self.list.complete))
+    }
+
+    /// Reads the rest of the body without using it.
+    pub(super) async fn discard(&mut self) {
+        let mut bytes = 0;
+        while let Some(Ok(part)) = self.body.next().await
+            && bytes < DISCARDED_MAX
+        {
+            bytes += part.len();
+        }
+    }
+}
+
+/// Why the rest of a body does not arrive.
+fn interrupted(error: &axum::Error) -> Refusal {
+    let (status, message) = match connections::status_of(error).map(Status::code) {
+        Some(Code::ResourceExhausted) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "not enough memory is free for the rest of the list (--body-memory)",
+        ),
+        Some(_) => (
+            StatusCode::REQUEST_TIMEOUT,
+            "the rest of the list did not arrive in time (--idle-timeout)",
+        ),
+        None => (StatusCode::BAD_REQUEST, "the connection was interrupted"),
+    };
+    Refusal { status, message: message.into() }
+}
+
+/// Splits the text of a JSON list into its elements, and parses each.
+struct List<T> {
+    /// The elements that have arrived completely.
+    complete: Vec<T>,
+    /// The beginning of the next element.
+    text: Vec<u8>,
+    position: Position,
+    /// How many elements were parsed so far.
+    count: u64,
+    /// How many objects around the current position are open.
+    depth: u32,
+    in_string: bool,
+    /// Whether the last character was a backslash that escapes the next one.
+    escaped: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Position {
+    Before,
+    Inside,
+    After,
+}
+
+impl<T> Default for List<T> {
+    fn default() -> Self {
+        Self {
+            complete: Vec::new(),
+            text: Vec::new(),
+            position: Position::Before,
+            count: 0,
+            depth: 0,
+            in_string: false,
+            escaped: false,
+        }
+    }
+}
+
+impl<T: DeserializeOwned> List<T> {
+    /// Reads the next part of the text.
+    fn read(&mut self, part: &[u8]) -> Result<(), Refusal> {
+        let (mut start, mut next) = (0, 0);
+        while let Some((at, byte)) = self.next_byte(part, next) {
+            next = at + 1;
+            if self.in_string {
+                self.in_string = self.escaped || byte != b'"';
+                self.escaped = byte == b'\\' && !self.escaped;
+                continue;
+            }
+            match (self.position, byte) {
+                (_, b' ' | b'\t' | b'\n' | b'\r') => {}
+                (Position::Before, b'[') => {
+                    self.position = Position::Inside;
+                    start = at + 1;
+                }
+                (Position::Before, _) => return Err(malformed("the body is not a JSON list")),
+                (Position::After, _) => return Err(malformed("there is text after the JSON list")),
+                (Position::Inside, b',' | b']') if self.depth == 0 => {
+                    self.text.extend_from_slice(&part[start..at]);
+                    start = at + 1;
+                    self.parse(byte == b']')?;
+                }
+                // No element contains a list.
+                (Position::Inside, b'[' | b']') => {
+                    return Err(malformed(format!("element {} contains a list", self.count + 1)));
+                }
+                (Position::Inside, b'"') => self.in_string = true,
+                (Position::Inside, b'{') => self.depth += 1,
+                (Position::Inside, b'}') => self.depth = self.depth.saturating_sub(1),
+                (Position::Inside, _) => {}
+            }
+        }
+        if self.position == Position::Inside {
+            self.text.extend_from_slice(&part[start..]);
+        }
+        if self.text.len() > ELEMENT_BYTES_MAX {
+            let message = format!("element {} exceeds the maximum value size", self.count + 1);
+            return Err(Refusal { status: StatusCode::PAYLOAD_TOO_LARGE, message });
+        }
+        Ok(())
+    }
+
+    /// The next byte that matters, with its position. In a string, only quotes and backslashes do.
+    fn next_byte(&self, part: &[u8], mut at: usize) -> Option<(usize, u8)> {
+        if self.in_string && !self.escaped {
+            at += memchr::memchr2(b'"', b'\\', part.get(at..)?)?;
+        }
+        Some((at, *part.get(at)?))
+    }
+
+    /// Parses the element whose text is complete.
+    fn parse(&mut self, is_last: bool) -> Result<(), Refusal> {
+        if is_last {
+            self.position = Position::After;
+            if self.count == 0 && self.text.trim_ascii().is_empty() {
+                return Ok(());
+            }
+        }
+        self.count += 1;
+        let element = serde_json::from_slice(&self.text)
+            .map_err(|error| malformed(format!("element {}: {error}", self.count)))?;
+        self.complete.push(element);
+        self.text.clear();
+        Ok(())
+    }
+
+    /// Checks that the list was complete when the text ended.
+    fn end(&self) -> Result<(), Refusal> {
+        match self.position {
+            Position::After => Ok(()),
+            Position::Before | Position::Inside => Err(malformed("the JSON list is incomplete")),
+        }
+    }
+}
+
+fn malformed(message: impl Into<String>) -> Refusal {
+    Refusal { status: StatusCode::BAD_REQUEST, message: message.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::compat::pairs::element::{Element, Pair};
+
+    /// Parses a list that arrives in parts of this size.
+    fn parsed<T: DeserializeOwned>(text: &str, part: usize) -> Result<Vec<T>, String> {
+        let mut list = List::default();
+        let mut parts = text.as_bytes().chunks(part);
+        let read = parts.try_for_each(|part| list.read(part)).and_then(|()| list.end());
+        read.map(|()| list.complete).map_err(|refusal| refusal.message)
+    }
+
+    #[test]
+    fn a_list_may_arrive_in_any_parts() {
+        let text = r#" [ {"encoding":"string","data":"a,]}\\"} ,{"data":"ü\"[","encoding":"x"}]
+"#;
+        let elements =
+            [Element::string("a,]}\\".into()), Element::new("x".to_owned().into(), "ü\"[".into())]
+                .to_vec();
+        for part in 1..=text.len() {
+            assert_eq!(parsed(text, part), Ok(elements.clone()), "{part}");
+        }
+        assert_eq!(parsed::<Element>(" [ ] ", 1), Ok(Vec::new()));
+        let pair =
+            r#"[{"key":{"encoding":"string","data":""},"value":{"encoding":"binary","data":"1"}}]"#;
+        assert_eq!(parsed::<Pair>(pair, 7).map(|pairs| pairs.len()), Ok(1));
+    }
+
+    #[test]
+    fn malformed_lists_are_refused() {
+        let element = r#"{"encoding":"string","data":"a"}"#;
+        for text in [
+            String::new(),
+            "{}".into(),
+            "[".into(),
+            "[]]".into(),
+            "[,]".into(),
+            "[5]".into(),
+            "[\"a\"]".into(),
+            "[{}]".into(),
+            "[[\"string\",\"a\"]]".into(),
+            format!("[{element}"),
+            format!("[{element},]"),
+            format!("[{element} {element}]"),
+            format!("[{element}}}]"),
+            format!("[{element}] []"),
+            element.into(),
+            element.replace("\"a\"", "5"),
+            format!("[{}]", element.replace("\"a\"", "5")),
+            format!("[{}]", element.replace("\"data\"", "\"more\":1,\"data\"")),
+        ] {
+            for part in [1, 1_000] {
+                assert!(parsed::<Element>(&text, part).is_err(), "{text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `GET /fetch`: all pairs, page by page, in one answer that is sent while the next pages are read.
+
+use std::collections::VecDeque;
+use std::io;
+
+use axum::body::Body;
+use axum::http::{HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures_util::stream;
+
+use super::{Pair, PairStore, json, mark_partial};
+use crate::api::http::error::Failure;
+
+/// Where a page begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Position {
+    /// The number of the part, for stores that are listed in several parts.
+    pub(crate) part: usize,
+    /// The last key of the previous page of this part.
+    pub(crate) after: Option<Bytes>,
+}
+
+/// Some of the pairs.
+#[derive(Debug)]
+pub(crate) struct Page {
+    /// The pairs.
+    pub(crate) pairs: Vec<Pair>,
+    /// Where this part continues, if it does.
+    pub(crate) next: Option<Position>,
+}
+
+/// Answers with all pairs. The status is 206 if some parts cannot be read. If one fails later, the answer
+/// ends early, which clients notice because the JSON list has no end.
+pub(crate) async fn list(store: impl PairStore + 'static) -> Result<Response, Failure> {
+    let mut waiting = VecDeque::new();
+    let mut failure = None;
+    for part in store.parts().await {
+        match part {
+            Ok(position) => waiting.push_back(position),
+            Err(error) => {
+                failure.get_or_insert(error);
+            }
+        }
+    }
+    let first = match (waiting.pop_front(), failure.take()) {
+        (Some(position), error) => {
+            failure = error;
+            Some(store.page(position).await?)
+        }
+        (None, Some(error)) => return Err(error),
+        (None, None) => None,
+    };
+    let listing = Listing { store, waiting, page: first, has_begun: false, has_ended: false };
+    let text = stream::try_unfold(listing, Listing::next);
+    let json_type = HeaderValue::from_static("application/json");
+    let mut response =
+        ([(header::CONTENT_TYPE, json_type)], Body::from_stream(text)).into_response();
+    if let Some(failure) = failure {
+        mark_partial(&mut response, &failure);
+    }
+    Ok(response)
+}
+
+/// An answer that is being sent.
+struct Listing<S> {
+    store: S,
+    /// Where the following pages begin.
+    waiting: VecDeque<Position>,
+    /// The page to send next, if it has already been read.
+    page: Option<Page>,
+    has_begun: bool,
+    has_ended: bool,
+}
+
+impl<S: PairStore> Listing<S> {
+    /// The next part of the text.
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, io::Error> {
+        if self.has_ended {
+            return Ok(None);
+        }
+        let page = match self.page.take() {
+            Some(page) => page,
+            None => match self.waiting.pop_front() {
+                Some(position) => {
+                    let page = self.store.page(position).await;
+                    page.map_err(|failure| io::Error::other(failure.message().to_owned()))?
+                }
+                None => {
+                    self.has_ended = true;
+                    let end = if self.has_begun { "]" } else { "[]" };
+                    return Ok(Some((Bytes::from_static(end.as_bytes()), self)));
+                }
+            },
+        };
+        let mut text = Vec::new();
+        for pair in &page.pairs {
+            text.push(if self.has_begun { b',' } else { b'[' });
+            self.has_begun = true;
+            text.extend(json(pair));
+        }
+        self.waiting.extend(page.next);
+        Ok(Some((text.into(), self)))
+    }
+}

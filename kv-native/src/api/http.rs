@@ -1,0 +1,8 @@
+//! What all dialects share: the checks before a handler, bodies, queries, headers and errors.
+
+pub(crate) mod body;
+pub(crate) mod caller;
+pub(crate) mod error;
+pub(crate) mod guard;
+pub(crate) mod headers;
+pub(crate) mod query;

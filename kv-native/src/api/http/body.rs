@@ -1,0 +1,159 @@
+//! Reads request bodies up to a limit, and explains why a body is refused.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, header};
+use bytes::{Bytes, BytesMut};
+use futures_util::StreamExt;
+use kv_core::model::settings::Setting;
+use tonic::Code;
+
+use super::error::{Failure, Style};
+use crate::api::App;
+use crate::server::connections;
+
+/// How much of a refused body is still read, in bytes, so that the client gets to read the answer.
+const DRAINED_MAX: usize = 96 << 20;
+/// How many bytes JSON may add around a value.
+pub(crate) const WRAPPING: u64 = 4_096;
+/// How many bytes the JSON of a batch may add around its values: keys and names of fields.
+const BATCH_WRAPPING: u64 = 4 << 20;
+/// The limit for bodies that hold no value, in bytes.
+const SMALL: u64 = 64 << 10;
+
+/// Reads a body that is a value.
+pub(crate) async fn value(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    read(Style::Error, headers, body, limit, limit).await
+}
+
+/// Reads a JSON body around a value.
+pub(crate) async fn wrapped(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    read(Style::Detail, headers, body, limit.saturating_add(WRAPPING), limit).await
+}
+
+/// Reads a body that may be larger than a value by `wrapping` bytes.
+pub(crate) async fn around_value(
+    app: &App,
+    wrapping: u64,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Bytes, Failure> {
+    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    read(Style::Error, headers, body, limit.saturating_add(wrapping), limit).await
+}
+
+/// Reads a JSON body around several base64 values, which together may be as large as one.
+pub(crate) async fn batch(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    let encoded = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING);
+    read(Style::Error, headers, body, encoded, limit).await
+}
+
+/// Reads a body that holds no value.
+pub(crate) async fn small(style: Style, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let message = format!("the body is larger than {SMALL} bytes; nothing was changed");
+    match up_to(SMALL, headers, body).await {
+        Err(ReadError::TooLarge) => {
+            Err(Failure::new(style, StatusCode::PAYLOAD_TOO_LARGE, message))
+        }
+        read => read.map_err(|error| refusal(style, SMALL, error)),
+    }
+}
+
+/// The failure for a value that is larger than the limit.
+pub(crate) fn too_large(style: Style, limit: u64) -> Failure {
+    let message = format!(
+        "the value is larger than value_bytes_max ({limit} bytes); nothing was changed. Store it in parts or raise the setting"
+    );
+    Failure::new(style, StatusCode::PAYLOAD_TOO_LARGE, message)
+}
+
+async fn read(
+    style: Style,
+    headers: &HeaderMap,
+    body: Body,
+    limit: u64,
+    reported_limit: u64,
+) -> Result<Bytes, Failure> {
+    up_to(limit, headers, body).await.map_err(|error| refusal(style, reported_limit, error))
+}
+
+fn refusal(style: Style, limit: u64, error: ReadError) -> Failure {
+    match error {
+        ReadError::TooLarge => too_large(style, limit),
+        ReadError::Broken(message) => Failure::new(style, StatusCode::BAD_REQUEST, message),
+        ReadError::Stalled(message) => Failure::new(style, StatusCode::REQUEST_TIMEOUT, message),
+        ReadError::NoRoom(message) => Failure::new(style, StatusCode::SERVICE_UNAVAILABLE, message),
+    }
+}
+
+/// Why a body was not read.
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    /// It is larger than the limit.
+    TooLarge,
+    /// It did not arrive completely, for this reason.
+    Broken(String),
+    /// Nothing more of it arrived for too long.
+    Stalled(String),
+    /// There is no memory for it at the moment.
+    NoRoom(String),
+}
+
+/// Reads a body of at most `limit` bytes.
+pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result<Bytes, ReadError> {
+    let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    let mut stream = body.into_data_stream();
+    let mut bytes = BytesMut::new();
+    let mut received = 0_usize;
+    // A client that sends `Expect: 100-continue` waits before it sends the body, so there is nothing to
+    // drain.
+    let drain = !headers.contains_key(header::EXPECT);
+    if content_length(headers).is_some_and(|length| length > limit) && !drain {
+        return Err(ReadError::TooLarge);
+    }
+    let mut no_room = None;
+    while let Some(part) = stream.next().await {
+        let part = match part.map_err(|error| read_error(&error)) {
+            Ok(part) => part,
+            Err(ReadError::NoRoom(message)) if drain => {
+                (bytes, no_room) = (BytesMut::new(), Some(message));
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        received = received.saturating_add(part.len());
+        if received <= limit && no_room.is_none() {
+            bytes.extend_from_slice(&part);
+        } else {
+            bytes = BytesMut::new();
+            if !drain || received > DRAINED_MAX {
+                break;
+            }
+        }
+    }
+    match no_room {
+        _ if received > limit => Err(ReadError::TooLarge),
+        Some(message) => Err(ReadError::NoRoom(message)),
+        None => Ok(bytes.freeze()),
+    }
+}
+
+fn read_error(error: &axum::Error) -> ReadError {
+    let status = connections::status_of(error);
+    match status.map(|status| (status.code(), status.message().to_owned())) {
+        Some((Code::ResourceExhausted, message)) => ReadError::NoRoom(message),
+        Some((_, message)) => ReadError::Stalled(message),
+        None => {
+            let message = format!(
+                "the body is incomplete ({error}); nothing was changed. Send the request again"
+            );
+            ReadError::Broken(message)
+        }
+    }
+}
+
+fn content_length(headers: &HeaderMap) -> Option<usize> {
+    headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+}

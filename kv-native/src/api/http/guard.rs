@@ -1,0 +1,293 @@
+//! The first check of every request: whether its sender may use this node at all.
+//!
+//! A browser sends requests for any page that is open in it, even to programs on the user's own machine. It
+//! marks them with headers that no page can forge:
+//!
+//! | sender | recognised by | answer |
+//! | --- | --- | --- |
+//! | a program | none of these headers | served |
+//! | this node's page, the user | `Sec-Fetch-Site: same-origin` or `none`, or `Origin` is `Host` | served |
+//! | a link that the user follows | a navigation to a document, with GET | served |
+//! | another page | anything else | 403 |
+//! | a page whose host name was redirected to this node | `Host` is not a name of this node | 403 |
+//!
+//! This module also refuses clients without TLS that are further away than allowed ([`crate::server::secure`]), and
+//! nodes that have not proved that they know the cluster secret.
+
+use axum::extract::Request;
+use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::Response;
+
+use super::caller;
+use crate::api::{App, LINK, is_grpc, refusal};
+use crate::server::connections::Peer;
+use crate::server::log::AuditLog;
+use crate::server::secure::{Channel, Reach, Security, is_local_name};
+
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
+const FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
+const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+
+/// A status, and a message that says what to do.
+type Refusal = (StatusCode, String);
+
+/// A program that serves requests, and what it knows about who may send them.
+pub(crate) trait Guarded: Send + Sync + 'static {
+    /// What protects the connections.
+    fn security(&self) -> &Security;
+
+    /// The log entries about refused clients.
+    fn audit_log(&self) -> &AuditLog;
+
+    /// Whether links need the cluster secret.
+    fn needs_secret(&self) -> bool;
+
+    /// Whether a host name means this program, or another one to which the client may be sent.
+    fn is_known_host(&self, host: &str) -> bool;
+
+    /// The last check of a request: finds out who has sent it, and passes it on or refuses it.
+    fn identify(
+        &self,
+        peer: &Peer,
+        request: Request,
+        next: Next,
+    ) -> impl Future<Output = Response> + Send;
+}
+
+/// Serves or refuses a request. Headers keep pages of other origins from using the answer.
+pub(crate) async fn check<F: Future<Output = Response>>(
+    guarded: &impl Guarded,
+    peer: &Peer,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
+    let path = request.uri().path();
+    let checked = check_distance(guarded, peer, path)
+        .and_then(|()| check_origin(request.method(), path, request.headers()))
+        .and_then(|()| check_host(&request, |host| guarded.is_known_host(host)));
+    let mut response = match checked {
+        Ok(()) => next(request).await,
+        Err((status, message)) => {
+            guarded.audit_log().refused(peer.address.ip(), &message);
+            refusal(path, is_grpc(request.headers()), status, message)
+        }
+    };
+    let headers = response.headers_mut();
+    headers.entry(X_CONTENT_TYPE_OPTIONS).or_insert(HeaderValue::from_static("nosniff"));
+    headers.entry(RESOURCE_POLICY).or_insert(HeaderValue::from_static("same-origin"));
+    headers.entry(X_FRAME_OPTIONS).or_insert(HeaderValue::from_static("DENY"));
+    response
+}
+
+impl Guarded for App {
+    fn security(&self) -> &Security {
+        &self.security
+    }
+
+    fn audit_log(&self) -> &AuditLog {
+        &self.audit_log
+    }
+
+    /// They do if this node has one, or if the cluster has users, because a link without proof would bypass
+    /// their rights.
+    fn needs_secret(&self) -> bool {
+        let status = self.handle.status();
+        let has_users = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
+        has_users || self.security.key_ring().is_some()
+    }
+
+    fn identify(
+        &self,
+        peer: &Peer,
+        request: Request,
+        next: Next,
+    ) -> impl Future<Output = Response> {
+        caller::authenticate(self, peer, request, next)
+    }
+
+    /// All members are known.
+    fn is_known_host(&self, host: &str) -> bool {
+        let is = |name: &str| name.eq_ignore_ascii_case(host);
+        let of = |address: &str| address.rsplit_once(':').is_some_and(|(name, _)| is(name));
+        let status = self.handle.status();
+        self.hosts.iter().any(|name| is(name))
+            || self.own_addresses.iter().any(|address| of(address))
+            || status
+                .layout
+                .iter()
+                .flat_map(|layout| layout.members.values())
+                .any(|it| of(&it.address))
+    }
+}
+
+/// Refuses clients without TLS that are too far away, and links without the proof they need.
+fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Refusal> {
+    let refused = |message: &str| Err((StatusCode::FORBIDDEN, message.to_owned()));
+    let (channel, plain_from) = (peer.connection.channel(), guarded.security().plain_from);
+    match channel {
+        Channel::Link(_) if path == LINK => Ok(()),
+        Channel::Link(_) => refused(
+            "a connection that is authenticated with the cluster secret can be used only as a link between nodes",
+        ),
+        // A certificate proves nothing about the client.
+        _ if path == LINK && (guarded.needs_secret() || *channel == Channel::Client) => refused(
+            "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
+        ),
+        Channel::Client => Ok(()),
+        Channel::Plain if peer.reach <= plain_from => Ok(()),
+        Channel::Plain if plain_from == Reach::Loopback => refused(
+            "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private",
+        ),
+        Channel::Plain => refused(
+            "without TLS, this node serves only machines with private addresses; nothing was changed. Start it with --tls-cert and --tls-key and use https://",
+        ),
+    }
+}
+
+/// Refuses requests made by a page of another origin.
+fn check_origin(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), Refusal> {
+    let is = |name: &HeaderName, value: &str| headers.get(name).is_some_and(|it| it == value);
+    let own = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
+        (None, None) => return Ok(()),
+        (Some(site), _) => site == "same-origin" || site == "none",
+        (None, Some(origin)) => headers.get(HOST).is_some_and(|host| is_origin_of(origin, host)),
+    };
+    let followed =
+        method == Method::GET && is(&FETCH_MODE, "navigate") && is(&FETCH_DEST, "document");
+    if path != LINK && (own || followed) {
+        return Ok(());
+    }
+    let message = "this node refuses requests from web pages of other origins; nothing was changed. Send the request from the server of that page instead";
+    Err((StatusCode::FORBIDDEN, message.into()))
+}
+
+/// Whether an origin, `http://HOST:PORT`, belongs to a host, `HOST:PORT`.
+fn is_origin_of(origin: &HeaderValue, host: &HeaderValue) -> bool {
+    let (Ok(origin), Ok(host)) = (origin.to_str(), host.to_str()) else { return false };
+    let of = |scheme: &str, port: &str| {
+        let origin = origin.strip_prefix(scheme);
+        let without = |text: &str| text.strip_suffix(port).unwrap_or(text).to_ascii_lowercase();
+        origin.is_some_and(|origin| without(origin) == without(host))
+    };
+    of("http://", ":80") || of("https://", ":443")
+}
+
+/// Refuses a request for a host that is not this node. This stops DNS rebinding.
+fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Refusal> {
+    let hosts: Vec<&HeaderValue> = request.headers().get_all(HOST).iter().collect();
+    if hosts.len() > 1 {
+        let message = "the request has more than one Host header; nothing was changed";
+        return Err((StatusCode::BAD_REQUEST, message.into()));
+    }
+    let header = hosts.first().and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    if header.is_none() && !hosts.is_empty() {
+        let message =
+            "the Host header of the request is not of the form HOST:PORT; nothing was changed";
+        return Err((StatusCode::BAD_REQUEST, message.into()));
+    }
+    for authority in header.iter().chain(request.uri().authority()) {
+        let host = authority.host();
+        if !(is_ip_address(host) || is_local_name(host) || is_own(host)) {
+            return Err((
+                StatusCode::FORBIDDEN,
+                format!(
+                    "{host} is not a known name of this node; nothing was changed. Use the node's IP address, or start the node with --allow-host {host}"
+                ),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn is_ip_address(host: &str) -> bool {
+    host.trim_start_matches('[').trim_end_matches(']').parse::<std::net::IpAddr>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::body::Body;
+
+    /// A request as a program or a browser sends it.
+    fn request(method: &str, path: &str, headers: &[(&str, &str)]) -> Request {
+        let mut request = Request::builder().method(method).uri(path);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        request.body(Body::empty()).unwrap()
+    }
+
+    #[test]
+    fn only_requests_from_pages_of_other_origins_are_refused() {
+        let host = ("host", "127.0.0.1:7101");
+        let origin = |origin| [host, ("origin", origin)];
+        let site = |site| [host, ("sec-fetch-site", site)];
+        let link = |mode, dest| {
+            [
+                host,
+                ("sec-fetch-site", "cross-site"),
+                ("sec-fetch-mode", mode),
+                ("sec-fetch-dest", dest),
+            ]
+        };
+        for (method, path, headers, passes) in [
+            // Programs: curl, kv, gRPC clients, nodes.
+            ("PUT", "/items/k", &[host][..], true),
+            ("GET", LINK, &[host], true),
+            // The page `/docs`, and an address that the user types.
+            ("PUT", "/items/k", &site("same-origin"), true),
+            ("GET", "/docs", &site("none"), true),
+            // Other pages, including those from other ports of this machine.
+            ("POST", "/peers", &site("cross-site"), false),
+            ("GET", "/items/k", &site("same-site"), false),
+            ("GET", "/docs", &link("navigate", "document"), true),
+            ("POST", "/peers", &link("navigate", "document"), false),
+            ("GET", "/docs", &link("navigate", "iframe"), false),
+            ("GET", "/items/k", &link("no-cors", "script"), false),
+            // Browsers that send only `Origin`.
+            ("POST", "/peers", &origin("http://127.0.0.1:7101"), true),
+            ("POST", "/peers", &origin("https://127.0.0.1:7101"), true),
+            ("POST", "/peers", &origin("http://127.0.0.1:80"), false),
+            ("POST", "/peers", &origin("http://127.0.0.1"), false),
+            ("POST", "/peers", &origin("http://evil.example"), false),
+            ("POST", "/peers", &origin("null"), false),
+            // No page may open links, not even one of this node.
+            ("GET", LINK, &origin("http://127.0.0.1:7101"), false),
+            ("GET", LINK, &site("same-origin"), false),
+        ] {
+            let request = request(method, path, headers);
+            let result = check_origin(request.method(), path, request.headers());
+            assert_eq!(result.is_ok(), passes, "{method} {path} {headers:?}");
+        }
+    }
+
+    #[test]
+    fn only_requests_to_known_host_names_are_served() {
+        let is_own = |host: &str| host == "db1";
+        for (hosts, status) in [
+            (&["127.0.0.1:7101"][..], None),
+            (&["[::1]:7101"], None),
+            (&["localhost"], None),
+            (&["db1:7101"], None),
+            (&[], None),
+            (&["evil.example:7101"], Some(StatusCode::FORBIDDEN)),
+            (&["127.0.0.1.evil.example"], Some(StatusCode::FORBIDDEN)),
+            (&["localhost.evil.example"], Some(StatusCode::FORBIDDEN)),
+            (&["127.0.0.1", "evil.example"], Some(StatusCode::BAD_REQUEST)),
+            (&["a b"], Some(StatusCode::BAD_REQUEST)),
+        ] {
+            let headers: Vec<_> = hosts.iter().map(|host| ("host", *host)).collect();
+            let result = check_host(&request("GET", "/items/k", &headers), is_own);
+            assert_eq!(result.err().map(|(status, _)| status), status, "{hosts:?}");
+        }
+        let absolute = request("GET", "http://evil.example/items/k", &[("host", "127.0.0.1")]);
+        assert!(
+            check_host(&absolute, is_own).is_err(),
+            "the host in the URI is checked too, as HTTP/2 sends it there"
+        );
+    }
+}

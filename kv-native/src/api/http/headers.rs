@@ -1,0 +1,158 @@
+//! Standard HTTP headers (RFC 9110), which browsers, proxies and HTTP libraries send by themselves.
+//!
+//! | request | answer |
+//! | --- | --- |
+//! | a read with `If-None-Match` | 304 if the value still has such a tag, else the value |
+//! | a read with `If-Match` | 412 if the value has none of these tags |
+//! | a write with either, where writes take no conditions | 400, because it would be carried out regardless |
+//! | a body with a coding other than `identity` | 415, because it would be stored encoded |
+//! | a part of a body (`Content-Range`) | 400, because it would be stored as the whole value |
+//! | `Range`, `Accept`, `Accept-Encoding`, dates | the same as without: the whole value in its only form |
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header::{
+    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE,
+    ETAG, IF_MATCH, IF_NONE_MATCH,
+};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use axum::response::Response;
+
+use crate::api::{is_grpc, refusal};
+
+/// Serves a request according to its standard headers.
+pub(crate) async fn serve<F: Future<Output = Response>>(
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
+    let (method, path) = (request.method(), request.uri().path());
+    if let Some((status, message)) = unsupported_header(method, path, request.headers()) {
+        let mut response = refusal(path, is_grpc(request.headers()), status, message);
+        if status == StatusCode::UNSUPPORTED_MEDIA_TYPE {
+            let codings = HeaderValue::from_static("identity");
+            response.headers_mut().insert(ACCEPT_ENCODING, codings);
+        }
+        return response;
+    }
+    if !matches!(*method, Method::GET | Method::HEAD) {
+        return next(request).await;
+    }
+    let conditions = Conditions::of(request.headers());
+    let path = conditions.as_ref().map(|_| path.to_owned());
+    let mut response = next(request).await;
+    // The value may change a moment later, so caches must revalidate it.
+    response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
+    match (conditions, path) {
+        // Conditions apply only if the answer would be a value.
+        (Some(conditions), Some(path)) if response.status() == StatusCode::OK => {
+            conditions.applied(&path, response)
+        }
+        _ => response,
+    }
+}
+
+/// Why a request cannot be served because of one of its headers.
+fn unsupported_header(
+    method: &Method,
+    path: &str,
+    headers: &HeaderMap,
+) -> Option<(StatusCode, String)> {
+    let coding = headers.get(CONTENT_ENCODING);
+    if coding.is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity")) {
+        let message = "this node does not decode bodies with a Content-Encoding; nothing was changed. Send the body without one";
+        return Some((StatusCode::UNSUPPORTED_MEDIA_TYPE, message.into()));
+    }
+    if method.is_safe() {
+        return None;
+    }
+    if headers.contains_key(CONTENT_RANGE) {
+        let message = "this node does not accept parts of a value (Content-Range); nothing was changed. Send the whole value";
+        return Some((StatusCode::BAD_REQUEST, message.into()));
+    }
+    let condition = [IF_MATCH, IF_NONE_MATCH].into_iter().find(|name| headers.contains_key(name));
+    // The `strong` keyspace has conditions, and refuses them itself where they are not supported.
+    condition.filter(|_| !path.starts_with("/v1/strong/")).map(|name| {
+        let message = format!(
+            "the header {name} is not supported by this write; nothing was changed. For conditional writes, use /v1/strong/keys, or KV-Context with /v1/eventual/keys"
+        );
+        (StatusCode::BAD_REQUEST, message)
+    })
+}
+
+/// The conditions of a read.
+struct Conditions {
+    matches: Vec<HeaderValue>,
+    none_matches: Vec<HeaderValue>,
+}
+
+impl Conditions {
+    fn of(headers: &HeaderMap) -> Option<Self> {
+        let all = |name: HeaderName| headers.get_all(name).iter().cloned().collect::<Vec<_>>();
+        let conditions = Self { matches: all(IF_MATCH), none_matches: all(IF_NONE_MATCH) };
+        let none = conditions.matches.is_empty() && conditions.none_matches.is_empty();
+        (!none).then_some(conditions)
+    }
+
+    /// The answer with conditions, given the answer without them.
+    fn applied(&self, path: &str, mut response: Response) -> Response {
+        let tag = response.headers().get(ETAG).map(HeaderValue::as_bytes);
+        if !self.matches.is_empty() && !any_matches(&self.matches, tag, false) {
+            let message = "the value has none of the entity tags in If-Match; send the request without that header to read it";
+            return refusal(path, false, StatusCode::PRECONDITION_FAILED, message.into());
+        }
+        if self.none_matches.is_empty() || !any_matches(&self.none_matches, tag, true) {
+            return response;
+        }
+        *response.status_mut() = StatusCode::NOT_MODIFIED;
+        *response.body_mut() = Body::empty();
+        for name in [CONTENT_TYPE, CONTENT_LENGTH] {
+            response.headers_mut().remove(name);
+        }
+        response
+    }
+}
+
+/// Whether a list of entity tags contains this one or is `*`. A weak tag matches only in a weak comparison.
+fn any_matches(lists: &[HeaderValue], tag: Option<&[u8]>, weakly: bool) -> bool {
+    lists.iter().any(|list| {
+        let mut rest = list.as_bytes().trim_ascii();
+        if rest == b"*" {
+            return true;
+        }
+        // Tags may contain commas, so each is read up to its closing quote.
+        while let Some(start) = rest.iter().position(|byte| *byte == b'"') {
+            let Some(length) = rest[start + 1..].iter().position(|byte| *byte == b'"') else {
+                return false;
+            };
+            let end = start + length + 2;
+            let is_weak = rest[..start].ends_with(b"W/");
+            if tag == Some(&rest[start..end]) && (weakly || !is_weak) {
+                return true;
+            }
+            rest = &rest[end..];
+        }
+        false
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entity_tags_are_compared_as_in_rfc_9110() {
+        let tag = Some(&b"\"17\""[..]);
+        let matches = |list: &'static str, weakly| {
+            any_matches(&[HeaderValue::from_static(list)], tag, weakly)
+        };
+        for list in ["\"17\"", " * ", "\"1\", \"17\"", "\"a,b\",\"17\"", "\"1\",W/\"2\", \"17\""] {
+            assert!(matches(list, true) && matches(list, false), "{list}");
+        }
+        assert!(matches("W/\"17\"", true) && !matches("W/\"17\"", false));
+        for list in ["", "17", "\"17", "\"1\"", "\"1\", \"170\"", "\"\", \"", "\"*\""] {
+            assert!(!matches(list, true), "{list}");
+        }
+        assert!(any_matches(&[HeaderValue::from_static("*")], None, true));
+        assert!(!any_matches(&[HeaderValue::from_static("\"17\"")], None, true));
+    }
+}

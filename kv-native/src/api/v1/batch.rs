@@ -1,0 +1,56 @@
+//! The JSON body of a batch, as far as it is the same in all keyspaces.
+
+use axum::http::StatusCode;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::api::http::error::{Failure, Style};
+use crate::api::http::query;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch<T> {
+    operations: Vec<T>,
+}
+
+/// Parses the operations in a body, and converts each of them. An error names the operation.
+pub(crate) fn parse<T: DeserializeOwned, W>(
+    body: &[u8],
+    convert: fn(T) -> Result<W, String>,
+) -> Result<Vec<W>, Failure> {
+    let refused = |message: String| {
+        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message + "; nothing was changed")
+    };
+    let batch: Batch<T> = serde_json::from_slice(body).map_err(|error| {
+        let example = r#"{"operations": [{"action": "put", "key": "foo", "value": "bar"}]}"#;
+        refused(format!("the body must look like {example}: {error}"))
+    })?;
+    let one = |(number, operation)| {
+        convert(operation).map_err(|message| refused(format!("operation {number}: {message}")))
+    };
+    batch.operations.into_iter().enumerate().map(one).collect()
+}
+
+/// Decodes a key, which is percent-encoded as in a path.
+pub(crate) fn key_of(key: &str) -> Result<Bytes, String> {
+    query::decoded(key).map(Bytes::from).ok_or_else(|| {
+        format!(
+            "the key {key:?} has a % that is not followed by two hexadecimal digits (write % as %25)"
+        )
+    })
+}
+
+/// The value of a put, given either as text or in base64.
+pub(crate) fn value_of(text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
+    match (text, base64) {
+        (Some(text), None) => Ok(text.into()),
+        (None, Some(base64)) => STANDARD
+            .decode(base64)
+            .map(Bytes::from)
+            .map_err(|error| format!("value_base64 is not valid base64: {error}")),
+        _ => Err("a put needs either value or value_base64".into()),
+    }
+}

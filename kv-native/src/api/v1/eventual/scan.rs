@@ -1,0 +1,107 @@
+//! `/v1/eventual/keys`: keys of the `eventual` keyspace with their values, page by page.
+//!
+//! Records are ordered by partition, then by key. The last key of a page determines its partition, so a client
+//! needs only this key to continue. Pages are read one after the other, so together they are not a snapshot.
+
+use axum::Json;
+use axum::http::{Method, Uri};
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_core::model::request::{Record, Reply, Request, ScanRequest};
+use kv_core::model::time::Micros;
+use serde_json::{Value, json};
+
+use super::{check_keyspace, failure, options};
+use crate::api::http::error::{Failure, Style};
+use crate::api::http::query;
+use crate::api::{Api, App, Body, Operation};
+
+/// The default number of records in a page.
+const LIMIT: u32 = 1_000;
+
+const OPTIONS: &[(&str, &str)] = &[
+    ("prefix", "only keys with this prefix"),
+    ("after", "continue after this key: the previous page's `next` field"),
+    ("limit", "the maximum number of records, up to 10000; 1000 if omitted. A page may have fewer"),
+    ("values", "false: only keys"),
+    ("local", "true: only what this node stores itself"),
+    ("r", "how many replicas of each key must answer"),
+    ("timeout_ms", "how long to wait"),
+];
+
+/// Registers this path.
+pub(super) fn register(api: Api) -> Api {
+    let operation = Operation {
+        method: Method::GET,
+        path: "/v1/{keyspace}/keys",
+        summary: "Keys with their values, page by page, ordered by partition and then by key",
+        query: OPTIONS,
+        headers: &[],
+        body: Body::None,
+        answers: &[
+            (
+                200,
+                "{\"records\": [{\"key\", \"values_base64\", \"ttl_ms\"}], \"next\"}: keys are percent-encoded; there are several values, newest first, if concurrent writes left them; next is null on the last page",
+            ),
+            (400, "An option is not supported"),
+            (404, "The keyspace does not exist"),
+            (503, "Too few nodes answered, or the node is busy"),
+        ],
+    };
+    api.on(operation, scan)
+}
+
+async fn scan(app: App, uri: Uri) -> Result<Response, Failure> {
+    check_keyspace(uri.path().split('/').nth(2).unwrap_or_default())?;
+    let request = request_of(&uri)?;
+    let has_values = request.values;
+    match app.handle.request(Request::Scan(request)).await.map_err(failure)? {
+        Reply::Page { records, next } => {
+            let records = records.iter().map(|record| record_json(record, has_values));
+            let records: Vec<Value> = records.collect();
+            let next = next.map(|key| query::encoded(&key));
+            Ok(Json(json!({ "records": records, "next": next })).into_response())
+        }
+        other => Err(Failure::unexpected(Style::Error, &other)),
+    }
+}
+
+fn request_of(uri: &Uri) -> Result<ScanRequest, Failure> {
+    let mut request = ScanRequest { limit: LIMIT, values: true, ..ScanRequest::default() };
+    for (name, value) in query::pairs(uri) {
+        let text = String::from_utf8_lossy(&value).into_owned();
+        match name.as_str() {
+            "prefix" => request.prefix = value.into(),
+            "after" => request.after = Some(value.into()),
+            "limit" => request.limit = options::nodes(&name, &text)?,
+            "values" => request.values = !matches!(text.as_str(), "0" | "false"),
+            "local" => request.local = matches!(text.as_str(), "1" | "true"),
+            "r" => request.read_quorum = Some(options::nodes(&name, &text)?),
+            "timeout_ms" => {
+                request.timeout = Some(Micros::from_millis(options::positive(&name, &text)?));
+            }
+            _ => {
+                let known: Vec<&str> = OPTIONS.iter().map(|(name, _)| *name).collect();
+                return Err(options::unsupported(&name, &known.join(", ")));
+            }
+        }
+    }
+    Ok(request)
+}
+
+/// A key with its values, as clients get it.
+pub(super) fn record_json(record: &Record, has_values: bool) -> Value {
+    let key = query::encoded(&record.key);
+    if !has_values {
+        return json!({ "key": key });
+    }
+    let values: Vec<String> =
+        record.values.iter().map(|value| STANDARD.encode(&value.value)).collect();
+    // One lifetime for all of them is enough: that of the value that lives longest.
+    let ttls = record.values.iter().map(|value| value.ttl);
+    match ttls.reduce(|a, b| Some(a?.max(b?))).flatten() {
+        Some(ttl) => json!({ "key": key, "values_base64": values, "ttl_ms": ttl.as_millis() }),
+        None => json!({ "key": key, "values_base64": values }),
+    }
+}

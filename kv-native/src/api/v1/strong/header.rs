@@ -1,0 +1,58 @@
+//! The request headers of the `strong` keyspace.
+
+use axum::http::HeaderMap;
+
+use super::bad_request;
+use crate::api::http::error::Failure;
+
+/// The context of the `eventual` keyspace, which is not supported here.
+const CONTEXT: &str = "kv-context";
+/// The entity tag that the value must have.
+pub(super) const IF_MATCH: &str = "if-match";
+/// The entity tag that the value must not have.
+pub(super) const IF_NONE_MATCH: &str = "if-none-match";
+/// The headers that every read understands. [`crate::api::http::headers`] handles them.
+pub(super) const OF_READS: [&str; 2] = [IF_MATCH, IF_NONE_MATCH];
+/// The token of the client's session.
+pub(super) const SESSION: &str = "kv-session";
+/// The number of a write in its session.
+pub(super) const SEQ: &str = "kv-seq";
+/// The number up to which the client has received all answers.
+pub(super) const ACK: &str = "kv-ack";
+
+/// Refuses headers of this API that the request does not support.
+pub(super) fn refuse(headers: &HeaderMap, known: &[&str]) -> Result<(), Failure> {
+    let all = [CONTEXT, IF_MATCH, IF_NONE_MATCH, SESSION, SEQ, ACK];
+    let Some(name) = all.iter().find(|name| !known.contains(name) && headers.contains_key(**name))
+    else {
+        return Ok(());
+    };
+    let advice = match (*name, known.is_empty()) {
+        (CONTEXT, _) => "The strong keyspace has no contexts; use If-Match".to_owned(),
+        (_, true) => "Send the request without it".to_owned(),
+        (_, false) => format!("Supported headers: {}", known.join(", ")),
+    };
+    Err(bad_request(format!(
+        "the header {name} is not supported by this request; nothing was changed. {advice}"
+    )))
+}
+
+/// The single value of a header; `None` if it is absent.
+pub(super) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Failure> {
+    let mut values = headers.get_all(name).iter();
+    let (first, second) = (values.next(), values.next());
+    match (first.map(|value| value.to_str()), second) {
+        (None, _) => Ok(None),
+        (Some(Ok(text)), None) => Ok(Some(text.trim())),
+        _ => Err(bad_request(format!(
+            "the header {name} must occur only once and contain only text; nothing was changed"
+        ))),
+    }
+}
+
+/// Parses a number of digits only, without leading zeros.
+pub(super) fn number(text: &str) -> Option<u64> {
+    let plain = text.bytes().all(|byte| byte.is_ascii_digit());
+    let canonical = plain && (text == "0" || !text.starts_with('0'));
+    text.parse().ok().filter(|_| canonical)
+}

@@ -1,0 +1,85 @@
+//! `kv check`: checks a recorded history of any store, with the checkers of the simulator.
+//!
+//! [`input`] reads the history. `docs/testing.md` describes its format.
+
+mod input;
+
+use std::path::Path;
+
+use kv_sim::checker::linearizability::{self, Bounds};
+use kv_sim::checker::{Operation, Verdict, Violation, causal, overlapping, sessions};
+
+use super::table::Table;
+use super::{CheckModel, Exit, output};
+
+/// Runs `kv check`.
+pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
+    let history = input::read(file)?;
+    let (order, sessions) = match model {
+        CheckModel::Linearizable => (true, false),
+        CheckModel::Session => (false, true),
+        CheckModel::Causal => (false, false),
+        CheckModel::All => (true, true),
+    };
+    if sessions && let Some((first, second)) = overlapping(&history) {
+        return Err(Exit::misuse(format!(
+            "line {}: client {} starts an operation at {} µs while its operation on line {} is still running; in a session, operations must not overlap, so give the two operations different clients or leave out --model",
+            second.number, second.client, second.called.0, first.number
+        )));
+    }
+    let mut checked = Vec::new();
+    if order {
+        checked.push(("linearizable", linearizability::check(&history, Bounds::default())));
+    }
+    if sessions {
+        checked.push(("session guarantees", sessions::check(&history)));
+    }
+    if let CheckModel::Causal = model {
+        checked.push(("causal", causal::check(&history)));
+    }
+    output(report(&history, &checked).as_bytes())?;
+    end(checked.into_iter().map(|(_, verdict)| verdict).fold(Verdict::Holds, Verdict::and))
+}
+
+/// Turns the verdict into an exit code and a message.
+fn end(verdict: Verdict) -> Result<(), Exit> {
+    match verdict {
+        Verdict::Holds => Ok(()),
+        Verdict::Wrong(violation) => Err(Exit::failed(violation.to_string())),
+        Verdict::Undecided(reason) => Err(Exit::undecided(reason)),
+    }
+}
+
+fn report(history: &[Operation], checked: &[(&str, Verdict)]) -> String {
+    let mut text = format!("{} operations\n", history.len());
+    for (model, verdict) in checked {
+        let result = match verdict {
+            Verdict::Holds => "holds".into(),
+            Verdict::Wrong(violation) => format!("WRONG at {} µs", violation.at.0),
+            Verdict::Undecided(_) => "undecided".into(),
+        };
+        text.push_str(&format!("{model}: {result}\n"));
+        if let Some(violation) = verdict.violation() {
+            text.push_str(&witness(history, violation));
+        }
+    }
+    text
+}
+
+/// The operations that contradict each other, with their lines in the history.
+fn witness(history: &[Operation], violation: &Violation) -> String {
+    let mut table = Table::new(&["LINE", "CALL", "RETURN", "WHAT"]);
+    let named = |operation: &&Operation| violation.operations.contains(&operation.number);
+    for operation in history.iter().filter(named) {
+        table.row([
+            operation.number.to_string(),
+            operation.called.0.to_string(),
+            operation.end.as_ref().map_or_else(|| "never".into(), |end| end.at.0.to_string()),
+            operation.to_string(),
+        ]);
+    }
+    match violation.more {
+        0 => table.to_string(),
+        more => format!("{table}and {more} more\n"),
+    }
+}

@@ -1,0 +1,194 @@
+//! `kv mgmt`: runs nodes in the background of this machine, and reads and writes `strong` keys.
+//!
+//! The role `server` starts, stops and lists nodes ([`server`]); the role `client` reads and writes through
+//! any of them ([`keys`]). A missing or unknown role, command or option is a failure (exit code 1), and the
+//! message says what to do. Only what the argument parser rejects is bad usage (exit code 2).
+
+mod keys;
+#[cfg(target_os = "linux")]
+mod server;
+
+use std::path::PathBuf;
+
+use clap::{ArgAction, Args};
+
+use super::table::Table;
+use super::{Exit, output};
+use crate::server::config::Address;
+
+/// Options of `kv mgmt`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct MgmtArgs {
+    /// Role of the command: server or client
+    #[arg(short = 'r', long, value_name = "ROLE")]
+    role: Option<String>,
+    /// Command to run; kv mgmt without options lists them all
+    #[arg(short = 'c', long, value_name = "COMMAND")]
+    command: Option<String>,
+    /// Address of the node
+    #[arg(short = 'h', long, value_name = "HOST:PORT")]
+    host: Option<String>,
+    /// Key to read or write
+    #[arg(short = 'k', long, value_name = "KEY", allow_hyphen_values = true)]
+    key: Option<String>,
+    /// Value to store
+    #[arg(short = 'v', long, value_name = "VALUE", allow_hyphen_values = true)]
+    value: Option<String>,
+    /// Folder for the registry, data and logs of the nodes [default: ~/.local/state/kv]
+    #[arg(long, env = "KV_HOME", value_name = "DIR")]
+    home: Option<PathBuf>,
+    /// Print help
+    #[arg(long, action = ArgAction::Help)]
+    help: Option<bool>,
+}
+
+/// Every command: its role, name, options and description.
+const COMMANDS: [[&str; 4]; 10] = [
+    ["server", "start", "-h HOST", "start a node as a new cluster of one"],
+    [
+        "server",
+        "join",
+        "-h HOST",
+        "add a node through the node at HOST; if none is running there, start the new node at HOST",
+    ],
+    ["server", "stop", "-h HOST", "stop the node; it remains a member"],
+    ["server", "kill", "-h HOST", "kill the node at once; it remains a member"],
+    [
+        "server",
+        "restart",
+        "-h HOST",
+        "start the node again with its data, after stopping it if it is running",
+    ],
+    ["server", "list", "", "show all nodes: name, address, health and role"],
+    [
+        "client",
+        "read",
+        "-h HOST [-k KEY]",
+        "print the value of the key, or all keys with their values",
+    ],
+    [
+        "client",
+        "write",
+        "-h HOST -k KEY -v VALUE",
+        "store the value, whether or not the key exists",
+    ],
+    ["client", "update", "-h HOST -k KEY -v VALUE", "replace the value of an existing key"],
+    ["client", "delete", "-h HOST -k KEY", "delete an existing key"],
+];
+
+/// Runs `kv mgmt`.
+pub(crate) fn run(args: &MgmtArgs) -> Result<(), Exit> {
+    let Some((role, command)) = parse_command(args)? else { return output(usage().as_bytes()) };
+    match role {
+        "client" => keys::run(command, args),
+        _ => run_server(command, args),
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn run_server(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
+    server::run(command, args)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn run_server(_: &str, _: &MgmtArgs) -> Result<(), Exit> {
+    Err(Exit::failed(
+        "the server commands of kv mgmt work only on Linux; start nodes with kv node instead",
+    ))
+}
+
+/// The role and the command, after checking both; `None` if no option was given.
+fn parse_command(args: &MgmtArgs) -> Result<Option<(&str, &str)>, Exit> {
+    let (role, command) = (args.role.as_deref(), args.command.as_deref());
+    let given = [&args.host, &args.key, &args.value].iter().any(|option| option.is_some());
+    if role.is_none() && command.is_none() && !given {
+        return Ok(None);
+    }
+    let role = role.ok_or_else(|| missing("-r", "the role, server or client"))?;
+    let known: Vec<&str> = COMMANDS.iter().filter(|row| row[0] == role).map(|row| row[1]).collect();
+    if known.is_empty() {
+        return Err(Exit::failed(format!(
+            "unknown role {role:?}; use server or client (kv mgmt without options lists all commands)"
+        )));
+    }
+    let list = known.join(", ");
+    let command = command.ok_or_else(|| missing("-c", &format!("one of the commands {list}")))?;
+    if !known.contains(&command) {
+        return Err(Exit::failed(format!(
+            "unknown command {command:?} for the role {role}; use {list} (kv mgmt without options lists all commands)"
+        )));
+    }
+    Ok(Some((role, command)))
+}
+
+impl MgmtArgs {
+    /// The address given with `-h`, which the command requires.
+    fn host(&self) -> Result<Address, Exit> {
+        let text = self.host.as_ref().ok_or_else(|| missing("-h", "the HOST:PORT of the node"))?;
+        let address = Address::parse(text).map_err(Exit::failed)?;
+        if address.port == 0 {
+            return Err(Exit::failed(
+                "port 0 is not allowed, because kv mgmt would lose track of the node; choose another port",
+            ));
+        }
+        Ok(address)
+    }
+}
+
+fn missing(option: &str, what: &str) -> Exit {
+    Exit::failed(format!(
+        "{option} is missing; specify {what} (kv mgmt without options lists all commands)"
+    ))
+}
+
+fn usage() -> String {
+    let mut table = Table::new(&["ROLE", "COMMAND", "OPTIONS", "DESCRIPTION"]);
+    for row in COMMANDS {
+        table.row(row.map(str::to_owned));
+    }
+    format!(
+        "Usage: kv mgmt -r ROLE -c COMMAND [-h HOST:PORT] [-k KEY] [-v VALUE]\n\n{table}\nClient commands work through any node. Run kv mgmt --help for all options.\n"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn args(role: &str, command: &str) -> MgmtArgs {
+        let option = |value: &str| (!value.is_empty()).then(|| value.to_owned());
+        MgmtArgs {
+            role: option(role),
+            command: option(command),
+            host: None,
+            key: None,
+            value: None,
+            home: None,
+            help: None,
+        }
+    }
+
+    #[test]
+    fn each_command_is_accepted_only_with_its_role() {
+        assert_eq!(parse_command(&args("", "")).unwrap(), None);
+        for [role, command, ..] in COMMANDS {
+            assert_eq!(parse_command(&args(role, command)).unwrap(), Some((role, command)));
+            let other = if role == "server" { "client" } else { "server" };
+            parse_command(&args(other, command)).unwrap_err();
+        }
+        for (role, command) in [("server", ""), ("", "list"), ("root", "list"), ("client", "Read")]
+        {
+            parse_command(&args(role, command)).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn the_usage_lists_every_command() {
+        let usage = usage();
+        assert!(usage.starts_with("Usage: kv mgmt "), "{usage}");
+        for [role, command, ..] in COMMANDS {
+            let mut rows = usage.lines().map(|line| line.split_whitespace().take(2));
+            assert!(rows.any(|cells| cells.eq([role, command])), "{usage}");
+        }
+    }
+}

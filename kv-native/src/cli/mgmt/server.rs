@@ -1,0 +1,315 @@
+//! The `server` commands of `kv mgmt`: start, stop and list nodes in the background.
+//!
+//! A node enters the registry before its process starts, so no process is ever without an entry, even if
+//! `kv mgmt` is killed. The registry is locked only while it changes and processes start, never while
+//! waiting for a node.
+
+mod home;
+mod list;
+mod process;
+mod registry;
+mod status;
+
+use std::net::{TcpListener, TcpStream};
+use std::process::Child;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use self::home::Home;
+use self::registry::{Entry, Registry};
+use super::MgmtArgs;
+use crate::cli::serve::keep_files_private;
+use crate::cli::{Exit, output, say};
+use crate::server::config::{Address, default_name};
+
+/// How long a node may take to become a member.
+const START_WAIT: Duration = Duration::from_secs(60);
+/// How long the Raft groups may take to adapt to a new member.
+const SETTLE_WAIT: Duration = Duration::from_secs(15);
+/// How long a node may take to end after a signal.
+const STOP_WAIT: Duration = Duration::from_secs(15);
+/// The pause between two checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(30);
+/// The most members that a new node gets in its `--join` list.
+const SEEDS: usize = 3;
+/// How many lines of its log are shown when a node fails to start.
+const LOG_LINES: usize = 3;
+
+/// Runs one of these commands.
+pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
+    keep_files_private();
+    if command == "list" {
+        return list::list(&Home::open(args.home.as_deref())?);
+    }
+    let host = args.host()?;
+    let home = Home::open(args.home.as_deref())?;
+    match command {
+        "start" => start(&home, &host),
+        "join" => join(&home, &host),
+        "stop" => stop(&home, &host, Signal::TERM, "stopped"),
+        "kill" => stop(&home, &host, Signal::KILL, "killed"),
+        _ => restart(&home, &host),
+    }
+}
+
+/// Starts a node that founds a cluster. If a data folder without a registry entry is left, the node uses its
+/// data.
+fn start(home: &Home, host: &Address) -> Result<(), Exit> {
+    let (entry, found, child) = Registry::change(home, |registry, lock| {
+        must_be_free(home, registry, host)?;
+        let name = registry.free_name(&default_name(host.port));
+        let found = home.data(&name).exists();
+        let entry = Entry { name, address: host.clone(), join: Vec::new() };
+        registry.nodes.push(entry.clone());
+        registry.save(home, lock)?;
+        Ok((entry.clone(), found, process::start(home, &entry)))
+    })?;
+    let members = await_new_member(home, &entry, child)?;
+    let data = if found { " with its existing data" } else { "" };
+    report(&entry, &format!("is running{data} in a cluster of {}", node_count(members)))
+}
+
+/// Starts a node that joins a cluster.
+fn join(home: &Home, host: &Address) -> Result<(), Exit> {
+    let through = host.reachable();
+    let seeds = match status::fetch(&through.to_string()) {
+        Some(status) if status.cluster.is_none() => {
+            return Err(Exit::failed(format!(
+                "{} at {host} is not a member of a cluster yet; nothing was changed. Try again shortly",
+                status.name
+            )));
+        }
+        Some(_) => None,
+        None => Some(seeds(home)?),
+    };
+    let (entry, child) = Registry::change(home, |registry, lock| {
+        let (address, join) = match seeds {
+            None => (free_address(registry, &through)?, vec![through.to_string()]),
+            Some(seeds) => (host.clone(), seeds),
+        };
+        must_be_free(home, registry, &address)?;
+        let name = registry.free_name(&default_name(address.port));
+        let data = home.data(&name);
+        if data.exists() {
+            return Err(Exit::failed(format!(
+                "{} contains the data of an earlier node; nothing was changed. Start that node again with kv mgmt -r server -c start -h {address}, or move the folder away so that a new node can join",
+                data.display()
+            )));
+        }
+        let entry = Entry { name, address, join };
+        registry.nodes.push(entry.clone());
+        registry.save(home, lock)?;
+        Ok((entry.clone(), process::start(home, &entry)))
+    })?;
+    let members = await_new_member(home, &entry, child)?;
+    if !settled(&entry.join, members) {
+        say(&format!(
+            "{} has joined, but the cluster has not finished adding it to the replicas; until then, losing another node may stop writes",
+            entry.name
+        ));
+    }
+    report(&entry, &format!("is running in a cluster of {}", node_count(members)))
+}
+
+/// Ends the process of a node with a signal.
+fn stop(home: &Home, host: &Address, signal: Signal, how: &str) -> Result<(), Exit> {
+    let entry = Registry::load(home)?.require(host)?.clone();
+    let process = process::find(home, &entry)?.ok_or_else(|| {
+        Exit::failed(format!(
+            "{} at {} is not running; start it with kv mgmt -r server -c restart -h {}",
+            entry.name, entry.address, entry.address
+        ))
+    })?;
+    end_process(&entry, &process, signal)?;
+    report(&entry, &format!("was {how}; it remains a member and keeps its data"))
+}
+
+/// Sends a signal to the process of a node, and waits until it has ended.
+fn end_process(entry: &Entry, process: &process::Process, signal: Signal) -> Result<(), Exit> {
+    process.signal(signal)?;
+    if process.ended(STOP_WAIT)? {
+        return Ok(());
+    }
+    Err(Exit::failed(format!(
+        "{} did not stop within {STOP_WAIT:?}; kill it with kv mgmt -r server -c kill -h {}",
+        entry.name, entry.address
+    )))
+}
+
+/// Starts a node again, after stopping it if it runs.
+fn restart(home: &Home, host: &Address) -> Result<(), Exit> {
+    let entry = Registry::load(home)?.require(host)?.clone();
+    if let Some(process) = process::find(home, &entry)? {
+        end_process(&entry, &process, Signal::TERM)?;
+    }
+    let child = Registry::change(home, |_, _| {
+        // Another `kv mgmt` may have started it meanwhile.
+        if process::find(home, &entry)?.is_some() {
+            return Ok(None);
+        }
+        process::start(home, &entry).map(Some)
+    })?;
+    let members = await_member(home, &entry, child).map_err(|error| match error {
+        StartError::Ended(exit) | StartError::TimedOut(exit) => exit,
+    })?;
+    report(&entry, &format!("is running again in a cluster of {}", node_count(members)))
+}
+
+/// Fails if the registry already has a node at this address.
+fn must_be_free(home: &Home, registry: &Registry, address: &Address) -> Result<(), Exit> {
+    let Some(entry) = registry.at(address) else { return Ok(()) };
+    let state = if process::find(home, entry)?.is_some() {
+        "is already running; kv mgmt -r server -c list shows all nodes"
+    } else {
+        "already exists but is not running; kv mgmt -r server -c restart starts it with its data"
+    };
+    Err(Exit::failed(format!("{} at {} {state}", entry.name, entry.address)))
+}
+
+/// Members to join through. Fails unless the running nodes of the registry form exactly one cluster.
+fn seeds(home: &Home) -> Result<Vec<String>, Exit> {
+    let registry = Registry::load(home)?;
+    let mut seeds = Vec::new();
+    let mut clusters = std::collections::BTreeSet::new();
+    let mut first = registry.nodes;
+    let mut others = first.split_off(SEEDS.min(first.len()));
+    let mut statuses = list::fetch_all(&first);
+    if statuses.iter().flatten().filter(|status| status.cluster.is_some()).count() == SEEDS {
+        // There are enough seeds, and the members that they know need not be asked for their cluster.
+        others.retain(|entry| {
+            !statuses.iter().flatten().any(|seed| seed.peers.contains(&entry.name))
+        });
+    }
+    statuses.extend(list::fetch_all(&others));
+    for (entry, status) in first.iter().chain(&others).zip(statuses) {
+        if let Some(cluster) = status.and_then(|status| status.cluster) {
+            clusters.insert(cluster.cluster);
+            seeds.push(entry.address.reachable().to_string());
+        }
+    }
+    match clusters.len() {
+        0 => Err(Exit::failed(
+            "no registered node is running, so there is no cluster to join; nothing was changed. Start a cluster with kv mgmt -r server -c start; -c restart starts an existing node again",
+        )),
+        1 => {
+            seeds.truncate(SEEDS);
+            Ok(seeds)
+        }
+        count => Err(Exit::failed(format!(
+            "the registered nodes belong to {count} clusters; nothing was changed. Choose the member to join through with -h"
+        ))),
+    }
+}
+
+/// A free address for a new node: the address from which this machine reaches the member, with a port above
+/// the member's.
+fn free_address(registry: &Registry, member: &Address) -> Result<Address, Exit> {
+    let own = TcpStream::connect(member.to_string()).and_then(|stream| stream.local_addr());
+    let own = own.map_err(|error| {
+        Exit::failed(format!("{member} can no longer be reached: {error}; nothing was changed"))
+    })?;
+    let host = if own.is_ipv6() { format!("[{}]", own.ip()) } else { own.ip().to_string() };
+    let free = |port: &u16| {
+        let address = Address { host: host.clone(), port: *port };
+        registry.at(&address).is_none() && TcpListener::bind((own.ip(), *port)).is_ok()
+    };
+    let port = (member.port.saturating_add(1)..u16::MAX).find(free).ok_or_else(|| {
+        Exit::failed(format!(
+            "no port above {} is free on {host}; nothing was changed. Choose the address of the new node with -c join -h HOST:PORT",
+            member.port
+        ))
+    })?;
+    Ok(Address { host, port })
+}
+
+/// Why a started node is not a member.
+enum StartError {
+    /// The process has ended.
+    Ended(Exit),
+    /// It did not become a member in time, and keeps trying.
+    TimedOut(Exit),
+}
+
+/// Waits until a node just added to the registry is a member, and returns the number of members. If its
+/// process ends, the entry is removed again.
+fn await_new_member(home: &Home, entry: &Entry, child: Result<Child, Exit>) -> Result<u64, Exit> {
+    let result =
+        child.map_err(StartError::Ended).and_then(|child| await_member(home, entry, Some(child)));
+    match result {
+        Ok(members) => Ok(members),
+        Err(StartError::TimedOut(exit)) => Err(exit),
+        Err(StartError::Ended(exit)) => {
+            Registry::change(home, |registry, lock| {
+                registry.nodes.retain(|other| other != entry);
+                registry.save(home, lock)
+            })?;
+            Err(exit)
+        }
+    }
+}
+
+/// Waits until a node is a member, and returns the number of members. `child` is its process if this
+/// process started it.
+fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<u64, StartError> {
+    let deadline = Instant::now() + START_WAIT;
+    let address = entry.address.reachable().to_string();
+    loop {
+        if let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) {
+            return Err(StartError::Ended(Exit::failed(format!(
+                "{} did not start ({status}); its log {} ends with:{}",
+                entry.name,
+                home.log(&entry.name).display(),
+                log_end(home, entry)
+            ))));
+        }
+        let status = status::fetch(&address).filter(|status| status.name == entry.name);
+        if let Some(cluster) = status.and_then(|status| status.cluster) {
+            return Ok(cluster.members);
+        }
+        if deadline < Instant::now() {
+            return Err(StartError::TimedOut(Exit::failed(format!(
+                "{} is running at {} but did not become a member within {START_WAIT:?}; it is still trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
+                entry.name,
+                entry.address,
+                home.log(&entry.name).display()
+            ))));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Waits until a member sees that the Raft groups have adapted to `members` members; false on timeout.
+fn settled(through: &[String], members: u64) -> bool {
+    let deadline = Instant::now() + SETTLE_WAIT;
+    loop {
+        if through
+            .iter()
+            .filter_map(|seed| status::fetch(seed))
+            .any(|status| status.settled(members))
+        {
+            return true;
+        }
+        if deadline < Instant::now() {
+            return false;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn log_end(home: &Home, entry: &Entry) -> String {
+    let log = std::fs::read(home.log(&entry.name)).unwrap_or_default();
+    let log = String::from_utf8_lossy(&log);
+    let lines: Vec<&str> = log.lines().collect();
+    let last = lines.iter().skip(lines.len().saturating_sub(LOG_LINES));
+    last.map(|line| format!("\n  | {line}")).collect()
+}
+
+fn report(entry: &Entry, what: &str) -> Result<(), Exit> {
+    output(format!("{} at {} {what}\n", entry.name, entry.address).as_bytes())
+}
+
+fn node_count(members: u64) -> String {
+    if members == 1 { "one node".into() } else { format!("{members} nodes") }
+}

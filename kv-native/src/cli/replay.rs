@@ -1,0 +1,208 @@
+//! `kv replay`: replays the run in a share link or the journal of a node, and prints the events of runs.
+
+mod record;
+
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::path::Path;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use kv_core::model::id::NodeId;
+use kv_core::model::time::Mono;
+use kv_core::text;
+use kv_sim::journal::{self, JournalError, Replayed};
+use kv_sim::share_link::{self, LinkError};
+use kv_sim::timeline::Timeline;
+use kv_sim::trial::Schedule;
+use kv_sim::{ActionRefused, BUILD, Run, World};
+
+use super::{Exit, output};
+
+pub(crate) use record::{create_folder, record};
+
+/// Runs `kv replay`.
+pub(crate) fn run(what: &str, show: bool, journals: Option<&Path>) -> Result<(), Exit> {
+    let file = read_file(what)?;
+    if let Some(bytes) = file.as_ref().filter(|bytes| journal::is_journal(bytes)) {
+        return match show || journals.is_some() {
+            true => Err(Exit::misuse(
+                "this is the journal of a node; --trace and --journals work only with share links",
+            )),
+            false => replay_journal(bytes),
+        };
+    }
+    let text = file.as_ref().map_or_else(|| what.into(), |bytes| String::from_utf8_lossy(bytes));
+    let decoded = share_link::decode(link_in(&text)).map_err(|error| match error {
+        LinkError::Damaged if file.is_none() => {
+            Exit::misuse(format!("no file has this name, and it is not a valid link: {error}"))
+        }
+        _ if file.is_some() => Exit::misuse(format!("{what}: {error}")),
+        _ => Exit::misuse(error.to_string()),
+    })?;
+    let run = &decoded.run;
+    let replayed = match journals {
+        Some(journals) => create_folder(journals).and_then(|()| record(run, journals)),
+        None if show => trace(run),
+        None => replay_with_progress(run),
+    };
+    let world = replayed.map_err(|exit| match decoded.build == BUILD {
+        true => exit,
+        false => exit.also(&other_build(&decoded.build)),
+    })?;
+    let summary = format!(
+        "{} of {} nodes, {} actions, {} events; hash {:016x}",
+        seconds(run.until),
+        run.config.nodes,
+        run.actions.len(),
+        world.steps(),
+        world.hash()
+    );
+    if world.hash() == run.hash {
+        return output(format!("{summary}, as in the link\n").as_bytes());
+    }
+    let reason = match decoded.build == BUILD {
+        true => String::from(
+            "this build also created the link, so either the link was altered or this is a bug in kv; please report it with the link",
+        ),
+        false => other_build(&decoded.build),
+    };
+    Err(Exit::failed(format!("{summary}, but the link has {:016x}: {reason}", run.hash)))
+}
+
+/// Says what to do with a share link from another build.
+fn other_build(build: &str) -> String {
+    format!(
+        "the link was created by build {build}, but this is {BUILD}; replay it with the release that created it"
+    )
+}
+
+/// Replays a run, and prints each event and each action on its own line.
+pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let (mut events, mut actions_done) = (0, 0);
+    let world = replay(run, |world| {
+        let mut text = String::new();
+        let name = |node: NodeId| {
+            let index = (0..world.nodes()).find(|index| world.node_id(*index) == node);
+            index.map_or_else(|| node.to_string(), name_of)
+        };
+        let mut actions = world.actions().iter().skip(actions_done).peekable();
+        for entry in world.trace_since(events) {
+            // The time of the run, because the clocks of nodes may be wrong. An action comes before its
+            // effects.
+            let at = entry.at;
+            while let Some(timed) = actions.next_if(|timed| timed.at <= at) {
+                let _ = writeln!(text, "{}  --   {}", seconds(timed.at), timed.action);
+            }
+            let (node, event) = (name_of(entry.node), entry.event.kind.describe(name));
+            let _ = writeln!(text, "{}  {node:<4} {event}", seconds(at));
+        }
+        for timed in actions {
+            let _ = writeln!(text, "{}  --   {}", seconds(timed.at), timed.action);
+        }
+        (events, actions_done) = (world.trace_len(), world.actions().len());
+        out.write_all(text.as_bytes())
+    })?;
+    out.flush().map_err(|error| Exit::output_failed(&error))?;
+    Ok(world)
+}
+
+/// The lines that describe a schedule, one for each action.
+pub(crate) fn schedule_lines(schedule: &Schedule) -> impl Iterator<Item = String> {
+    let config = &schedule.config;
+    let first = format!("{}  {} nodes start, seed {}", seconds(Mono(0)), config.nodes, config.seed);
+    let actions = schedule.actions.iter();
+    let actions = actions.map(|timed| format!("{}  {}", seconds(timed.at), timed.action));
+    let last = format!("{}  all faults end", seconds(schedule.until));
+    std::iter::once(first).chain(actions).chain([last])
+}
+
+/// Replays a run with a progress bar, because a day of a large cluster takes minutes.
+fn replay_with_progress(run: &Run) -> Result<World, Exit> {
+    let bar = ProgressBar::new(run.steps);
+    let style = ProgressStyle::with_template("{wide_bar} {percent} %, {eta} left");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    let world = replay(run, |world| {
+        bar.set_position(world.steps());
+        Ok(())
+    });
+    bar.finish_and_clear();
+    world
+}
+
+/// Replays a run, and calls `observe` often enough that it misses no event.
+fn replay(run: &Run, mut observe: impl FnMut(&World) -> io::Result<()>) -> Result<World, Exit> {
+    /// The number of steps between two calls. The world keeps the events of more steps than this.
+    const STEPS: u64 = 100;
+    let mut timeline = Timeline::of_run(run).map_err(refused)?;
+    loop {
+        let reached = timeline.go_on(STEPS).map_err(refused)?;
+        observe(timeline.world()).map_err(|error| Exit::output_failed(&error))?;
+        if reached {
+            return Ok(timeline.world().clone());
+        }
+    }
+}
+
+fn refused(refused: ActionRefused) -> Exit {
+    Exit::misuse(format!("cannot replay the run: {}", refused.0))
+}
+
+/// Replays the journal of a node.
+fn replay_journal(bytes: &[u8]) -> Result<(), Exit> {
+    let replayed = journal::replay(bytes).map_err(|error| match error {
+        JournalError::Differs { .. } => Exit::failed(error.to_string()),
+        _ => Exit::misuse(error.to_string()),
+    })?;
+    let Replayed { name, inputs, hash, end } = replayed;
+    let name = text::of_bytes(name.as_bytes());
+    let end = match end {
+        journal::End::Complete => String::new(),
+        journal::End::Open => {
+            String::from("; the journal has no end mark, so more inputs may have followed")
+        }
+        journal::End::Torn(at) => format!("; the journal is cut off at byte {at}"),
+        journal::End::Full => {
+            String::from("; the journal was full, so later inputs were not recorded")
+        }
+    };
+    output(format!("{name}, {inputs} inputs; hash {hash:016x}, as recorded{end}\n").as_bytes())
+}
+
+/// The content of the file with this name; `None` if there is no such file.
+fn read_file(name: &str) -> Result<Option<Vec<u8>>, Exit> {
+    let mut bytes = Vec::new();
+    let read =
+        File::open(name).and_then(|file| file.take(journal::BYTES_MAX + 1).read_to_end(&mut bytes));
+    match read {
+        Ok(_) if bytes.len() as u64 > journal::BYTES_MAX => Err(Exit::misuse(format!(
+            "{name} exceeds the maximum journal size ({} bytes); nothing was replayed",
+            journal::BYTES_MAX
+        ))),
+        Ok(_) => Ok(Some(bytes)),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidFilename) => {
+            Ok(None)
+        }
+        Err(error) => Err(Exit::misuse(format!("cannot read {name}: {error}"))),
+    }
+}
+
+/// The share link in a text: on the first line that is not a comment, alone or as part of a URL.
+fn link_in(text: &str) -> &str {
+    let line = text
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty() && (!line.starts_with('#') || line.starts_with("#run=")));
+    let line = line.unwrap_or_default();
+    line.split_once("#run=").map_or(line, |(_, text)| text)
+}
+
+fn name_of(node: u16) -> String {
+    format!("n{}", u32::from(node) + 1)
+}
+
+/// A time in seconds, aligned, with microseconds.
+fn seconds(at: Mono) -> String {
+    format!("{:>4}.{:06} s", at.0 / 1_000_000, at.0 % 1_000_000)
+}

@@ -1,0 +1,367 @@
+//! `kv node`: runs a node with its data folder, links and HTTP server, from start to stop.
+
+use std::future::Future;
+use std::io::{self, Read};
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::Router;
+use kv_core::io::Boot;
+use kv_core::model::auth::Hidden;
+use kv_core::node::Node;
+use kv_core::storage::StoreOptions;
+use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tracing::{error, info, warn};
+
+use super::Exit;
+use crate::api;
+use crate::api::App;
+use crate::server::clock::Clock;
+use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
+use crate::server::connections::{Connections, LimitedListener, Peer};
+use crate::server::disk::FileDisk;
+use crate::server::driver::{Caller, Control, Ending};
+use crate::server::log::AuditLog;
+use crate::server::secure::{Reach, Security, is_local_name};
+use crate::server::transport::{Transport, keep_dialling};
+use crate::server::{config, driver, log};
+
+/// How long open connections may take to finish at a stop.
+const CLOSE_WAIT: Duration = Duration::from_secs(1);
+
+/// Runs a node until it is asked to stop.
+pub(crate) fn run(args: &NodeArgs) -> Result<(), Exit> {
+    let config = NodeConfig::of(args, |name| std::env::var(name).ok())
+        .map_err(|misuse| Exit::misuse(misuse.to_string()))?;
+    log::init(&config.log).map_err(Exit::misuse)?;
+    keep_files_private();
+    let runtime = runtime()?;
+    let result = runtime.block_on(serve(config, args.with_parent));
+    // Only connections of clients and nodes are still open, and they can be cut safely.
+    runtime.shutdown_background();
+    result
+}
+
+/// The threads that serve connections.
+pub(crate) fn runtime() -> Result<Runtime, Exit> {
+    let threads = serving_threads();
+    // A single thread is faster with the scheduler that never hands tasks to other threads.
+    let mut builder =
+        if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    builder
+        .worker_threads(threads)
+        .enable_all()
+        .build()
+        .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))
+}
+
+/// How many threads serve the sockets and the node. One processor is left for the disk and the system,
+/// because more threads than processors only wake each other.
+fn serving_threads() -> usize {
+    thread::available_parallelism().map_or(1, |processors| processors.get().max(2) - 1)
+}
+
+/// Makes all files that this process creates accessible to their owner only.
+pub(crate) fn keep_files_private() {
+    umask(Mode::RWXG | Mode::RWXO);
+}
+
+/// Raises the limit of open files to its maximum, because each table and connection takes one. Returns the
+/// limit.
+pub(crate) fn allow_many_files() -> u64 {
+    let limit = getrlimit(Resource::Nofile);
+    // If this fails, the limit stays as it is.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+/// Checks that the clock is past 1970, because HTTP dates every answer and has no earlier dates.
+fn check_clock(now: SystemTime) -> Result<(), Exit> {
+    now.duration_since(UNIX_EPOCH).map(drop).map_err(|_| {
+        Exit::failed(
+            "the clock of this machine is set to a time before 1970, so no HTTP request can be answered; nothing was changed. Set the clock and start the node again",
+        )
+    })
+}
+
+/// Loads the secret and the certificate.
+fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit> {
+    let audit_log = Arc::new(AuditLog::default());
+    let security = Security::open(&access.files, access.plain_from, Arc::clone(&audit_log));
+    Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
+}
+
+async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
+    // Before everything else, so that a signal during the start is not missed.
+    let mut stop = Box::pin(stop_requested(with_parent)?);
+    check_clock(SystemTime::now())?;
+    let limits = config.limits.of_process(allow_many_files());
+    let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
+    let listeners = listen(&config.listen).await?;
+    let setup = NodeSetup::of(&config, &listeners)?;
+    let (security, audit_log) = load_security(&config.access)?;
+    let mut disk = FileDisk::open(&setup.data).map_err(|error| Exit::failed(error.to_string()))?;
+    let clock = Clock::new();
+    let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
+    let boot = Boot {
+        name: setup.name.clone(),
+        address: setup.advertise.to_string(),
+        entropy: u64::from_le_bytes(random()?),
+        context_key: Hidden(random()?),
+        partitions: config.partitions,
+        shards: config.shards,
+        founding: config.founding.clone(),
+        placement: config.placement.clone(),
+        storage: StoreOptions::SERVER,
+    };
+    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
+        // The error names a segment by its number, which is also the name of its file.
+        Exit::failed(format!("the data folder {} cannot be used: {error}", setup.data.display()))
+    })?;
+    let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
+    let (handle, mut ended) = driver::start(node, disk, clock).map_err(threads)?;
+
+    let connections = Connections::new(limits);
+    tokio::spawn(Arc::clone(&connections).close_idle());
+    let transport = Transport::new(handle.clone(), process, Arc::clone(&security));
+    tokio::spawn(keep_dialling(transport.clone(), config.seeds));
+    setup.log_listening(&config.access);
+    let (closing, close) = watch::channel(false);
+    let stopping = close.clone();
+    let limited = |listener| LimitedListener::new(listener, &connections, &security);
+    let listeners = listeners.into_iter().map(limited).collect();
+    let app = App {
+        handle: handle.on_behalf_of(Caller::Anonymous),
+        transport,
+        connections,
+        security,
+        audit_log,
+        own_addresses: Arc::new(setup.own_addresses),
+        hosts: Arc::new(config.access.hosts),
+        causal: Arc::new(config.causal),
+        stopping,
+    };
+    tokio::spawn(api::choose_first_shards(app.clone()));
+    let servers = Servers::start(listeners, &api::router(app), &close);
+
+    tokio::select! {
+        ending = &mut ended => {
+            // Open watches are sent the reason why they end.
+            closing.send_replace(true);
+            servers.wait().await;
+            finish(ending)
+        }
+        () = &mut stop => {
+            info!(node = setup.name, "stopping");
+            closing.send_replace(true);
+            servers.wait().await;
+            handle.control(Control::Stop);
+            finish(ended.await)
+        }
+    }
+}
+
+fn finish(ending: Result<Ending, tokio::sync::oneshot::error::RecvError>) -> Result<(), Exit> {
+    match ending {
+        Ok(Ending::Stopped) => {
+            info!("stopped; every acknowledged write is on disk");
+            Ok(())
+        }
+        Ok(Ending::Halted(reason)) => {
+            error!("halted: {reason}");
+            Err(Exit::failed(format!(
+                "the node halted: {reason}; check the disk, then start the node again"
+            )))
+        }
+        Ok(Ending::Refused(reason)) => {
+            error!("stopped: {reason}");
+            Err(Exit::failed(reason))
+        }
+        Err(_) => Err(Exit::failed(
+            "internal error: the node panicked (see above); acknowledged writes are on disk. Start the node again",
+        )),
+    }
+}
+
+/// The node's name, addresses and data folder, known once its ports are bound.
+struct NodeSetup {
+    name: String,
+    advertise: Address,
+    data: PathBuf,
+    listening: Vec<String>,
+    own_addresses: Vec<String>,
+}
+
+impl NodeSetup {
+    fn of(config: &NodeConfig, listeners: &[TcpListener]) -> Result<Self, Exit> {
+        let bound: io::Result<Vec<SocketAddr>> =
+            listeners.iter().map(TcpListener::local_addr).collect();
+        let bound = bound.map_err(|error| Exit::failed(format!("cannot listen: {error}")))?;
+        let port = bound.first().map_or(0, SocketAddr::port);
+        let name = config.name.clone().unwrap_or_else(|| config::default_name(port));
+        let listens = |(address, bound): (&Address, &SocketAddr)| Address {
+            host: address.host.clone(),
+            port: bound.port(),
+        };
+        let listening: Vec<Address> = config.listen.iter().zip(&bound).map(listens).collect();
+        let advertise = match (&config.advertise, listening.first()) {
+            (Some(address), _) => address.clone(),
+            (None, Some(first)) => first.reachable(),
+            (None, None) => return Err(Exit::misuse("specify at least one --listen HOST:PORT")),
+        };
+        if config.advertise.is_none() && listening.iter().any(Address::is_any) {
+            info!(
+                "other nodes will dial {advertise}; if any of them is on another machine, set --advertise HOST:PORT"
+            );
+        }
+        let data = config.data.clone().unwrap_or_else(|| PathBuf::from("kv-data").join(&name));
+        let own = listening.iter().chain([&advertise]).map(Address::to_string);
+        Ok(Self {
+            own_addresses: own.collect(),
+            listening: listening.iter().map(Address::to_string).collect(),
+            name,
+            advertise,
+            data,
+        })
+    }
+}
+
+impl NodeSetup {
+    /// Logs where the node listens, and who can reach it if that may not be what the user intended.
+    fn log_listening(&self, access: &Access) {
+        let (listening, data) = (self.listening.join(", "), self.data.display());
+        info!(node = self.name, "listening on {listening}; data in {data}");
+        if let Some(warning) = access.warning {
+            warn!("{warning}");
+        }
+        let open = |listening: &&String| {
+            let host = listening.rsplit_once(':').map_or("", |(host, _)| host);
+            let number = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+            number.map_or_else(|_| !is_local_name(host), |address| !address.is_loopback())
+        };
+        let is_plain = access.files.certificate.is_none();
+        if let (true, Reach::Loopback, Some(listening)) =
+            (is_plain, access.plain_from, self.listening.iter().find(open))
+        {
+            info!(
+                "{listening} is open to other machines, but their clients are refused without TLS: give the node a certificate (--tls-cert, --tls-key), or allow plain HTTP with --plain-http-from private"
+            );
+        }
+    }
+}
+
+/// Listens on these addresses.
+pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Exit> {
+    let mut listeners = Vec::new();
+    for address in addresses {
+        let listener = TcpListener::bind(address.to_string()).await.map_err(|error| {
+            let advice = match error.kind() {
+                io::ErrorKind::AddrInUse => {
+                    "stop the program using it, or choose another address with --listen HOST:PORT"
+                }
+                io::ErrorKind::AddrNotAvailable => {
+                    "it is not an address of this machine; choose one with --listen HOST:PORT, and set --advertise to the address that other nodes use"
+                }
+                _ => "choose another address with --listen HOST:PORT",
+            };
+            Exit::failed(format!("cannot listen on {address}: {error}; {advice}"))
+        })?;
+        listeners.push(listener);
+    }
+    Ok(listeners)
+}
+
+fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {
+    let mut bytes = [0; BYTES];
+    getrandom::fill(&mut bytes)
+        .map(|()| bytes)
+        .map_err(|error| Exit::failed(format!("cannot get random bytes from the OS: {error}")))
+}
+
+/// The HTTP servers, one for each address, with a common router.
+pub(crate) struct Servers(Vec<tokio::task::JoinHandle<()>>);
+
+impl Servers {
+    /// Serves connections until `close` becomes true.
+    pub(crate) fn start(
+        listeners: Vec<LimitedListener>,
+        router: &Router,
+        close: &watch::Receiver<bool>,
+    ) -> Self {
+        let start = |listener: LimitedListener| {
+            let service = router.clone().into_make_service_with_connect_info::<Peer>();
+            let mut close = close.clone();
+            tokio::spawn(async move {
+                let closing = async move {
+                    // An error means that the sender was dropped, because the process ends.
+                    let _ = close.wait_for(|closing| *closing).await;
+                };
+                if let Err(error) =
+                    axum::serve(listener, service).with_graceful_shutdown(closing).await
+                {
+                    error!("an HTTP server stopped: {error}");
+                }
+            })
+        };
+        Self(listeners.into_iter().map(start).collect())
+    }
+
+    /// Waits until open requests are answered, at most [`CLOSE_WAIT`].
+    pub(crate) async fn wait(self) {
+        let all = async {
+            for server in self.0 {
+                // A server that panicked has ended as well.
+                let _ = server.await;
+            }
+        };
+        let _ = tokio::time::timeout(CLOSE_WAIT, all).await;
+    }
+}
+
+/// Completes when the process should stop: at SIGINT or SIGTERM, or when the parent process has ended.
+pub(crate) fn stop_requested(with_parent: bool) -> Result<impl Future<Output = ()>, Exit> {
+    let no_signals = |error| Exit::failed(format!("cannot handle signals: {error}"));
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
+    let (parent_ended, mut parent) = watch::channel(false);
+    if with_parent {
+        let watching = thread::Builder::new().spawn(move || {
+            let mut rest = Vec::new();
+            // However reading ends, the parent process has ended.
+            let _ = io::stdin().read_to_end(&mut rest);
+            parent_ended.send_replace(true);
+        });
+        watching.map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))?;
+    }
+    Ok(async move {
+        let parent_gone = async move {
+            if !with_parent || parent.wait_for(|ended| *ended).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+            () = parent_gone => {}
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_before_1970_is_reported_at_the_start() {
+        assert!(check_clock(UNIX_EPOCH).is_ok());
+        assert!(check_clock(UNIX_EPOCH - Duration::from_secs(1)).is_err());
+    }
+}

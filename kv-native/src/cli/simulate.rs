@@ -1,0 +1,240 @@
+//! `kv sim`: runs simulated clusters with random faults, one for each seed, on all cores, and checks them.
+
+mod search;
+mod totals;
+
+use std::fs::{self, OpenOptions};
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use clap::{Args, value_parser};
+use indicatif::{ProgressBar, ProgressStyle};
+use kv_core::model::time::Micros;
+use kv_sim::fault::Faults;
+use kv_sim::trial::{self, Plan};
+use kv_sim::{SimConfig, Workload};
+
+use super::{Exit, output, replay};
+use search::Progress;
+use totals::Totals;
+
+/// Options of `kv sim`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SimArgs {
+    /// Seeds to run: a single seed, or an inclusive range
+    #[arg(long, value_name = "FIRST..LAST", default_value = "1..1000")]
+    seeds: Seeds,
+    /// Number of nodes in each cluster [default: drawn from the seed]
+    #[arg(long)]
+    nodes: Option<u16>,
+    /// Client operations per second of simulated time [default: drawn from the seed]
+    #[arg(long, value_name = "PER_SECOND")]
+    ops: Option<u32>,
+    /// Kinds of faults: crash, pause, wipe, cut, loss, disk, drift, settings, members [default: all]
+    #[arg(long, value_name = "KIND,KIND")]
+    faults: Option<Faults>,
+    /// Number of attack rounds in each run; in most of them, a fault begins or ends
+    #[arg(long, value_name = "N", default_value_t = Plan::default().rounds,
+          value_parser = value_parser!(u32).range(1..=10_000))]
+    rounds: u32,
+    /// Change the number of replicas during the run, so that partitions move
+    #[arg(long)]
+    moves: bool,
+    /// Change a setting at this interval of simulated time, in addition to the faults
+    #[arg(long, value_name = "MILLISECONDS", value_parser = value_parser!(u64).range(1..=60_000))]
+    settings_every: Option<u64>,
+    /// Stop at the first seed that fails
+    #[arg(long)]
+    first: bool,
+    /// Shrink each failing run as far as possible
+    #[arg(long)]
+    shrink: bool,
+    /// Folder for failing runs: each is saved as a link for kv replay and, if possible, as a script for the
+    /// test suite
+    #[arg(long, value_name = "DIR")]
+    save: Option<PathBuf>,
+    /// File for a summary of all runs, in Markdown
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Print every event of the run, one per line; needs a single seed
+    #[arg(long, conflicts_with_all = FOR_SEARCHES)]
+    trace: bool,
+    /// Folder for the journals of the run, one for each start of each node; needs a single seed
+    #[arg(long, value_name = "DIR", conflicts_with_all = FOR_SEARCHES, conflicts_with = "trace")]
+    journals: Option<PathBuf>,
+    /// Number of threads [default: one per core]
+    #[arg(long, value_parser = value_parser!(u16).range(1..=1_024))]
+    threads: Option<u16>,
+}
+
+/// Options that do not apply to a single run.
+const FOR_SEARCHES: [&str; 5] = ["first", "shrink", "save", "report", "threads"];
+
+/// A range of seeds, including both ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Seeds {
+    first: u64,
+    last: u64,
+}
+
+impl FromStr for Seeds {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = |text: &str| {
+            text.trim().parse().map_err(|_| {
+                format!(
+                    "{text:?} is not a number, or is too large; give one seed, or a range such as 1..1000"
+                )
+            })
+        };
+        let (first, last) = match text.split_once("..") {
+            Some((first, last)) => (number(first)?, number(last.trim_start_matches('='))?),
+            None => (number(text)?, number(text)?),
+        };
+        if first > last {
+            return Err(format!("the first seed, {first}, is greater than the last, {last}"));
+        }
+        Ok(Self { first, last })
+    }
+}
+
+/// Runs `kv sim`.
+pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
+    let plan = Plan {
+        rounds: args.rounds,
+        faults: args.faults.unwrap_or(Faults::ALL),
+        nodes: args.nodes,
+        per_second: args.ops,
+        moves: args.moves,
+        settings_every: args.settings_every.map(Micros::from_millis),
+        ..Plan::default()
+    };
+    check_arguments(args)?;
+    if args.trace || args.journals.is_some() {
+        return run_one(args, &plan);
+    }
+    let start = Instant::now();
+    let bar = progress_bar(args.seeds);
+    let mut totals = Totals::default();
+    let ended = search::run(args, &plan, |progress| match progress {
+        Progress::Finished { seed, report, message } => {
+            totals.add(seed, &report);
+            bar.inc(1);
+            print(&bar, &message)
+        }
+        Progress::Panicked { seed, message } => {
+            let line = format!("seed {seed}: {message}\n");
+            totals.add_panic(seed, message);
+            bar.inc(1);
+            print(&bar, &line)
+        }
+        Progress::Details(message) => print(&bar, &message),
+        Progress::Refused(reason) => Err(Exit::misuse(reason)),
+        Progress::ThreadEnded | Progress::Signal(_) => Ok(()),
+    });
+    bar.finish_and_clear();
+    let interrupted = ended.as_ref().map_or(true, Option::is_some);
+    let written = args.report.as_ref().map_or(Ok(()), |file| {
+        let text = totals.report(interrupted.then_some(args.seeds));
+        fs::write(file, text)
+            .map_err(|error| Exit::misuse(format!("cannot write {}: {error}", file.display())))
+    });
+    print_result(&totals, start.elapsed(), ended?)
+        .map_err(|exit| exit.and(written.as_ref().err()))?;
+    written
+}
+
+/// Prints a message above the progress bar, unless it is empty.
+fn print(bar: &ProgressBar, message: &str) -> Result<(), Exit> {
+    if message.is_empty() { Ok(()) } else { bar.suspend(|| output(message.as_bytes())) }
+}
+
+/// Prints the result of the search, or returns it as an error with its exit code.
+fn print_result(totals: &Totals, took: Duration, signal: Option<i32>) -> Result<(), Exit> {
+    let summary = totals.summary(took);
+    match (signal, totals.failed()) {
+        (Some(signal), 0) => {
+            Err(Exit::interrupted(signal, format!("interrupted: {summary}: no violation so far")))
+        }
+        (Some(signal), failed) => Err(Exit::interrupted(
+            signal,
+            format!("interrupted: {summary}: {failed} failed so far"),
+        )),
+        (None, 0) => match totals.undecided() {
+            None => output(format!("{summary}: no violation\n").as_bytes()),
+            Some(undecided) => {
+                Err(Exit::undecided(format!("{summary}: no violation, but {undecided}")))
+            }
+        },
+        (None, failed) => Err(Exit::failed(format!(
+            "{summary}: {failed} failed; repeat the command with --seeds SEED, and with --shrink to shrink that run or --trace to see its events"
+        ))),
+    }
+}
+
+fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
+    let default = SimConfig::default();
+    let config = SimConfig {
+        nodes: args.nodes.unwrap_or(default.nodes),
+        workload: Workload { per_second: args.ops.unwrap_or(0), ..default.workload },
+        ..default
+    };
+    config.check().map_err(|refused| Exit::misuse(refused.0))?;
+    if (args.trace || args.journals.is_some()) && args.seeds.first != args.seeds.last {
+        return Err(Exit::misuse(
+            "--trace and --journals work on one run; choose one seed with --seeds",
+        ));
+    }
+    // Checked first: hours of results must not be lost because a path cannot be written.
+    for folder in args.save.iter().chain(&args.journals) {
+        replay::create_folder(folder)?;
+    }
+    if let Some(file) = &args.report {
+        let opened = OpenOptions::new().create(true).append(true).open(file);
+        opened.map_err(|error| {
+            Exit::misuse(format!("cannot write {}: {error}; no run was started", file.display()))
+        })?;
+    }
+    Ok(())
+}
+
+fn progress_bar(seeds: Seeds) -> ProgressBar {
+    let bar = ProgressBar::new((seeds.last - seeds.first).saturating_add(1));
+    let style =
+        ProgressStyle::with_template("{wide_bar} {human_pos} of {human_len} seeds, {eta} left");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar
+}
+
+/// Traces or records a single run, and then prints the verdict.
+fn run_one(args: &SimArgs, plan: &Plan) -> Result<(), Exit> {
+    let seed = args.seeds.first;
+    let report = trial::of_seed(seed, plan).map_err(|refused| Exit::misuse(refused.0))?;
+    match &args.journals {
+        Some(folder) => drop(replay::record(&report.run, folder)?),
+        None => drop(replay::trace(&report.run)?),
+    }
+    match (report.violation, report.undecided) {
+        (Some(violation), _) => Err(Exit::failed(format!("seed {seed}: {violation}"))),
+        (None, Some(reason)) => Err(Exit::undecided(format!("seed {seed} is undecided: {reason}"))),
+        (None, None) => output(b"no violation\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_a_number_or_a_range() {
+        let seeds = |first, last| Ok(Seeds { first, last });
+        assert_eq!("7".parse(), seeds(7, 7));
+        assert_eq!("1..10".parse(), seeds(1, 10));
+        assert_eq!("1..=10".parse(), seeds(1, 10));
+        for invalid in ["", "a", "1..", "..3", "5..4", "1...4", "-1"] {
+            assert!(invalid.parse::<Seeds>().is_err(), "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! `kv storage`: inspects the data folder of a stopped node, and changes nothing in it.
+
+use std::io::{self, BufWriter, Write};
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::node::entry::{describe_key, describe_last_key, describe_value};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
+use kv_core::storage::{Change, TableView, Unreadable};
+
+use super::table::{Table, format_bytes};
+use super::{Exit, output};
+use crate::server::disk::{FileDisk, file_name};
+
+/// Runs `kv storage inspect`.
+pub(crate) fn inspect(folder: &Path) -> Result<(), Exit> {
+    let inspection = inspect_disk(&open(folder)?)?;
+    let mut text = summary(&inspection);
+    if let Ok(log) = &inspection.log {
+        text.push_str(&segments(log));
+    }
+    text.push_str(&tables(&inspection));
+    output(text.as_bytes())
+}
+
+/// Runs `kv storage inspect --dump`.
+pub(crate) fn dump(folder: &Path, table: Option<u64>) -> Result<(), Exit> {
+    let disk = open(folder)?;
+    let tables = match table {
+        Some(number) if disk.len(FileId::table(number % FileId::NUMBERS)).is_err() => {
+            return Err(Exit::misuse(format!(
+                "there is no table {number} in {}",
+                folder.display()
+            )));
+        }
+        Some(number) => vec![FileId::table(number)],
+        None => inspect_disk(&disk)?.levels.iter().flatten().map(|table| table.file).collect(),
+    };
+    let mut dump = Dump { out: BufWriter::new(io::stdout().lock()), result: Ok(()) };
+    if table.is_none() {
+        dump.heading("log: changes that are not in a table yet");
+        let dumped = inspect::dump_log(&disk, &mut |entry| dump.entry("batch", entry));
+        dumped.map(drop).map_err(|error| Exit::failed(error.to_string()))?;
+    }
+    for file in tables {
+        dump.heading(&file_name(file));
+        if inspect::dump_table(file, &disk, &mut |entry| dump.entry("revision", entry)).is_break() {
+            break;
+        }
+    }
+    dump.end()
+}
+
+/// Runs `kv storage verify`.
+pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
+    let disk = open(folder)?;
+    let mut reports = Vec::new();
+    let first = inspect::verify(&disk, &mut |report| reports.push(report.clone()));
+    let first = first.map_err(|error| Exit::failed(error.to_string()))?;
+    let mut table = Table::new(&["FILE", "SIZE", "RESULT"]);
+    for report in &reports {
+        let name = file_name(report.file);
+        table.row([name, format_bytes(report.bytes), describe(report)]);
+    }
+    output(table.to_string().as_bytes())?;
+    match first {
+        None => Ok(()),
+        Some(flaw) => {
+            let (file, offset) = flaw.place();
+            let file = file_name(file);
+            Err(Exit::failed(format!("damage first occurs in {file} at offset {offset}: {flaw}")))
+        }
+    }
+}
+
+fn open(folder: &Path) -> Result<impl Disk + use<>, Exit> {
+    FileDisk::open_to_read(folder).map_err(|error| Exit::misuse(error.to_string()))
+}
+
+fn inspect_disk(disk: &impl Disk) -> Result<Inspection, Exit> {
+    inspect::inspect(disk).map_err(|error| Exit::failed(error.to_string()))
+}
+
+fn summary(inspection: &Inspection) -> String {
+    let slot = |slot| match slot {
+        SlotView::Missing => "not written yet".into(),
+        SlotView::Broken => "damaged or incomplete".into(),
+        SlotView::Valid(generation) => format!("generation {generation}"),
+    };
+    let [first, second] = inspection.slots.map(slot);
+    let mut text = format!("roots     0: {first}, 1: {second}\n");
+    match &inspection.log {
+        Ok(log) => {
+            text.push_str(&format!(
+                "log       up to batch {}, in tables up to batch {}; ends in {} at offset {}\n",
+                log.last_seq,
+                inspection.flushed_seq,
+                file_name(log.end.segment),
+                log.end.offset,
+            ));
+            if let Some(cut) = log.cut {
+                let bytes = format_bytes(cut.bytes);
+                text.push_str(&format!(
+                    "          the last write is incomplete; {bytes} will be discarded on startup\n"
+                ));
+            }
+            let (versions, bytes) = log.memtable;
+            let bytes = format_bytes(bytes);
+            text.push_str(&format!("memtable  {versions} versions, {bytes} after opening\n"));
+        }
+        Err(error) => text.push_str(&format!("log       {error}\n")),
+    }
+    for (stream, position) in &inspection.stream_positions {
+        text.push_str(&format!("stream    {stream} in tables up to {position}\n"));
+    }
+    if inspection.reserve > 0 {
+        text.push_str(&format!("reserve   {} of disk space\n", format_bytes(inspection.reserve)));
+    }
+    for suspect in &inspection.suspects {
+        text.push_str(&format!(
+            "suspect   keys from {} to {}: {} was damaged at offset {}\n",
+            describe_key(&suspect.start),
+            describe_last_key(&suspect.end),
+            file_name(suspect.file),
+            suspect.offset
+        ));
+    }
+    for (file, bytes) in &inspection.orphans {
+        let bytes = format_bytes(*bytes);
+        let file = file_name(*file);
+        text.push_str(&format!("orphan    {file}, {bytes}; will be removed on startup\n"));
+    }
+    text
+}
+
+fn segments(log: &LogView) -> String {
+    let mut table = Table::new(&["SEGMENT", "USED", "OF", "BATCHES"]);
+    for segment in &log.segments {
+        let last = segment.first_seq + segment.batches.saturating_sub(1);
+        table.row([
+            file_name(segment.file),
+            format_bytes(segment.bytes),
+            format_bytes(segment.file_bytes),
+            match segment.batches {
+                0 => "none".into(),
+                _ => format!("{} to {last}", segment.first_seq),
+            },
+        ]);
+    }
+    format!("\n{table}")
+}
+
+fn tables(inspection: &Inspection) -> String {
+    if inspection.levels.iter().all(Vec::is_empty) {
+        return "\nno tables\n".into();
+    }
+    let mut table = Table::new(&[
+        "LEVEL",
+        "TABLE",
+        "SIZE",
+        "RAW",
+        "VERSIONS",
+        "REMOVED",
+        "RANGES",
+        "FILTER",
+        "FIRST KEY",
+        "LAST KEY",
+    ]);
+    for (level, one) in inspection
+        .levels
+        .iter()
+        .enumerate()
+        .flat_map(|(level, tables)| tables.iter().map(move |table| (level, table)))
+    {
+        table.row(row(level, one));
+    }
+    format!("\n{table}")
+}
+
+fn row(level: usize, table: &TableView) -> [String; 10] {
+    let bits = (table.filter_bytes * 8).checked_div(table.versions).unwrap_or(0);
+    let filter = match &table.fault {
+        None => format!("{bits} bits/key"),
+        Some(fault) => format!("DAMAGED at {}", fault.offset),
+    };
+    [
+        level.to_string(),
+        file_name(table.file),
+        format_bytes(table.bytes),
+        format_bytes(table.raw_bytes),
+        table.versions.to_string(),
+        table.removals.to_string(),
+        table.ranges.to_string(),
+        filter,
+        describe_key(&table.first),
+        describe_last_key(&table.end),
+    ]
+}
+
+fn describe(report: &FileReport) -> String {
+    match &report.found {
+        Checked::Valid(_) if report.file.kind() == Some(FileKind::Root) => "valid".into(),
+        Checked::Valid(parts) if report.file.kind() == Some(FileKind::Log) => {
+            format!("valid, {parts} batches")
+        }
+        Checked::Valid(parts) => format!("valid, {parts} sections"),
+        Checked::Torn(cut) => format!(
+            "incomplete after offset {} of {}; the rest was never acknowledged and will be discarded on startup",
+            cut.at.offset,
+            file_name(cut.at.segment)
+        ),
+        Checked::Unwritten => "not written yet".into(),
+        Checked::Orphan => "not checked: orphan file; will be removed on startup".into(),
+        Checked::Reserve => "not checked: reserved disk space".into(),
+        Checked::Flawed(flaw) => format!("DAMAGED at offset {}: {flaw}", flaw.place().1),
+    }
+}
+
+/// Writes a dump to standard output.
+struct Dump<W> {
+    out: W,
+    /// The first error of writing.
+    result: io::Result<()>,
+}
+
+impl<W: Write> Dump<W> {
+    fn heading(&mut self, heading: &str) {
+        // If the heading cannot be written, the next entry cannot either.
+        let _ = self.line(&format!("# {heading}"));
+    }
+
+    fn entry(&mut self, number: &str, entry: Result<Entry<'_>, Unreadable>) -> ControlFlow<()> {
+        let line = match entry {
+            Err(fault) => format!("# DAMAGED: {fault}; the entries there are missing"),
+            Ok(Entry { number: value, change }) => {
+                let change = match change {
+                    Change::Put { key, value } => {
+                        format!("put {} = {}", describe_key(key), describe_value(key, value))
+                    }
+                    Change::Remove { key } => format!("remove {}", describe_key(key)),
+                    Change::RemoveRange { start, end } => {
+                        format!("remove {} to {}", describe_key(start), describe_last_key(end))
+                    }
+                };
+                format!("{number} {value}  {change}")
+            }
+        };
+        self.line(&line)
+    }
+
+    fn line(&mut self, line: &str) -> ControlFlow<()> {
+        if self.result.is_ok() {
+            self.result = writeln!(self.out, "{line}");
+        }
+        if self.result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
+    fn end(mut self) -> Result<(), Exit> {
+        let written = self.result.and_then(|()| self.out.flush());
+        written.map_err(|error| Exit::output_failed(&error))
+    }
+}

@@ -1,0 +1,13 @@
+//! A running node: the task that owns the core, with its files, links and connections.
+
+pub mod config;
+pub mod disk;
+pub mod secure;
+pub mod workers;
+
+pub(crate) mod auth;
+pub(crate) mod clock;
+pub(crate) mod connections;
+pub(crate) mod driver;
+pub(crate) mod log;
+pub(crate) mod transport;

@@ -1,0 +1,160 @@
+//! Tokens: each contains the name of a user and an expiry time, signed with the user's key.
+//!
+//! Any member can check a token by itself, because the layout contains the keys. Every new password gives
+//! the user a new key, which makes all earlier tokens invalid. A token contains no rights; they are looked
+//! up for each request.
+//!
+//! A token is `kv.NAME.EXPIRY.CODE`: the name in base64, the expiry in seconds since 1970, and the
+//! HMAC-SHA256 of everything before it.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kv_core::model::auth::{Auth, Hidden, User};
+use ring::hmac::{self, HMAC_SHA256, Key};
+
+/// The lifetime of a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Lifetime(Duration);
+
+impl Lifetime {
+    /// The lifetime of a token from a login.
+    pub(crate) const LOGIN: Self = Self(Duration::from_secs(12 * 3_600));
+
+    const MAX: Duration = Duration::from_secs(10 * 366 * 24 * 3_600);
+
+    /// A lifetime of this many seconds, up to ten years.
+    pub(crate) fn of_seconds(seconds: u64) -> Result<Self, String> {
+        let lifetime = Duration::from_secs(seconds);
+        match lifetime.is_zero() || lifetime > Self::MAX {
+            true => {
+                Err("a token must last from one second to ten years; no token was created".into())
+            }
+            false => Ok(Self(lifetime)),
+        }
+    }
+
+    /// The lifetime in seconds.
+    pub(crate) fn seconds(self) -> u64 {
+        self.0.as_secs()
+    }
+}
+
+/// The user of a valid token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    /// The name of the user.
+    pub(crate) name: Arc<str>,
+    /// The key that the token is signed with.
+    key: Hidden<[u8; 32]>,
+    /// When the token expires, in seconds since 1970.
+    expires: u64,
+}
+
+impl Identity {
+    /// Whether the token is still valid.
+    pub(crate) fn is_valid(&self, auth: &Auth) -> bool {
+        auth.users.get(&*self.name).is_some_and(|user| user.key == self.key) && now() < self.expires
+    }
+
+    /// Signs a text, so that only this user can send it back.
+    pub(crate) fn seal(&self, text: &str) -> String {
+        let code = hmac::sign(&Key::new(HMAC_SHA256, &self.key.0), text.as_bytes());
+        format!("{text}-{}", URL_SAFE_NO_PAD.encode(code))
+    }
+
+    /// The text that was sealed; `None` if it was not sealed for this user.
+    pub(crate) fn open<'a>(&self, sealed: &'a str) -> Option<&'a str> {
+        let (text, code) = sealed.split_once('-')?;
+        let code = URL_SAFE_NO_PAD.decode(code).ok()?;
+        hmac::verify(&Key::new(HMAC_SHA256, &self.key.0), text.as_bytes(), &code).ok()?;
+        Some(text)
+    }
+}
+
+/// Creates a token for a user, valid from now on.
+pub(crate) fn sign(name: &str, user: &User, lifetime: Lifetime) -> String {
+    let name = URL_SAFE_NO_PAD.encode(name);
+    let signed = format!("kv.{name}.{}", now().saturating_add(lifetime.seconds()));
+    let code = hmac::sign(&key_of(user), signed.as_bytes());
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(code))
+}
+
+/// Checks a token and returns its user. The error says why it is invalid, and what to do.
+pub(crate) fn user_of(token: &str, auth: &Auth) -> Result<Identity, &'static str> {
+    const INVALID: &str = "the token is not valid: it is damaged or from another cluster, or its user was removed or has a new password; log in again with kv auth login";
+    let parts = || {
+        let (signed, code) = token.rsplit_once('.')?;
+        let (name, expiry) = signed.strip_prefix("kv.")?.split_once('.')?;
+        let name = String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()?;
+        let code = URL_SAFE_NO_PAD.decode(code).ok()?;
+        let user = auth.users.get(&name)?;
+        hmac::verify(&key_of(user), signed.as_bytes(), &code).ok()?;
+        let expires = expiry.parse().ok()?;
+        Some(Identity { name: name.into(), key: user.key.clone(), expires })
+    };
+    let identity = parts().ok_or(INVALID)?;
+    match now() < identity.expires {
+        true => Ok(identity),
+        false => Err("the token has expired; log in again with kv auth login"),
+    }
+}
+
+fn key_of(user: &User) -> Key {
+    Key::new(HMAC_SHA256, &user.key.0)
+}
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::auth::new_key;
+
+    fn user() -> User {
+        User { password: None, key: new_key().unwrap(), roles: Default::default() }
+    }
+
+    #[test]
+    fn a_token_is_valid_until_it_expires_or_the_key_changes() {
+        let mut auth = Auth::default();
+        auth.users.insert("jörg.b".into(), user());
+        auth.users.insert("ann".into(), user());
+        let token_of = |name: &str, lifetime| sign(name, &auth.users[name], lifetime);
+        let token = token_of("jörg.b", Lifetime::LOGIN);
+        let identity = user_of(&token, &auth).unwrap();
+        assert_eq!(&*identity.name, "jörg.b");
+        assert_eq!(identity.open(&identity.seal("12.7")), Some("12.7"));
+        let ann = user_of(&token_of("ann", Lifetime::LOGIN), &auth).unwrap();
+        assert_eq!(ann.open(&identity.seal("12.7")), None, "it was sealed for another user");
+        let expired = token_of("ann", Lifetime(Duration::ZERO));
+        assert!(user_of(&expired, &auth).unwrap_err().contains("has expired"));
+
+        let mut renewed = auth.clone();
+        renewed.users.insert("jörg.b".into(), user());
+        assert!(identity.is_valid(&auth) && !identity.is_valid(&renewed));
+        assert!(user_of(&token, &renewed).unwrap_err().contains("new password"));
+        renewed.users.remove("jörg.b");
+        assert!(user_of(&token, &renewed).is_err());
+    }
+
+    #[test]
+    fn an_altered_or_truncated_token_is_invalid() {
+        let mut auth = Auth::default();
+        auth.users.insert("ann".into(), user());
+        let token = sign("ann", &auth.users["ann"], Lifetime::LOGIN);
+        for at in 0..token.len() {
+            for bit in 0..7 {
+                let mut bytes = token.clone().into_bytes();
+                bytes[at] ^= 1 << bit;
+                let changed = String::from_utf8(bytes).unwrap();
+                assert!(user_of(&changed, &auth).is_err(), "{at} {bit}: {changed}");
+            }
+            assert!(user_of(&token[..at], &auth).is_err(), "{at}");
+        }
+    }
+}

@@ -1,0 +1,586 @@
+//! The configuration of `kv node`, from flags and environment variables.
+//!
+//! Every option has a flag and a variable. `kv` also reads the variables of programs that it can replace
+//! ([`ALIASES`]); its own flags and variables take precedence.
+//!
+//! A node's id is derived from its name and kept in its data folder, so both must stay the same at every
+//! start. The default name consists of the host name and the port, and the default folder is `kv-data/NAME`
+//! in the working directory, so nodes on different ports never clash.
+
+mod access;
+mod causal;
+mod limits;
+
+pub use access::{Access, AccessArgs, ClientArgs};
+pub use causal::{CausalArgs, CausalConfig, ShardFormat};
+pub use limits::LimitArgs;
+
+use super::secure::Reach;
+
+use std::fmt;
+use std::path::PathBuf;
+
+use clap::Args;
+use kv_core::io::Founding;
+use kv_core::model::ring::{PARTITIONS, Placement, WEIGHT_MAX};
+
+/// The default address to listen on.
+pub const LISTEN: &str = "127.0.0.1:7101";
+
+/// A variable of another program, and the option that it sets.
+struct Alias {
+    variable: &'static str,
+    option: &'static str,
+    /// Converts the variable to the option's value. The error describes valid values.
+    value: fn(&str) -> Result<String, &'static str>,
+}
+
+/// The variables of other programs that `kv` reads.
+const ALIASES: [Alias; 11] = [
+    Alias { variable: "PORT", option: "listen", value: any_address },
+    Alias { variable: "DKV_NODE_ID", option: "name", value: unchanged },
+    Alias { variable: "DKV_RPC_PORT", option: "listen", value: any_address },
+    // Both ports serve everything.
+    Alias { variable: "DKV_REST_PORT", option: "listen too", value: any_address },
+    Alias { variable: "DKV_DB_PATH", option: "data", value: unchanged },
+    Alias { variable: "DKV_CLUSTER", option: "cluster", value: unchanged },
+    Alias { variable: "DKV_LOG_LEVEL", option: "log", value: log_level },
+    Alias { variable: "SOCKET_ADDRESS", option: "advertise", value: causal::address },
+    Alias { variable: "VIEW", option: "view", value: causal::view },
+    Alias { variable: "SHARD_COUNT", option: "causal shards", value: causal::shard_count },
+    Alias { variable: "SHARD_FORMAT", option: "shard format", value: causal::shard_format },
+];
+
+fn unchanged(value: &str) -> Result<String, &'static str> {
+    Ok(value.to_owned())
+}
+
+fn any_address(port: &str) -> Result<String, &'static str> {
+    let port: Result<u16, _> = port.parse();
+    port.map(|port| format!("0.0.0.0:{port}")).map_err(|_| "a port number, such as 7101")
+}
+
+fn log_level(level: &str) -> Result<String, &'static str> {
+    let level = level.to_ascii_lowercase();
+    match level.as_str() {
+        "error" | "warn" | "info" | "debug" | "trace" | "off" => Ok(level),
+        "warning" => Ok("warn".into()),
+        "fatal" | "panic" | "dpanic" => Ok("error".into()),
+        _ => Err("error, warn, info, debug or trace"),
+    }
+}
+
+/// The options of `kv node`.
+#[derive(Args, Clone, Debug, Default)]
+pub struct NodeArgs {
+    /// Name of the node, unique in its cluster and the same at every start [default: HOSTNAME-PORT]
+    #[arg(long, env = "KV_NAME", value_name = "NAME")]
+    pub name: Option<String>,
+    /// Address to listen on, for clients and nodes alike; repeatable [default: this node's address in
+    /// --cluster, else 127.0.0.1:7101]
+    #[arg(long, env = "KV_LISTEN", value_name = "HOST:PORT", value_delimiter = ',')]
+    pub listen: Vec<String>,
+    /// Address at which other nodes reach this one [default: the first listen address]
+    #[arg(long, env = "KV_ADVERTISE", value_name = "HOST:PORT")]
+    pub advertise: Option<String>,
+    /// Data folder [default: kv-data/NAME]
+    #[arg(long, env = "KV_DATA", value_name = "DIR")]
+    pub data: Option<PathBuf>,
+    /// Addresses of nodes in the cluster to join; one is enough
+    #[arg(long, env = "KV_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
+    pub join: Vec<String>,
+    /// Initial members of a new cluster, including this node; they may start in any order
+    #[arg(
+        long,
+        env = "KV_CLUSTER",
+        value_name = "NAME@HOST:PORT,…",
+        value_delimiter = ',',
+        conflicts_with = "join"
+    )]
+    pub cluster: Vec<String>,
+    /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose
+    /// at least four for each member that you expect
+    #[arg(long, env = "KV_PARTITIONS", value_name = "N", default_value_t = 64, value_parser = partitions)]
+    pub partitions: u16,
+    /// Number of shards of the strong keyspace, if this node founds a cluster; fixed from then on
+    #[arg(long, env = "KV_SHARDS", value_name = "N", default_value_t = 1)]
+    pub shards: u32,
+    /// The first shards of the `causal` keyspace, and the format of its API.
+    #[command(flatten)]
+    pub causal: CausalArgs,
+    /// Size of this machine compared with the others: a node with weight 2 stores twice as much of the
+    /// eventual keyspace as one with weight 1
+    #[arg(
+        long,
+        env = "KV_WEIGHT",
+        value_name = "N",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u8).range(1..=i64::from(WEIGHT_MAX))
+    )]
+    pub weight: u8,
+    /// Name of the rack, building or region of this machine; a key's replicas are stored in different zones,
+    /// if there are enough
+    #[arg(long, env = "KV_ZONE", value_name = "NAME")]
+    pub zone: Option<String>,
+    /// Log level: error, warn, info, debug or trace [default: info]
+    #[arg(long, env = "KV_LOG", value_name = "LEVEL")]
+    pub log: Option<String>,
+    /// Who may use the node, and how it is protected.
+    #[command(flatten)]
+    pub access: AccessArgs,
+    /// Limits on what clients may use.
+    #[command(flatten)]
+    pub limits: LimitArgs,
+    /// Stop when standard input closes, so that the node exits with the program that started it
+    #[arg(long, hide = true)]
+    pub with_parent: bool,
+}
+
+/// The configuration of a node. Defaults that depend on the port are filled in once the node listens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeConfig {
+    /// The name that the user chose; by default host name and port.
+    pub name: Option<String>,
+    /// The addresses to listen on.
+    pub listen: Vec<Address>,
+    /// The address at which other nodes reach this one; by default the first that it listens on.
+    pub advertise: Option<Address>,
+    /// The data folder that the user chose; by default derived from the name.
+    pub data: Option<PathBuf>,
+    /// How the node finds its cluster when its data folder is new.
+    pub founding: Founding,
+    /// The number of partitions, if this node founds a cluster.
+    pub partitions: u16,
+    /// The number of shards of the `strong` keyspace, if this node founds a cluster.
+    pub shards: u32,
+    /// The first shards of the `causal` keyspace, and the format of its API.
+    pub causal: CausalConfig,
+    /// The node's weight and zone.
+    pub placement: Placement,
+    /// The addresses to dial until the node is a member.
+    pub seeds: Vec<String>,
+    /// The log level.
+    pub log: String,
+    /// Who may use the node, and how it is protected.
+    pub access: Access,
+    /// Limits on what clients may use.
+    pub limits: LimitArgs,
+}
+
+/// An address, written `HOST:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    /// A host name or IP address; IPv6 in brackets.
+    pub host: String,
+    /// The TCP port.
+    pub port: u16,
+}
+
+/// An invalid configuration. The message says what to write instead.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Misuse(pub String);
+
+impl NodeConfig {
+    /// Derives the configuration from the options; `variable` reads the environment for [`ALIASES`].
+    pub fn of(args: &NodeArgs, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Misuse> {
+        let has_cluster_option = !args.cluster.is_empty();
+        let args = &with_aliases(args, &variable)?;
+        let listed = listed(&args.cluster)?;
+        let own_entry = own_entry(args, &listed)?;
+        let mut listen = args.listen.clone();
+        if listen.is_empty() {
+            let entry = || own_entry.as_ref().map(|(_, address)| address.to_string());
+            let first = alias("listen", &variable)?.or_else(entry);
+            listen.push(first.unwrap_or_else(|| LISTEN.to_owned()));
+            listen.extend(alias("listen too", &variable)?.filter(|too| *too != listen[0]));
+        }
+        let parse = |text: &String| Address::parse(text).map_err(Misuse);
+        let listen = listen.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let name = args.name.clone().or_else(|| own_entry.as_ref().map(|(name, _)| name.clone()));
+        if let Some(name) = &name {
+            check_name(name)?;
+        }
+        let joins = args.join.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let others = listed.iter().filter(|(other, _)| Some(other) != name.as_ref());
+        let seeds = others.map(|(_, address)| address).chain(&joins).map(Address::to_string);
+        let seeds = seeds.collect();
+        let founding = if !listed.is_empty() {
+            Founding::Listed { nodes: listed.iter().map(|(name, _)| name.clone()).collect() }
+        } else if joins.is_empty() {
+            Founding::Alone
+        } else {
+            Founding::Join
+        };
+        let advertise = match (&args.advertise, own_entry) {
+            (Some(address), _) => Some(Address::parse(address).map_err(Misuse)?),
+            // Other nodes dial the address that the list gives for this node.
+            (None, Some((_, address))) => Some(address),
+            (None, None) => None,
+        };
+        let named = listed.iter().map(|(_, address)| address).chain(&joins).chain(&advertise);
+        let access = args
+            .access
+            .resolved(&named.collect::<Vec<_>>(), !has_cluster_option && !listed.is_empty())?;
+        let (data, shards, limits) = (args.data.clone(), args.shards, args.limits);
+        let placement = placement(args)?;
+        let log = args.log.clone().unwrap_or_else(|| "info".into());
+        Ok(Self {
+            name,
+            listen,
+            advertise,
+            data,
+            founding,
+            partitions: args.partitions,
+            shards,
+            causal: args.causal.resolved(&listed, &variable)?,
+            placement,
+            seeds,
+            log,
+            access,
+            limits,
+        })
+    }
+}
+
+/// The weight and the zone of the node. An empty name stands for no zone.
+fn placement(args: &NodeArgs) -> Result<Placement, Misuse> {
+    let zone = args.zone.clone().unwrap_or_default();
+    if !zone.is_empty() {
+        check_name_of("zone", &zone)?;
+    }
+    Ok(Placement { weight: args.weight, zone })
+}
+
+/// Fills in absent options from the variables of other programs.
+fn with_aliases(
+    args: &NodeArgs,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<NodeArgs, Misuse> {
+    let mut args = args.clone();
+    if args.name.is_none() {
+        args.name = alias("name", &variable)?;
+    }
+    if args.advertise.is_none()
+        && let Some(own) = alias("advertise", &variable)?
+    {
+        // The node must listen there, too, even if its image names another port.
+        let Address { host, port } = Address::parse(&own).map_err(Misuse)?;
+        if !args.listen.iter().any(|listen| listen.ends_with(&format!(":{port}"))) {
+            let is_local = Reach::of_host(&host) == Reach::Loopback;
+            args.listen.push(if is_local { own.clone() } else { format!("0.0.0.0:{port}") });
+        }
+        args.advertise = Some(own);
+    }
+    if args.data.is_none() {
+        args.data = alias("data", &variable)?.map(PathBuf::from);
+    }
+    if args.log.is_none() {
+        args.log = alias("log", &variable)?;
+    }
+    if args.cluster.is_empty() && args.join.is_empty() {
+        let cluster = alias("cluster", &variable)?.or(alias("view", &variable)?);
+        args.cluster.extend(cluster.iter().flat_map(|list| list.split(',')).map(String::from));
+    }
+    Ok(args)
+}
+
+/// The value that another program's variable gives an option. An empty variable counts as unset.
+fn alias(
+    option: &str,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Option<String>, Misuse> {
+    for alias in ALIASES.iter().filter(|alias| alias.option == option) {
+        let Some(given) = variable(alias.variable).filter(|given| !given.is_empty()) else {
+            continue;
+        };
+        let value = (alias.value)(given.trim());
+        return value
+            .map(Some)
+            .map_err(|valid| Misuse(format!("{} takes {valid}, not {given:?}", alias.variable)));
+    }
+    Ok(None)
+}
+
+/// Parses the entries of `--cluster`, or of the variable that stands for it.
+fn listed(entries: &[String]) -> Result<Vec<(String, Address)>, Misuse> {
+    let mut listed: Vec<(String, Address)> = Vec::new();
+    for entry in entries {
+        let Some((name, address)) = entry.split_once('@') else {
+            let message = format!("{entry:?} in the cluster list has no @; write NAME@HOST:PORT,…");
+            return Err(Misuse(message));
+        };
+        check_name(name)?;
+        let address = Address::parse(address).map_err(Misuse)?;
+        if listed.iter().any(|(other, at)| other == name || *at == address) {
+            return Err(Misuse(format!(
+                "the name or the address of {name}@{address} occurs twice in the cluster list"
+            )));
+        }
+        listed.push((name.to_owned(), address));
+    }
+    Ok(listed)
+}
+
+/// This node's entry in the list, found by its name or else by its address.
+fn own_entry(
+    args: &NodeArgs,
+    listed: &[(String, Address)],
+) -> Result<Option<(String, Address)>, Misuse> {
+    if listed.is_empty() {
+        return Ok(None);
+    }
+    let at = |address: &Address| {
+        let given = args.advertise.iter().chain(&args.listen);
+        given.filter_map(|text| Address::parse(text).ok()).any(|own| own == *address)
+    };
+    let found = match &args.name {
+        Some(name) => listed.iter().find(|(other, _)| other == name),
+        None => listed.iter().find(|(_, address)| at(address)),
+    };
+    let missing = || match &args.name {
+        Some(name) => {
+            format!("this node, {name}, is not in the cluster list; add {name}@HOST:PORT")
+        }
+        None => "no entry in the cluster list has this address; add it, or choose one with --name"
+            .into(),
+    };
+    found.cloned().map(Some).ok_or_else(|| Misuse(missing()))
+}
+
+/// Checks the name of a node, which becomes part of addresses, file names and headers.
+pub(crate) fn check_name(name: &str) -> Result<(), Misuse> {
+    check_name_of("node", name)
+}
+
+fn check_name_of(what: &str, name: &str) -> Result<(), Misuse> {
+    let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let starts_well = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric());
+    if starts_well && name.len() <= 64 && name.bytes().all(valid) {
+        return Ok(());
+    }
+    Err(Misuse(format!(
+        "{name:?} is not a valid name for a {what}; use 1 to 64 letters, digits, '-', '_' and '.', and begin with a letter or digit"
+    )))
+}
+
+/// The default name of a node: host name and port.
+#[must_use]
+pub fn default_name(port: u16) -> String {
+    let host = gethostname::gethostname().to_string_lossy().into_owned();
+    let mut name: String =
+        host.chars().filter(|char| char.is_ascii_alphanumeric() || "-.".contains(*char)).collect();
+    name.truncate(50);
+    let name = name.trim_start_matches(['-', '.']);
+    format!("{}-{port}", if name.is_empty() { "kv" } else { name })
+}
+
+impl Address {
+    /// Parses `HOST:PORT`. The error says how to write one.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let wrong =
+            || format!("{text:?} is not a valid address; write HOST:PORT, such as {LISTEN}");
+        let (host, port) = text.trim().rsplit_once(':').ok_or_else(wrong)?;
+        let bracketed = host.starts_with('[') && host.ends_with(']');
+        let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        if host.is_empty() || !(bracketed || host.bytes().all(valid)) {
+            return Err(wrong());
+        }
+        let port = port.parse().map_err(|_| wrong())?;
+        Ok(Self { host: host.to_owned(), port })
+    }
+
+    /// The address at which programs on this machine reach a node that listens here.
+    #[must_use]
+    pub fn reachable(&self) -> Self {
+        let host = match self.host.as_str() {
+            "0.0.0.0" | "[::]" => "127.0.0.1".to_owned(),
+            host => host.to_owned(),
+        };
+        Self { host, port: self.port }
+    }
+
+    /// Whether this address stands for all addresses of the machine.
+    #[must_use]
+    pub fn is_any(&self) -> bool {
+        matches!(self.host.as_str(), "0.0.0.0" | "[::]")
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
+impl fmt::Display for Misuse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Misuse {}
+
+/// Parses the number of partitions.
+fn partitions(text: &str) -> Result<u16, String> {
+    let is_valid = |count: &u16| count.is_power_of_two() && PARTITIONS.contains(count);
+    let (least, most) = PARTITIONS.into_inner();
+    let count = text.parse().ok().filter(is_valid);
+    count.ok_or_else(|| format!("choose a power of two from {least} to {most}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLUSTER: [&str; 2] = ["a@127.0.0.1:7101", "b@127.0.0.1:7102"];
+
+    fn config(args: &NodeArgs) -> Result<NodeConfig, Misuse> {
+        NodeConfig::of(args, |_| None)
+    }
+
+    fn in_cluster(name: &str) -> NodeArgs {
+        let cluster = CLUSTER.map(String::from).to_vec();
+        NodeArgs { name: Some(name.into()), cluster, ..NodeArgs::default() }
+    }
+
+    #[test]
+    fn a_node_without_options_is_a_cluster_of_one() {
+        let config = config(&NodeArgs::default()).unwrap();
+        assert_eq!(config.founding, Founding::Alone);
+        assert_eq!(config.listen[0].to_string(), LISTEN);
+        assert!(check_name(&default_name(7101)).is_ok());
+    }
+
+    #[test]
+    fn a_listed_node_needs_only_its_name() {
+        let config = config(&in_cluster("b")).unwrap();
+        assert_eq!(config.listen[0].to_string(), "127.0.0.1:7102");
+        assert_eq!(config.seeds, ["127.0.0.1:7101"]);
+        let nodes = ["a", "b"].map(String::from).to_vec();
+        assert_eq!(config.founding, Founding::Listed { nodes });
+    }
+
+    #[test]
+    fn a_listed_node_is_found_by_its_address() {
+        let listen = vec!["127.0.0.1:7102".into()];
+        let args = NodeArgs { name: None, listen, ..in_cluster("b") };
+        assert_eq!(config(&args).unwrap().name.as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn invalid_options_are_refused_with_advice() {
+        let error = |args: &NodeArgs| config(args).unwrap_err().0;
+        assert!(error(&in_cluster("c")).contains("add c@HOST:PORT"));
+        assert!(error(&NodeArgs { name: None, ..in_cluster("") }).contains("--name"));
+        for cluster in [vec!["a"], vec!["a@b"], vec!["a@b:1", "a@b:2"], vec!["a/b@c:1"]] {
+            let cluster = cluster.into_iter().map(String::from).collect();
+            error(&NodeArgs { name: Some("a".into()), cluster, ..NodeArgs::default() });
+        }
+        for address in ["7101", "host:", ":7101", "host:70000", "http://host:1"] {
+            let listen = vec![address.to_owned()];
+            assert!(error(&NodeArgs { listen, ..NodeArgs::default() }).contains("HOST:PORT"));
+        }
+        for name in ["", "../x", "-a", "a b", "ä"] {
+            let name = Some(name.to_owned());
+            assert!(error(&NodeArgs { name, ..NodeArgs::default() }).contains("name"));
+        }
+        let zone = Some("rack 1".to_owned());
+        assert!(error(&NodeArgs { zone, ..NodeArgs::default() }).contains("name for a zone"));
+    }
+
+    #[test]
+    fn port_means_all_addresses_unless_listen_is_given() {
+        let port = |name: &str| (name == "PORT").then(|| "8080".to_owned());
+        let config = NodeConfig::of(&NodeArgs::default(), port).unwrap();
+        assert_eq!(config.listen[0].to_string(), "0.0.0.0:8080");
+        assert_eq!(config.listen[0].reachable().to_string(), "127.0.0.1:8080");
+        let listen = vec!["127.0.0.1:1".to_owned()];
+        let config = NodeConfig::of(&NodeArgs { listen, ..NodeArgs::default() }, port).unwrap();
+        assert_eq!(config.listen[0].port, 1);
+    }
+
+    /// A fake environment with these variables.
+    fn variables(set: &[(&str, &str)]) -> impl Fn(&str) -> Option<String> {
+        let set: Vec<(String, String)> =
+            set.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        move |name| set.iter().find(|(set, _)| set == name).map(|(_, value)| value.clone())
+    }
+
+    const DKV: [(&str, &str); 6] = [
+        ("DKV_NODE_ID", "b"),
+        ("DKV_RPC_PORT", "7071"),
+        ("DKV_REST_PORT", "8081"),
+        ("DKV_DB_PATH", "db/b"),
+        ("DKV_CLUSTER", "a@127.0.0.1:7070,b@127.0.0.1:7071"),
+        ("DKV_LOG_LEVEL", "WARNING"),
+    ];
+
+    #[test]
+    fn the_variables_of_dkv_configure_a_whole_node() {
+        let config = NodeConfig::of(&NodeArgs::default(), variables(&DKV)).unwrap();
+        assert_eq!(config.name.as_deref(), Some("b"));
+        let listen: Vec<String> = config.listen.iter().map(Address::to_string).collect();
+        assert_eq!(listen, ["0.0.0.0:7071", "0.0.0.0:8081"]);
+        assert_eq!(config.advertise.unwrap().to_string(), "127.0.0.1:7071");
+        assert_eq!(config.seeds, ["127.0.0.1:7070"]);
+        assert_eq!(config.data, Some("db/b".into()));
+        assert_eq!(config.log, "warn");
+        let nodes = ["a", "b"].map(String::from).to_vec();
+        assert_eq!(config.founding, Founding::Listed { nodes });
+    }
+
+    #[test]
+    fn options_of_kv_take_precedence_over_variables_of_dkv() {
+        let args = NodeArgs {
+            name: Some("c".into()),
+            listen: vec!["127.0.0.1:1".into()],
+            data: Some("here".into()),
+            join: vec!["127.0.0.1:2".into()],
+            log: Some("error".into()),
+            ..NodeArgs::default()
+        };
+        let config = NodeConfig::of(&args, variables(&DKV)).unwrap();
+        assert_eq!((config.name.as_deref(), config.log.as_str()), (Some("c"), "error"));
+        assert_eq!((config.listen.len(), config.listen[0].port), (1, 1));
+        assert_eq!((config.data, config.founding), (Some("here".into()), Founding::Join));
+    }
+
+    #[test]
+    fn a_node_listens_on_its_listed_port_and_on_that_for_rest() {
+        let without = |variable: &str| {
+            let rest: Vec<_> = DKV.into_iter().filter(|(name, _)| *name != variable).collect();
+            NodeConfig::of(&NodeArgs::default(), variables(&rest)).unwrap().listen
+        };
+        let ports = |listen: Vec<Address>| -> Vec<u16> {
+            listen.iter().map(|address| address.port).collect()
+        };
+        assert_eq!(ports(without("DKV_RPC_PORT")), [7071, 8081]);
+        assert_eq!(ports(without("DKV_REST_PORT")), [7071]);
+        let same = variables(&[("DKV_RPC_PORT", "1"), ("DKV_REST_PORT", "1")]);
+        let config = NodeConfig::of(&NodeArgs::default(), same).unwrap();
+        assert_eq!(ports(config.listen), [1]);
+    }
+
+    #[test]
+    fn invalid_variables_of_dkv_are_refused_with_advice() {
+        let invalid = [
+            ("DKV_NODE_ID", "c", "add c@HOST:PORT"),
+            ("DKV_RPC_PORT", "http", "DKV_RPC_PORT takes a port"),
+            ("DKV_REST_PORT", "70000", "DKV_REST_PORT takes a port"),
+            ("DKV_LOG_LEVEL", "loud", "DKV_LOG_LEVEL takes"),
+            ("DKV_CLUSTER", "a,b", "has no @"),
+            ("DKV_CLUSTER", "a@127.0.0.1:7070,", "has no @"),
+            ("DKV_CLUSTER", "a@127.0.0.1,b@127.0.0.1:7071", "HOST:PORT"),
+            ("DKV_CLUSTER", "b@127.0.0.1:7071,b@127.0.0.1:7072", "twice"),
+            ("DKV_CLUSTER", "a@127.0.0.1:7071,b@127.0.0.1:7071", "twice"),
+            ("DKV_CLUSTER", "@127.0.0.1:7070,b@127.0.0.1:7071", "not a valid name"),
+        ];
+        for (name, value, expected) in invalid {
+            let mut set = DKV.to_vec();
+            set.retain(|(other, _)| *other != name);
+            set.push((name, value));
+            let misuse = NodeConfig::of(&NodeArgs::default(), variables(&set)).unwrap_err();
+            assert!(misuse.0.contains(expected), "{name}={value}: {misuse}");
+        }
+    }
+}

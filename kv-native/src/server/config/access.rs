@@ -1,0 +1,147 @@
+//! Access to a node: who may connect, and which secret and certificate protect it.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+
+use super::{Address, Misuse};
+use crate::server::secure::{Reach, SecurityFiles};
+
+/// Options for access and encryption.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessArgs {
+    /// File with the secret that all nodes of the cluster share; kv secret FILE creates one
+    #[arg(long, env = "KV_SECRET_FILE", value_name = "FILE")]
+    pub secret_file: Option<PathBuf>,
+    /// Serve every client and link to every node, without encryption or authentication; only for a trusted
+    /// network
+    #[arg(long, env = "KV_INSECURE", value_parser = FalseyValueParser::new(), conflicts_with = "secret_file")]
+    pub insecure: bool,
+    /// How clients connect.
+    #[command(flatten)]
+    pub clients: ClientArgs,
+}
+
+/// Options for the connections of clients.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientArgs {
+    /// Clients that may use plain HTTP [default: loopback]
+    #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_name = "REACH", value_enum)]
+    pub plain_http_from: Option<Reach>,
+    /// PEM file with the certificate chain for clients; reloaded when it changes
+    #[arg(long, env = "KV_TLS_CERT", value_name = "FILE", requires = "tls_key")]
+    pub tls_cert: Option<PathBuf>,
+    /// PEM file with the private key of the certificate
+    #[arg(long, env = "KV_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// Host names by which browsers reach the node, besides IP addresses, localhost and the names of
+    /// members
+    #[arg(long, env = "KV_ALLOW_HOST", value_name = "NAME,…", value_delimiter = ',')]
+    pub allow_host: Vec<String>,
+}
+
+impl ClientArgs {
+    /// The files with the certificate chain for clients, and with its private key.
+    pub(crate) fn certificate(&self) -> Option<(PathBuf, PathBuf)> {
+        self.tls_cert.clone().zip(self.tls_key.clone())
+    }
+
+    /// The host names by which browsers may reach this program.
+    pub(crate) fn hosts(&self) -> Vec<String> {
+        let machine = gethostname::gethostname().to_string_lossy().into_owned();
+        self.allow_host.iter().cloned().chain([machine]).collect()
+    }
+}
+
+/// The access rules that follow from the options and from the addresses of other nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Access {
+    /// Where connections without TLS may come from.
+    pub plain_from: Reach,
+    /// The files with the cluster secret and the certificate.
+    pub files: SecurityFiles,
+    /// The host names by which browsers may reach the node.
+    pub hosts: Vec<String>,
+    /// A warning for the log, if the node is open to others.
+    pub warning: Option<&'static str>,
+}
+
+impl AccessArgs {
+    /// Decides who may use a node that links to the nodes at `others`. `documented` means that these
+    /// addresses come from a variable of another program, whose documented use must keep working.
+    pub(super) fn resolved(&self, others: &[&Address], documented: bool) -> Result<Access, Misuse> {
+        let furthest = others.iter().map(|address| (Reach::of_host(&address.host), *address));
+        let furthest = furthest.max_by_key(|(reach, _)| *reach);
+        let (default, warning) = match furthest {
+            _ if self.insecure => (
+                Reach::Any,
+                Some(
+                    "--insecure: anyone who can connect to this node can read and change everything, and take control of the cluster",
+                ),
+            ),
+            _ if self.secret_file.is_some() => (Reach::Loopback, None),
+            None | Some((Reach::Loopback, _)) => (Reach::Loopback, None),
+            Some((Reach::Private, _)) if documented => (
+                Reach::Private,
+                Some(
+                    "no cluster secret: every machine on the private network can read and change everything, and take control of the cluster; start all nodes with --secret-file",
+                ),
+            ),
+            Some((_, address)) => {
+                return Err(Misuse(format!(
+                    "{address} is on another machine, and nodes on several machines need a shared secret; create one with kv secret FILE, copy it to all machines, and start each node with --secret-file FILE (or with --insecure, if you trust everyone on the network)"
+                )));
+            }
+        };
+        Ok(Access {
+            plain_from: self.clients.plain_http_from.unwrap_or(default),
+            files: SecurityFiles {
+                secret: self.secret_file.clone(),
+                certificate: self.clients.certificate(),
+            },
+            hosts: self.clients.hosts(),
+            warning,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_and_addresses_decide_who_may_connect() {
+        let secret = AccessArgs { secret_file: Some("secret".into()), ..AccessArgs::default() };
+        let insecure = AccessArgs { insecure: true, ..AccessArgs::default() };
+        let clients = ClientArgs { plain_http_from: Some(Reach::Private), ..ClientArgs::default() };
+        let image = AccessArgs { clients: clients.clone(), ..AccessArgs::default() };
+        let image_with_secret = AccessArgs { clients, ..secret.clone() };
+        let none = AccessArgs::default();
+        let (own, private, public, name) = ("127.0.0.1:1", "10.0.0.1:1", "203.0.113.1:1", "db1:1");
+        for (args, others, documented, expected) in [
+            (&none, &[][..], false, Some(Reach::Loopback)),
+            (&none, &[own, "localhost:2"], false, Some(Reach::Loopback)),
+            (&none, &[own, private], false, None),
+            (&none, &[name], false, None),
+            (&none, &[public], false, None),
+            (&none, &[own], true, Some(Reach::Loopback)),
+            (&none, &[own, private, name], true, Some(Reach::Private)),
+            (&none, &[private, public], true, None),
+            (&secret, &[private, public, name], false, Some(Reach::Loopback)),
+            (&insecure, &[public], false, Some(Reach::Any)),
+            (&image, &[], false, Some(Reach::Private)),
+            (&image, &[name], false, None),
+            (&image_with_secret, &[name], false, Some(Reach::Private)),
+        ] {
+            let others: Vec<Address> =
+                others.iter().map(|text| Address::parse(text).unwrap()).collect();
+            let access = args.resolved(&others.iter().collect::<Vec<_>>(), documented);
+            let reach = access.as_ref().ok().map(|access| access.plain_from);
+            assert_eq!(reach, expected, "{args:?} {others:?} {documented}");
+            if let Err(misuse) = access {
+                assert!(misuse.0.contains("--secret-file"), "{misuse}");
+            }
+        }
+    }
+}

@@ -1,0 +1,342 @@
+//! An open file, and the write buffer of a log segment.
+//!
+//! A log grows by many small records. Consecutive ones are buffered in memory, and written when the buffer
+//! is full, when the file is read, and when it is synced. There are two locks: `pending` is held only while
+//! memory is copied, so an append does not wait while another thread writes to the file under `writing`.
+//! Only bytes within the length that a file was created with are buffered. Their disk space is reserved, so
+//! a full disk cannot make them fail later.
+//!
+//! A sync can first wait for more writes ([`OpenFile::await_writes`]).
+//!
+//! A sync is cheaper if it only covers bytes that replace earlier ones, because then the file system has no
+//! metadata to record. So a small sync of a log first writes zeros ahead of its end, for the next ones.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use std::{io, mem, thread};
+
+use kv_core::storage::disk::DiskError;
+
+use super::folder::{disk_error, is_exhausted};
+
+/// The buffer is written to the file when it holds this many bytes.
+const BUFFER_BYTES: usize = 64 * 1_024;
+/// How many bytes ahead of the end of a log zeros are written.
+const ZEROS_AHEAD: u64 = 256 * 1_024;
+/// The largest sync, in bytes, for which zeros are written ahead.
+const SMALL_SYNC: u64 = ZEROS_AHEAD / 4;
+/// How often a read or write is retried while memory is short.
+const RETRIES: u32 = 10;
+/// The pause before each retry.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// An open file, shared by all handles.
+#[derive(Debug)]
+pub(super) struct OpenFile {
+    file: File,
+    /// The length in bytes.
+    length: AtomicU64,
+    /// The number of the file's creation in its folder.
+    pub(super) creation: u64,
+    /// Whether anything was written since the last sync began.
+    dirty: AtomicBool,
+    /// Up to where the log is known to be durable.
+    durable: AtomicU64,
+    /// The first failure. After it, the content of the device is unknown.
+    failed: OnceLock<DiskError>,
+    /// The write buffer, which only a log segment has.
+    buffer: Option<Buffer>,
+}
+
+#[derive(Debug)]
+struct Buffer {
+    pending: Mutex<Pending>,
+    writing: Mutex<Writing>,
+    /// Notified when the awaited number of writes is reached.
+    awaited_reached: Condvar,
+}
+
+/// Consecutive bytes that still have to be written to the file.
+#[derive(Debug, Default)]
+struct Pending {
+    offset: u64,
+    bytes: Vec<u8>,
+    /// The number of writes since the file was opened.
+    writes: u64,
+    /// Where the latest write ended.
+    end: u64,
+    /// The number of writes that a sync waits for.
+    awaited: u64,
+}
+
+/// How far a log segment has been written to its file.
+#[derive(Debug, Default)]
+struct Writing {
+    /// The other half of the buffer, empty while no thread writes to the file.
+    spare: Vec<u8>,
+    /// The end of the written records.
+    end: u64,
+    /// The end of the zeros ahead of the records.
+    zeros: u64,
+    /// The number of bytes written since the last sync.
+    unsynced: u64,
+}
+
+impl OpenFile {
+    /// A file that existed before. It is unknown which parts of it are durable, and where its data ends.
+    pub(super) fn existing(file: File, creation: u64, is_log: bool) -> io::Result<Self> {
+        let length = file.metadata()?.len();
+        let writing = Writing { end: length, zeros: length, ..Writing::default() };
+        Ok(Self::new(file, length, creation, is_log.then_some(writing)))
+    }
+
+    /// A new file of `length` bytes, to which nothing was written yet.
+    pub(super) fn created(file: File, length: u64, creation: u64, is_log: bool) -> Self {
+        Self::new(file, length, creation, is_log.then(Writing::default))
+    }
+
+    fn new(file: File, length: u64, creation: u64, writing: Option<Writing>) -> Self {
+        let buffer = |writing| Buffer {
+            pending: Mutex::default(),
+            writing: Mutex::new(writing),
+            awaited_reached: Condvar::new(),
+        };
+        Self {
+            file,
+            length: AtomicU64::new(length),
+            creation,
+            dirty: AtomicBool::new(true),
+            durable: AtomicU64::new(0),
+            failed: OnceLock::new(),
+            buffer: writing.map(buffer),
+        }
+    }
+
+    /// The length in bytes.
+    pub(super) fn len(&self) -> u64 {
+        self.length.load(Ordering::Acquire)
+    }
+
+    /// Writes bytes at an offset.
+    pub(super) fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let end = offset.checked_add(bytes.len() as u64).ok_or(DiskError::OutOfBounds)?;
+        let buffered = match &self.buffer {
+            Some(buffer) if end <= self.len() => buffer.add(offset, bytes),
+            _ => Buffered::No,
+        };
+        let written = match buffered {
+            Buffered::Yes => Ok(()),
+            Buffered::YesAndFull => self.write_out().map(drop),
+            Buffered::No => self.write_through(offset, bytes),
+        };
+        self.dirty.store(true, Ordering::Release);
+        written
+    }
+
+    /// Reads exactly `length` bytes.
+    pub(super) fn read(&self, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+        if offset.checked_add(length).is_none_or(|end| end > self.len()) {
+            return Err(DiskError::OutOfBounds);
+        }
+        self.write_out()?;
+        let mut bytes = vec![0; usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?];
+        with_retries(|| self.file.read_exact_at(&mut bytes, offset)).map_err(disk_error)?;
+        Ok(bytes)
+    }
+
+    /// Shortens the file.
+    pub(super) fn truncate(&self, length: u64) -> Result<(), DiskError> {
+        if length > self.len() {
+            return Err(DiskError::OutOfBounds);
+        }
+        self.write_out()?;
+        self.dirty.store(true, Ordering::Release);
+        self.file.set_len(length).map_err(disk_error)?;
+        self.length.store(length, Ordering::Release);
+        Ok(())
+    }
+
+    /// Makes durable what was written before this call. Returns up to where a log is durable, as far as it
+    /// was written since it was opened. After an error the state of the file is unknown, because the
+    /// operating system may have dropped what it could not write. So every later call fails as well.
+    pub(super) fn sync(&self) -> Result<u64, DiskError> {
+        if self.dirty.swap(false, Ordering::AcqRel) {
+            let end = self.write_out()?;
+            let synced =
+                self.write_zeros().and_then(|()| wait_for_device(&self.file, File::sync_data));
+            synced.map_err(|error| self.fail(error))?;
+            self.durable.fetch_max(end, Ordering::AcqRel);
+        }
+        let durable = self.durable.load(Ordering::Acquire);
+        self.failed.get().map_or(Ok(durable), |error| Err(error.clone()))
+    }
+
+    /// The number of writes to the log since it was opened.
+    pub(super) fn writes(&self) -> u64 {
+        self.buffer.as_ref().map_or(0, |buffer| lock(&buffer.pending).writes)
+    }
+
+    /// Waits until the log has had this many writes, but no longer than `at_most`.
+    pub(super) fn await_writes(&self, writes: u64, at_most: Duration) {
+        let Some(buffer) = &self.buffer else { return };
+        let mut pending = lock(&buffer.pending);
+        pending.awaited = writes;
+        let few = |pending: &mut Pending| pending.writes < writes;
+        let waited = buffer.awaited_reached.wait_timeout_while(pending, at_most, few);
+        waited.unwrap_or_else(PoisonError::into_inner).0.awaited = 0;
+    }
+
+    /// Writes the buffer to the file. Returns where the latest write ended.
+    fn write_out(&self) -> Result<u64, DiskError> {
+        let Some(buffer) = &self.buffer else { return Ok(0) };
+        self.write_buffer(buffer, &mut lock(&buffer.writing))
+    }
+
+    /// Writes the buffer to the file, under the lock. Its bytes were accepted before, so any error now,
+    /// even a full disk, is a failure of the device.
+    fn write_buffer(&self, buffer: &Buffer, writing: &mut Writing) -> Result<u64, DiskError> {
+        let mut pending = lock(&buffer.pending);
+        let (offset, end) = (pending.offset, pending.end);
+        mem::swap(&mut pending.bytes, &mut writing.spare);
+        drop(pending);
+        let written = with_retries(|| self.file.write_all_at(&writing.spare, offset));
+        let bytes = writing.spare.len() as u64;
+        writing.wrote(offset, bytes);
+        writing.spare.clear();
+        written.map(|()| end).map_err(|error| self.fail(error))
+    }
+
+    /// Writes to the file at once.
+    fn write_through(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        // Held to the end. Otherwise a sync could write its zeros over these bytes.
+        let mut writing = self.buffer.as_ref().map(|buffer| (buffer, lock(&buffer.writing)));
+        if let Some((buffer, writing)) = &mut writing {
+            // The buffer holds earlier writes, possibly to the same place.
+            self.write_buffer(buffer, writing)?;
+        }
+        let written = with_retries(|| self.file.write_all_at(bytes, offset)).map_err(disk_error);
+        let end = match written {
+            Ok(()) => offset + bytes.len() as u64,
+            // A part of the bytes may have been written.
+            Err(_) => self.file.metadata().map_err(disk_error)?.len(),
+        };
+        self.length.fetch_max(end, Ordering::AcqRel);
+        if let Some((buffer, writing)) = &mut writing {
+            writing.wrote(offset, bytes.len() as u64);
+            if written.is_ok() {
+                buffer.count_write(&mut lock(&buffer.pending), end);
+            }
+        }
+        written
+    }
+
+    /// Writes zeros ahead of the end, if there are none left and the sync is a small one.
+    fn write_zeros(&self) -> io::Result<()> {
+        let Some(buffer) = &self.buffer else { return Ok(()) };
+        let mut writing = lock(&buffer.writing);
+        let unsynced = mem::take(&mut writing.unsynced);
+        let end = writing.end.saturating_add(ZEROS_AHEAD).min(self.len());
+        if unsynced <= SMALL_SYNC && writing.zeros <= writing.end && writing.end < end {
+            let zeros = vec![0; (end - writing.end) as usize];
+            with_retries(|| self.file.write_all_at(&zeros, writing.end))?;
+            writing.zeros = end;
+        }
+        Ok(())
+    }
+
+    fn fail(&self, error: io::Error) -> DiskError {
+        self.failed.get_or_init(|| DiskError::Io(error.to_string())).clone()
+    }
+}
+
+/// Whether bytes were added to the buffer.
+enum Buffered {
+    Yes,
+    /// Yes, and now the buffer must be written to the file.
+    YesAndFull,
+    /// No: they do not follow the bytes in the buffer, or are too many for it.
+    No,
+}
+
+impl Buffer {
+    fn add(&self, offset: u64, bytes: &[u8]) -> Buffered {
+        let mut pending = lock(&self.pending);
+        if pending.bytes.is_empty() {
+            pending.offset = offset;
+        }
+        let end = pending.offset + pending.bytes.len() as u64;
+        if end != offset || bytes.len() >= BUFFER_BYTES {
+            return Buffered::No;
+        }
+        pending.bytes.extend_from_slice(bytes);
+        self.count_write(&mut pending, offset + bytes.len() as u64);
+        if pending.bytes.len() < BUFFER_BYTES { Buffered::Yes } else { Buffered::YesAndFull }
+    }
+
+    /// Counts a write that ended at `end`.
+    fn count_write(&self, pending: &mut Pending, end: u64) {
+        pending.writes += 1;
+        pending.end = end;
+        if pending.awaited == pending.writes {
+            self.awaited_reached.notify_one();
+        }
+    }
+}
+
+impl Writing {
+    fn wrote(&mut self, offset: u64, bytes: u64) {
+        self.unsynced += bytes;
+        if bytes > 0 {
+            self.end = self.end.max(offset + bytes);
+        }
+    }
+}
+
+/// Locks a mutex, even a poisoned one. What it protects changes in steps that cannot panic, so it is
+/// consistent.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Repeats a read or write while memory is short, but at most [`RETRIES`] times. A sync is never retried,
+/// because a second one may succeed although the first has lost data.
+fn with_retries(mut act: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+    for _ in 0..RETRIES {
+        match act() {
+            Err(error) if is_exhausted(&error) => thread::sleep(RETRY_PAUSE),
+            done => return done,
+        }
+    }
+    act()
+}
+
+/// Waits until a file or folder is on the device.
+pub(super) fn wait_for_device(file: &File, sync: fn(&File) -> io::Result<()>) -> io::Result<()> {
+    #[cfg(test)]
+    super::tests::waiting_for(file);
+    sync(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_failed_sync_every_later_one_fails_too() {
+        // The first device cannot be synced. The second is full, which shows only at the sync.
+        for (device, is_log) in [("/dev/null", false), ("/dev/full", true)] {
+            let device = File::options().write(true).open(device).unwrap();
+            let file = OpenFile::created(device, 100, 1, is_log);
+            file.write(0, b"record").unwrap();
+            let failed = file.sync();
+            assert!(matches!(failed, Err(DiskError::Io(_))), "{failed:?}");
+            assert_eq!(file.sync(), failed);
+        }
+    }
+}

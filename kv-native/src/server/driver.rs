@@ -1,0 +1,384 @@
+//! The driver: the task that owns the node.
+//!
+//! Tasks of the transport and the API put events into five queues. The driver takes them, urgent ones
+//! first, but only a bounded number from each queue so that none starves. It passes each event to the node
+//! with the current time, and delivers the outputs. Then it waits for more events, or for the node's next
+//! deadline.
+//!
+//! The driver shares the threads of the sockets, so no thread must be woken for input or output. Whenever
+//! it wakes, it first lets all other ready tasks run, so that one turn takes in what they have queued.
+//!
+//! | queue | carries | bounded by |
+//! | --- | --- | --- |
+//! | control | syncs, jobs, cancellations, lost links, views | what is open |
+//! | urgent | new links and small messages | count: the peer waits |
+//! | bulk | messages with values | count and bytes: the peer waits |
+//! | clients | requests | count: the client gets `Busy` |
+//! | watches | watches, which are not urgent | count: the client waits |
+//!
+//! Left out: any decision about keys, members or messages.
+
+mod caller;
+mod handle;
+mod links;
+mod queues;
+
+pub(crate) use caller::Caller;
+pub(crate) use handle::{Handle, NodeStatus};
+pub(crate) use links::{Connection, ConnectionId, Verdict};
+pub(crate) use queues::{Arrival, Control};
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kv_core::io::{Input, Output};
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::message::Hello;
+use kv_core::node::Node;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::clock::Clock;
+use super::disk::FileDisk;
+use super::log;
+use super::workers::Workers;
+use links::Links;
+use queues::{AnswerSender, ClientRequest, Queues};
+
+/// The most items taken from one queue before the others get their turn.
+const TURN: usize = 256;
+/// How often the driver looks for unused links, at most.
+const REVIEW_LINKS: Duration = Duration::from_secs(2);
+/// How long a stopping node waits for open requests and syncs.
+const STOP_WAIT: Duration = Duration::from_secs(3);
+
+/// Why the driver has ended.
+#[derive(Debug)]
+pub(crate) enum Ending {
+    /// It was asked to stop, and every acknowledged write is on disk.
+    Stopped,
+    /// The node has halted for good, for this reason.
+    Halted(String),
+    /// The node must not serve, for this reason.
+    Refused(&'static str),
+}
+
+/// The node, and everything that connects it to the outside.
+pub(crate) struct Driver {
+    own: NodeId,
+    node: Node,
+    disk: FileDisk,
+    clock: Clock,
+    queues: Queues,
+    links: Links,
+    links_reviewed: Instant,
+    /// The inputs that notify the node of links lost while outputs were delivered.
+    lost_links: VecDeque<Input>,
+    clients: BTreeMap<RequestId, AnswerSender>,
+    workers: Workers,
+    syncing: bool,
+    status: watch::Sender<Arc<NodeStatus>>,
+    status_stale: bool,
+    stop_at: Option<Instant>,
+    /// Why the node must not serve; `None` if it may.
+    refused: Option<&'static str>,
+    /// Whether the clean stop has been recorded in the log.
+    stop_recorded: bool,
+}
+
+/// Starts the driver of an opened node on the caller's runtime. The receiver gets the reason why it ended,
+/// and closes without one only if the driver panicked.
+pub(crate) fn start(
+    node: Node,
+    disk: FileDisk,
+    clock: Clock,
+) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
+    let (status, status_seen) =
+        watch::channel(Arc::new(NodeStatus::of(&node, &Links::default(), clock.now().mono)));
+    let (handle, queues) = Handle::new(status_seen);
+    let workers = Workers::start(&disk, handle.reporter())?;
+    let mut driver = Driver {
+        links: Links::default(),
+        links_reviewed: Instant::now(),
+        own: node.hello().node,
+        node,
+        disk,
+        clock,
+        queues,
+        lost_links: VecDeque::new(),
+        clients: BTreeMap::new(),
+        workers,
+        syncing: false,
+        status,
+        status_stale: false,
+        stop_at: None,
+        refused: None,
+        stop_recorded: false,
+    };
+    let (report_end, ended) = oneshot::channel();
+    tokio::spawn(async move {
+        let ending = driver.run().await;
+        let _ = report_end.send(ending);
+    });
+    Ok((handle, ended))
+}
+
+impl Driver {
+    async fn run(&mut self) -> Ending {
+        self.deliver();
+        loop {
+            self.publish();
+            if let Some(ending) = self.ending() {
+                return ending;
+            }
+            self.wait().await;
+            tokio::task::yield_now().await;
+            self.take_turns();
+            if self.node.next_deadline().is_some_and(|deadline| deadline <= self.clock.now().mono) {
+                self.handle(Input::Timer);
+                self.review_links();
+            }
+        }
+    }
+
+    /// Waits for the next event or the deadline, and handles that one event.
+    async fn wait(&mut self) {
+        let deadline =
+            self.node.next_deadline().map(|deadline| self.clock.instant(deadline).into());
+        let until = [deadline, self.stop_at].into_iter().flatten().min();
+        let timer = async {
+            match until {
+                Some(until) => tokio::time::sleep_until(until).await,
+                None => std::future::pending().await,
+            }
+        };
+        // The senders live as long as the process, so a closed queue needs no branch.
+        tokio::select! {
+            biased;
+            Some(control) = self.queues.control.recv() => self.control(control),
+            Some(arrival) = self.queues.urgent.recv() => self.arrival(arrival),
+            Some(arrival) = self.queues.bulk.recv() => self.arrival(arrival),
+            Some(client) = self.queues.clients.recv() => self.client(client),
+            Some(client) = self.queues.watches.recv() => self.client(client),
+            () = timer => {}
+        }
+    }
+
+    /// Handles what else has arrived, at most [`TURN`] items from each queue.
+    fn take_turns(&mut self) {
+        for _ in 0..TURN {
+            let Ok(control) = self.queues.control.try_recv() else { break };
+            self.control(control);
+        }
+        for _ in 0..TURN {
+            let Ok(arrival) = self.queues.urgent.try_recv() else { break };
+            self.arrival(arrival);
+        }
+        for _ in 0..TURN {
+            let Ok(arrival) = self.queues.bulk.try_recv() else { break };
+            self.arrival(arrival);
+        }
+        for _ in 0..TURN {
+            let Ok(client) = self.queues.clients.try_recv() else { break };
+            self.client(client);
+        }
+        for _ in 0..TURN {
+            let Ok(client) = self.queues.watches.try_recv() else { break };
+            self.client(client);
+        }
+    }
+
+    fn control(&mut self, control: Control) {
+        match control {
+            Control::Input(input) => {
+                if matches!(input, Input::Synced { .. }) {
+                    self.syncing = false;
+                }
+                self.handle(input);
+            }
+            Control::Disconnected(connection) => {
+                self.change_links(|links| links.remove(connection))
+            }
+            Control::Unused(connection) => {
+                self.change_links(|links| links.closed_as_unused(connection, Instant::now().into()))
+            }
+            Control::DialFailed(peer) => self.change_links(|links| links.dial_failed(peer)),
+            Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
+            Control::View(to) => {
+                let _ = to.send(self.node.view(self.clock.now().mono));
+            }
+            Control::Stop => self.stop_at = Some(Instant::now() + STOP_WAIT),
+            Control::Refuse(reason) => self.refused = Some(reason),
+        }
+    }
+
+    /// Changes the links, and notifies the node if one goes down.
+    fn change_links(&mut self, change: impl FnOnce(&mut Links) -> Option<Input>) {
+        if let Some(down) = change(&mut self.links) {
+            self.handle(down);
+            self.status_stale = true;
+        }
+    }
+
+    /// Closes the unused connections of a large cluster, and gives up dormant links that do not wake. It needs
+    /// no timer, because gossip wakes the driver regularly.
+    fn review_links(&mut self) {
+        let now = Instant::now();
+        if now < self.links_reviewed + REVIEW_LINKS {
+            return;
+        }
+        self.links_reviewed = now;
+        let status = Arc::clone(&self.status.borrow());
+        let Some(layout) = &status.layout else { return };
+        let is_member = |peer: &Hello| layout.is_member(peer.node, peer.incarnation);
+        if layout.is_large() && status.is_member() {
+            self.links.close_unused(now.into(), |peer| self.own < peer.node && is_member(peer));
+        }
+        self.status_stale |= status.dormant != self.links.dormant_count();
+        for peer in self.links.overdue(now.into(), is_member) {
+            self.change_links(|links| links.take_down(peer));
+        }
+    }
+
+    fn arrival(&mut self, arrival: Arrival) {
+        match arrival {
+            Arrival::Connected { connection, verdict } => {
+                self.warn_of_foreign_cluster(&connection.peer);
+                let (decision, inputs) = self.links.admit(connection, self.own);
+                // Published at once: log lines name the peer, and the side that dialled looks for the link.
+                self.status_stale = true;
+                self.publish();
+                inputs.into_iter().for_each(|input| self.handle(input));
+                let _ = verdict.send(decision);
+            }
+            Arrival::Message { connection, envelope, room } => {
+                if self.links.is_current(envelope.from, connection) {
+                    self.handle(Input::Message(envelope));
+                }
+                drop(room);
+            }
+        }
+    }
+
+    /// Warns if a linked node belongs to another cluster. Usually, one of the two was started with an old
+    /// data folder.
+    fn warn_of_foreign_cluster(&self, peer: &Hello) {
+        if let (Some(own), Some(theirs)) = (self.node.hello().cluster, peer.cluster)
+            && own != theirs
+        {
+            warn!(
+                peer = peer.name,
+                "the node at {} belongs to another cluster ({theirs}; this one is {own}), so the two share no keys. Merge the clusters with `kv members add`, or restart one of the nodes with an empty data folder",
+                peer.address
+            );
+        }
+    }
+
+    fn client(&mut self, client: ClientRequest) {
+        if client.answer.is_closed() {
+            return;
+        }
+        if self.stop_at.is_some() {
+            let message = "this node is stopping; nothing was changed. Ask another node";
+            let _ = client.answer.send(Err(RequestError::Unavailable(message.into())));
+            return;
+        }
+        self.clients.insert(client.id, client.answer);
+        self.handle(Input::Request { id: client.id, request: Box::new(client.request) });
+    }
+
+    /// Passes one input to the node and delivers the outputs. Then notifies the node of links that were
+    /// lost meanwhile.
+    fn handle(&mut self, input: Input) {
+        if let Input::Cancel { id } = &input {
+            self.clients.remove(id);
+        }
+        let mut next = Some(input);
+        while let Some(input) = next {
+            self.node.handle(self.clock.now(), input, &mut self.disk);
+            self.deliver();
+            next = self.lost_links.pop_front();
+        }
+    }
+
+    fn deliver(&mut self) {
+        let mut replies = Vec::new();
+        while let Some(output) = self.node.poll() {
+            match output {
+                Output::Send { lane, envelope } => {
+                    self.status_stale |= self.links.is_dormant(envelope.to);
+                    if let Some(down) = self.links.send(lane, &envelope) {
+                        self.lost_links.push_back(down);
+                        self.status_stale = true;
+                    }
+                }
+                Output::Reply { id, result } => replies.push((id, result)),
+                Output::Sync { upto } => {
+                    self.syncing = true;
+                    self.workers.sync(upto);
+                }
+                Output::Job { id, job } => self.workers.job(id, *job),
+                Output::Event(event) => {
+                    self.status_stale |= changes_status(&event.kind);
+                    log::event(&event, &self.status.borrow());
+                }
+            }
+        }
+        if !replies.is_empty() {
+            // Published first, so that clients see the changes they made.
+            self.publish();
+        }
+        for (id, result) in replies {
+            if let Some(client) = self.clients.remove(&id) {
+                // A client that no longer waits needs no answer.
+                let _ = client.send(result);
+            }
+        }
+    }
+
+    /// Publishes the status if it has changed.
+    fn publish(&mut self) {
+        if std::mem::take(&mut self.status_stale) {
+            let now = self.clock.now().mono;
+            self.status.send_replace(Arc::new(NodeStatus::of(&self.node, &self.links, now)));
+        }
+    }
+
+    /// Whether and why the driver ends now. A clean stop first answers open requests, then records in the
+    /// log that everything is durable.
+    fn ending(&mut self) -> Option<Ending> {
+        if let Some(reason) = self.node.halted() {
+            return Some(Ending::Halted(reason.to_owned()));
+        }
+        if let Some(reason) = self.refused {
+            return Some(Ending::Refused(reason));
+        }
+        let stop_at = self.stop_at?;
+        if self.clients.is_empty() && !self.syncing {
+            if !std::mem::replace(&mut self.stop_recorded, true) {
+                self.node.prepare_stop(&mut self.disk);
+                self.deliver();
+            }
+            if !self.syncing {
+                return Some(Ending::Stopped);
+            }
+        }
+        (stop_at <= Instant::now()).then_some(Ending::Stopped)
+    }
+}
+
+/// Whether [`NodeStatus`] may have changed with an event.
+fn changes_status(kind: &EventKind) -> bool {
+    matches!(
+        kind,
+        EventKind::Founded(_)
+            | EventKind::Joined(_)
+            | EventKind::LayoutChanged { .. }
+            | EventKind::SettingChanged { .. }
+    )
+}

@@ -1,0 +1,133 @@
+//! The caller of a request, and what it may do.
+
+use kv_core::model::auth::{AuthChange, Rights};
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Request;
+use kv_core::model::request::causal::CausalRequest;
+use tracing::info;
+
+use super::Handle;
+use crate::server::auth::Identity;
+
+/// On whose behalf a request is made.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Caller {
+    /// A client without a token.
+    #[default]
+    Anonymous,
+    /// A user with a token.
+    User(Identity),
+    /// This node itself.
+    Node,
+}
+
+impl Handle {
+    /// Refuses a request that the caller has no right to make. Before `kv auth enable`, everyone may do
+    /// everything.
+    pub(crate) fn check(&self, request: &Request) -> Result<(), RequestError> {
+        self.check_rights(|rights| request.is_allowed_by(rights))
+    }
+
+    /// Logs a user's request to change the cluster.
+    pub(super) fn log_change(&self, request: &Request) {
+        if let (Caller::User(user), Some(change)) = (&self.caller, describe_change(request)) {
+            info!("requested by {}: {change}", user.name);
+        }
+    }
+
+    /// The user who makes the request; `None` while the cluster needs no tokens.
+    pub(crate) fn user(&self) -> Option<&Identity> {
+        let status = self.status.borrow();
+        let enabled = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
+        match &self.caller {
+            Caller::User(user) if enabled => Some(user),
+            _ => None,
+        }
+    }
+
+    /// Refuses callers whose token is not that of an administrator, even while the cluster needs no tokens:
+    /// a token made now stays valid later.
+    pub(crate) fn check_authenticated_administrator(&self) -> Result<(), RequestError> {
+        let status = self.status.borrow();
+        let auth = status.layout.as_ref().map(|layout| &layout.auth);
+        match (&self.caller, auth) {
+            (Caller::User(user), Some(auth))
+                if user.is_valid(auth) && auth.rights_of(&user.name).administers() =>
+            {
+                Ok(())
+            }
+            _ => Err(RequestError::Denied(
+                "only a user with the role root can create tokens for others; nothing was changed. Log in with kv auth login, and pass your token with --token-file".into(),
+            )),
+        }
+    }
+
+    /// Refuses callers who may not see the state of the cluster.
+    pub(crate) fn check_view(&self) -> Result<(), RequestError> {
+        self.check_rights(|rights| rights.views())
+    }
+
+    /// Refuses callers who may not change settings, members, users and roles.
+    pub(crate) fn check_administrator(&self) -> Result<(), RequestError> {
+        self.check_rights(|rights| rights.administers())
+    }
+
+    fn check_rights(&self, suffice: impl Fn(&Rights<'_>) -> bool) -> Result<(), RequestError> {
+        let status = self.status.borrow();
+        let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
+        let (name, rights) = match (auth, &self.caller) {
+            (None, _) | (_, Caller::Node) => return Ok(()),
+            (Some(auth), Caller::User(user)) if !user.is_valid(auth) => {
+                let message = format!(
+                    "the token for {} is no longer valid; log in again with kv auth login",
+                    user.name
+                );
+                return Err(RequestError::Denied(message));
+            }
+            (Some(auth), Caller::User(user)) => (&*user.name, auth.rights_of(&user.name)),
+            (Some(_), Caller::Anonymous) => ("a client without a token", Rights::none()),
+        };
+        match suffice(&rights) {
+            true => Ok(()),
+            false => Err(RequestError::Denied(format!(
+                "{name} has no role that allows this; nothing was changed. An administrator can assign one with kv auth user, or create one with kv auth role"
+            ))),
+        }
+    }
+}
+
+/// Describes how a request changes the cluster itself, if it does.
+fn describe_change(request: &Request) -> Option<String> {
+    match request {
+        Request::Set { changes } => {
+            let changes = changes.iter().map(|(of, to)| format!("{} = {to}", of.spec().name));
+            Some(format!("set {}", changes.collect::<Vec<_>>().join(", ")))
+        }
+        Request::AddPeer { peer } => Some(format!("add member {peer}")),
+        Request::RemoveMember { node, force } => {
+            Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))
+        }
+        Request::ChangeAuth(change) => Some(match change {
+            AuthChange::User { name, .. } => format!("change user {name}"),
+            AuthChange::RemoveUser(name) => format!("remove user {name}"),
+            AuthChange::Role { name, grants: Some(_) } => format!("change role {name}"),
+            AuthChange::Role { name, grants: None } => format!("remove role {name}"),
+            AuthChange::Enabled(true) => "require tokens".into(),
+            AuthChange::Enabled(false) => "stop requiring tokens".into(),
+        }),
+        Request::Causal { request: CausalRequest::Reshard(count), .. } => {
+            Some(format!("divide the causal keyspace into {count} shards"))
+        }
+        Request::Causal { request: CausalRequest::Change(_), .. } => {
+            Some("change the view or the replicas of a causal shard".into())
+        }
+        Request::Get { .. }
+        | Request::Causal { .. }
+        | Request::Put { .. }
+        | Request::Delete { .. }
+        | Request::Scan(_)
+        | Request::Batch { .. }
+        | Request::Watch(_)
+        | Request::Strong { .. } => None,
+    }
+}

@@ -1,0 +1,162 @@
+//! The log of a node: its events, written as lines by `tracing`.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use kv_core::model::event::{Cause, Event, Severity};
+use kv_core::text;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::MakeExt;
+use tracing_subscriber::fmt::format::debug_fn;
+
+use super::driver::NodeStatus;
+
+/// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
+/// `info,kv_native::transport=debug`.
+pub(crate) fn init(filter: &str) -> Result<(), String> {
+    let filter = EnvFilter::try_new(filter).map_err(|error| {
+        format!("invalid log filter {filter:?}: {error}; use error, warn, info, debug or trace")
+    })?;
+    // At lower levels these crates print what goes over links, including users' keys.
+    let quiet = ["tungstenite=info", "tokio_tungstenite=info"].map(|directive| directive.parse());
+    let filter = quiet.into_iter().flatten().fold(filter, EnvFilter::add_directive);
+    let installed = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        .with_ansi(std::io::stderr().is_terminal())
+        .with_target(false)
+        // Text that comes from others stays on one line, and cannot control the terminal.
+        .fmt_fields(
+            debug_fn(|writer, field, value| {
+                let value = text::line(&format!("{value:?}"));
+                match field.name() {
+                    "message" => write!(writer, "{value}"),
+                    name => write!(writer, "{name}={value}"),
+                }
+            })
+            .delimited(" "),
+        )
+        .try_init();
+    installed.map_err(|error| format!("cannot set up logging: {error}"))
+}
+
+/// The shortest time between two log lines about the same address.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The most addresses to remember.
+const ADDRESSES_MAX: usize = 1_000;
+
+/// Records refused clients and failed logins: counts each one, and logs at most one per minute and address.
+#[derive(Debug, Default)]
+pub(crate) struct AuditLog {
+    addresses: Mutex<BTreeMap<IpAddr, Refusals>>,
+    denied: AtomicU64,
+    logins_failed: AtomicU64,
+}
+
+/// The refusals of one address.
+#[derive(Debug)]
+struct Refusals {
+    /// When the last log line about the address was written.
+    logged: Instant,
+    /// The number of refusals since then.
+    count: u64,
+}
+
+impl AuditLog {
+    /// Records that a client at this address was refused, for this reason.
+    pub(crate) fn refused(&self, from: IpAddr, reason: &str) {
+        self.denied.fetch_add(1, Ordering::Relaxed);
+        self.log(from, reason);
+    }
+
+    /// Records a login with a wrong user name or password.
+    pub(crate) fn login_failed(&self, from: IpAddr, name: &str) {
+        self.logins_failed.fetch_add(1, Ordering::Relaxed);
+        self.log(from, &format!("login as {name} failed"));
+    }
+
+    /// The number of refusals and failed logins, by the name of the event.
+    pub(crate) fn counts(&self) -> [(&'static str, u64); 2] {
+        [("denied", &self.denied), ("login_failed", &self.logins_failed)]
+            .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
+    }
+
+    fn log(&self, from: IpAddr, reason: &str) {
+        if let Some(count) = self.count(from, Instant::now()) {
+            tracing::warn!(%from, count, "refused: {reason}");
+        }
+    }
+
+    /// Counts a refusal. If a log line is due, returns the number of refusals since the last one.
+    fn count(&self, from: IpAddr, now: Instant) -> Option<u64> {
+        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(refusals) = addresses.get_mut(&from) {
+            refusals.count += 1;
+            if now.duration_since(refusals.logged) < LOG_INTERVAL {
+                return None;
+            }
+        } else if ADDRESSES_MAX <= addresses.len() {
+            addresses.retain(|_, refusals| now.duration_since(refusals.logged) < LOG_INTERVAL);
+            if ADDRESSES_MAX <= addresses.len() {
+                return None;
+            }
+        }
+        let before = addresses.insert(from, Refusals { logged: now, count: 0 });
+        Some(before.map_or(1, |refusals| refusals.count))
+    }
+}
+
+/// Logs an event. Nodes are shown by name if it is known.
+pub(crate) fn event(event: &Event, status: &NodeStatus) {
+    // Most events are traces, which are rarely logged. Then nothing is formatted.
+    let severity = event.kind.severity();
+    if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
+        return;
+    }
+    let node = status.hello.name.as_str();
+    let cause = cause(&event.cause, status);
+    let message = event.kind.describe(|node| status.name_of(node));
+    match severity {
+        Severity::Trace => tracing::trace!(node, cause, "{message}"),
+        Severity::Info => tracing::info!(node, cause, "{message}"),
+        Severity::Warning => tracing::warn!(node, cause, "{message}"),
+        Severity::Error => tracing::error!(node, cause, "{message}"),
+    }
+}
+
+fn cause(cause: &Cause, status: &NodeStatus) -> String {
+    match cause {
+        Cause::Boot => "boot".into(),
+        Cause::Timer => "timer".into(),
+        Cause::Message { from, id } => format!("message {}:{}", status.name_of(*from), id.0),
+        Cause::Request(id) => format!("request {}", id.0),
+        Cause::Synced(upto) => format!("sync {}:{}", upto.segment.0, upto.offset),
+        Cause::Link(peer) => format!("link {}", status.name_of(*peer)),
+        Cause::Job(id) => format!("job {}", id.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_logged_once_a_minute_with_a_count() {
+        let audit_log = AuditLog::default();
+        let from = IpAddr::from([10, 0, 0, 1]);
+        let begin = Instant::now();
+        let count = |seconds| audit_log.count(from, begin + Duration::from_secs(seconds));
+        assert_eq!(
+            [count(0), count(1), count(59), count(61), count(62)],
+            [Some(1), None, None, Some(3), None]
+        );
+        for number in 0..5_000_u32 {
+            audit_log.count(IpAddr::from(number.to_be_bytes()), begin);
+        }
+        assert!(audit_log.addresses.lock().unwrap().len() <= ADDRESSES_MAX);
+    }
+}

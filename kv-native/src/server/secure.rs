@@ -1,0 +1,156 @@
+//! The protection of connections: TLS, and who may connect without it.
+//!
+//! One port serves everything. The first byte shows whether the peer speaks TLS, and ALPN whether it is a
+//! node:
+//!
+//! | peer | with TLS | without TLS |
+//! | --- | --- | --- |
+//! | node | authenticates with the cluster secret ([`secret`]) | like a client, if this node has no secret |
+//! | client | gets a certificate ([`certificate`]) | from this machine, or `--plain-http-from` ([`Reach`]) |
+//!
+//! Left out: certificates for nodes, and rights between nodes. Whoever knows the secret is trusted like a
+//! member.
+
+mod accept;
+mod certificate;
+mod reach;
+mod secret;
+
+pub(crate) use accept::{Channel, Wire};
+pub use reach::Reach;
+pub(crate) use reach::is_local_name;
+pub(crate) use secret::{Key, KeyRing, create as create_secret};
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::ServerConfig;
+use rustls::crypto::CryptoProvider;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use super::log::AuditLog;
+
+/// How often the files are checked for changes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What protects the connections of a node.
+#[derive(Debug)]
+pub(crate) struct Security {
+    /// Where connections without TLS may come from.
+    pub(crate) plain_from: Reach,
+    /// The keys of the cluster's secrets; `None` without a secret.
+    key_ring: Option<watch::Receiver<Arc<KeyRing>>>,
+    /// TLS for clients; `None` without a certificate.
+    certificate: Option<watch::Receiver<Arc<ServerConfig>>>,
+    audit_log: Arc<AuditLog>,
+}
+
+/// The files with the secrets and the certificate of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecurityFiles {
+    /// The file with the secrets of the cluster.
+    pub secret: Option<PathBuf>,
+    /// The files with the certificate chain for clients, and with its private key.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+}
+
+impl Security {
+    /// Reads the files, and reads them again whenever they change. The error says what is wrong with them.
+    pub(crate) fn open(
+        files: &SecurityFiles,
+        plain_from: Reach,
+        audit_log: Arc<AuditLog>,
+    ) -> Result<Self, String> {
+        let key_ring =
+            files.secret.clone().map(|path| load_and_watch(move || KeyRing::read(&path)));
+        let certificate = files
+            .certificate
+            .clone()
+            .map(|(chain, key)| load_and_watch(move || certificate::read(&chain, &key)));
+        let (key_ring, certificate) = (key_ring.transpose()?, certificate.transpose()?);
+        Ok(Self { plain_from, key_ring, certificate, audit_log })
+    }
+
+    /// The keys that are accepted now; `None` without a cluster secret.
+    pub(crate) fn key_ring(&self) -> Option<Arc<KeyRing>> {
+        self.key_ring.as_ref().map(|keys| Arc::clone(&keys.borrow()))
+    }
+
+    /// Completes when the key that a peer has authenticated with is no longer accepted.
+    pub(crate) async fn retired(&self, key: Option<&Key>) {
+        if let (Some(key_ring), Some(key)) = (&self.key_ring, key)
+            && key_ring.clone().wait_for(|keys| !keys.accepts(key)).await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+
+    fn certificate(&self) -> Option<Arc<ServerConfig>> {
+        self.certificate.as_ref().map(|config| Arc::clone(&config.borrow()))
+    }
+}
+
+/// The result of reading files.
+struct Loaded<T> {
+    /// The content of the files, to notice changes.
+    bytes: Vec<u8>,
+    value: Arc<T>,
+    /// The log message if the files have changed.
+    change: String,
+    /// A problem that does not prevent the use of the files.
+    warning: Option<String>,
+}
+
+/// Reads files now, and again whenever they change. If the new files cannot be used, the error is logged
+/// once, and the previous value stays.
+fn load_and_watch<T: Send + Sync + 'static>(
+    read: impl Fn() -> Result<Loaded<T>, String> + Send + 'static,
+) -> Result<watch::Receiver<Arc<T>>, String> {
+    let Loaded { mut bytes, value, warning, .. } = read()?;
+    let (changed, current) = watch::channel(value);
+    tokio::spawn(async move {
+        let mut last = None;
+        let mut warn_once = |warning: Option<String>| {
+            if let Some(warning) = warning.as_ref().filter(|new| last.as_ref() != Some(*new)) {
+                warn!("{warning}");
+            }
+            last = warning;
+        };
+        warn_once(warning);
+        while !changed.is_closed() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            match read() {
+                Ok(now) => {
+                    if now.bytes != bytes {
+                        info!("{}", now.change);
+                        bytes = now.bytes;
+                        changed.send_replace(now.value);
+                    }
+                    warn_once(now.warning);
+                }
+                Err(error) => {
+                    warn_once(Some(format!("{error}; the previous content stays in use")));
+                }
+            }
+        }
+    });
+    Ok(current)
+}
+
+/// The cryptography that this process uses.
+#[expect(
+    deprecated,
+    reason = "the provider with post-quantum key exchange takes minutes to build; this is the one place to change"
+)]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// The TLS error behind a failed handshake, if there is one.
+pub(crate) fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}

@@ -1,0 +1,496 @@
+//! The links between nodes: WebSocket connections that carry binary frames.
+//!
+//! Each side first sends its [`Hello`] and the identity of its process, then [`Envelope`]s, each in one
+//! frame of [`kv_core::codec::encode_frame`]. This file runs a connection, whoever dialled it. `accept.rs`
+//! and `dial.rs` open connections, and the driver decides which one to keep. If a peer violates the
+//! protocol, its connection is closed. That is counted and logged, and has no other effect.
+//!
+//! If the cluster has a secret, a link is a TLS connection on which both sides have proved that they know
+//! it ([`super::secure`]). It ends when the secret that the peer used is no longer accepted.
+//!
+//! Large frames travel in [`parts`]. Urgent frames overtake them, and so do all others if their order does not
+//! matter.
+
+mod accept;
+mod dial;
+mod parts;
+
+pub(crate) use accept::accept;
+pub(crate) use dial::{DialError, keep_dialling};
+pub(crate) use parts::PART_BYTES;
+use parts::{Joiner, Splitter};
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::{Sink, SinkExt, Stream, StreamExt};
+use kv_core::codec::{self, DecodeError};
+use kv_core::model::message::{Envelope, Hello, Lane};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::tungstenite;
+use tracing::{debug, warn};
+
+use super::config::{Address, check_name};
+use super::driver::{Arrival, Connection, ConnectionId, Control, Handle, Verdict};
+use super::secure::{Key, Security};
+
+/// The largest frame, in bytes: the largest value that the settings allow, with room for its key and
+/// versions.
+pub(crate) const FRAME_BYTES_MAX: usize = (64 << 20) + (8 << 20);
+/// How many bytes are read from a link at a time. The buffer is cleared before each read, so it is only as
+/// large as most frames need.
+const READ_BYTES: usize = 16 << 10;
+/// The most bytes of frames, from all peers together, that may wait for the node.
+const ARRIVED_BYTES_MAX: u32 = 256 << 20;
+/// The most frames that may wait on one lane of one link.
+const LANE: usize = 16_384;
+/// Each side sends a ping when it has sent nothing else for this long.
+const PING_AFTER: Duration = Duration::from_secs(4);
+/// A connection is closed after this time without a complete frame.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// The close reason for a peer that has the same name as another node.
+pub(crate) const SAME_NAME: &str =
+    "another node already has this name; give each node a --name of its own";
+/// The close reason for a process whose data folder, or a copy of it, is used by another process. The
+/// process then stops.
+pub(crate) const COPIED: &str = "another process is using this data folder or a copy of it";
+/// The close reason for a process whose data folder is older than one seen before. The process then stops.
+pub(crate) const OUTDATED: &str = "this is an old copy of the node's data folder";
+/// The close reason for a connection whose link becomes dormant.
+const UNUSED: &str = "the connection is not needed at the moment";
+/// How long the peer may take to send its hello.
+const HELLO_WAIT: Duration = Duration::from_secs(5);
+
+/// Identifies one run of the program: its start time by its own wall clock, and a random number. Of two
+/// processes, the one with the greater value is the newer.
+pub(crate) type Process = (u64, u64);
+
+/// The pings on a connection. They are numbered, so an answer proves that the peer was there after some
+/// moment.
+#[derive(Debug, Default)]
+pub(crate) struct Pings {
+    /// The number of the last ping sent.
+    pub(crate) sent: AtomicU64,
+    /// The number of the last ping that was answered.
+    pub(crate) answered: AtomicU64,
+    /// Asks for a ping at once.
+    pub(crate) wanted: Notify,
+    /// Whether more than pings has arrived since the driver last looked, if only a part of a message.
+    pub(crate) has_received: AtomicBool,
+}
+
+/// Opens and runs the connections of one node. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Transport {
+    handle: Handle,
+    process: Process,
+    next_connection: Arc<AtomicU64>,
+    room: Arc<Semaphore>,
+    counters: Arc<Counters>,
+    security: Arc<Security>,
+    /// The peers on links with TLS, each with its name and the key that it has authenticated with.
+    peer_keys: Arc<Mutex<BTreeMap<ConnectionId, (String, Key)>>>,
+}
+
+/// The counters of the transport, since the start of the process.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    /// Connections that became links.
+    pub(crate) links: AtomicU64,
+    /// Connections that were closed because the peer violated the protocol.
+    pub(crate) protocol_errors: AtomicU64,
+    /// Dials that failed.
+    pub(crate) dials_failed: AtomicU64,
+}
+
+/// A frame received from a socket, whichever WebSocket library runs it.
+enum Frame {
+    Binary(Bytes),
+    /// A ping, which only shows that the peer is alive.
+    Ping,
+    /// The answer to the ping with this number.
+    Pong(u64),
+    Text,
+    /// The end of the connection, with the reason if one is given.
+    Close(String),
+}
+
+/// Why a connection has ended.
+#[derive(Debug, PartialEq, Eq)]
+enum ConnectionError {
+    /// The peer closed it, the network failed, or nothing was received for too long.
+    Lost(String),
+    /// The peer closed it and gave this reason.
+    Refused(String),
+    /// The cluster secret that the peer used is no longer accepted.
+    SecretRetired,
+    /// The peer is this node itself.
+    Myself,
+    /// The peer violated the protocol.
+    Protocol(String),
+}
+
+impl Transport {
+    /// The transport of the node behind the handle.
+    pub(crate) fn new(handle: Handle, process: Process, security: Arc<Security>) -> Self {
+        Self {
+            handle,
+            process,
+            next_connection: Arc::new(AtomicU64::new(1)),
+            room: Arc::new(Semaphore::new(ARRIVED_BYTES_MAX as usize)),
+            counters: Arc::default(),
+            security,
+            peer_keys: Arc::default(),
+        }
+    }
+
+    /// The peers on links with TLS, each with its name and the key that it has authenticated with.
+    pub(crate) fn authenticated_peers(&self) -> Vec<(String, Key)> {
+        self.peer_keys().values().cloned().collect()
+    }
+
+    fn peer_keys(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, (String, Key)>> {
+        self.peer_keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What the transport has counted so far.
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    /// Sends this node's hello, and receives that of the peer with its process. `who` names the peer in log
+    /// lines.
+    async fn greet(
+        &self,
+        who: &str,
+        sink: &mut (impl Sink<Out, Error = String> + Unpin),
+        stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+    ) -> Result<(Hello, Process), ConnectionError> {
+        let own = self.handle.status().hello.clone();
+        let hello = Bytes::from(codec::encode_frame(&(&own, self.process)));
+        sink.send(Out::Binary(hello)).await.map_err(ConnectionError::Lost)?;
+        let first = timeout(HELLO_WAIT, next_binary(stream));
+        let frame = first.await.map_err(|_| ConnectionError::Lost("it sent no hello".into()))??;
+        let (peer, process): (Hello, Process) =
+            codec::decode_frame(&frame).map_err(|error| unreadable("hello", error))?;
+        check_name(&peer.name).map_err(|misuse| ConnectionError::Protocol(misuse.0))?;
+        Address::parse(&peer.address).map_err(ConnectionError::Protocol)?;
+        if (peer.node, peer.incarnation) == (own.node, own.incarnation) {
+            if process == self.process {
+                return Err(ConnectionError::Myself);
+            }
+            if process < self.process {
+                return Err(ConnectionError::Refused(COPIED.into()));
+            }
+            // The other process is newer. It notices the conflict by itself as well.
+            let _ = sink.send(Out::Close(COPIED)).await;
+            return Err(ConnectionError::Protocol(COPIED.into()));
+        }
+        if peer.node == own.node {
+            // Sent before the connection closes, so that both nodes log the reason.
+            let _ = sink.send(Out::Close(SAME_NAME)).await;
+            return Err(ConnectionError::Protocol(SAME_NAME.into()));
+        }
+        debug!(who, peer = peer.name, "received a hello");
+        Ok((peer, process))
+    }
+
+    /// Offers a connection to the driver. If it becomes the link, returns what [`Self::run`] needs.
+    async fn offer(
+        &self,
+        (peer, process): (&Hello, Process),
+        key: Option<Key>,
+        dialled_by_peer: bool,
+        sink: &mut (impl Sink<Out, Error = String> + Unpin),
+    ) -> Option<Running> {
+        let id = self.next_connection.fetch_add(1, Ordering::Relaxed);
+        let (urgent, urgent_out) = mpsc::channel(LANE);
+        let (bulk, bulk_out) = mpsc::channel(LANE);
+        let (large, large_out) = mpsc::channel(LANE);
+        let (open, closed) = oneshot::channel();
+        let bulk_bytes = Arc::new(AtomicU64::new(0));
+        let pings = Arc::new(Pings::default());
+        let (verdict, decision) = oneshot::channel();
+        let connection = Connection {
+            id,
+            peer: peer.clone(),
+            process,
+            pings: Arc::clone(&pings),
+            dialled_by_peer,
+            urgent,
+            bulk,
+            large,
+            bulk_bytes: Arc::clone(&bulk_bytes),
+            open,
+            used: Instant::now(),
+        };
+        self.handle.arrived(true, Arrival::Connected { connection, verdict }).await;
+        match decision.await {
+            Ok(Verdict::Kept) => {
+                self.counters.links.fetch_add(1, Ordering::Relaxed);
+                let lanes = Lanes {
+                    urgent: urgent_out,
+                    bulk: Splitter::pair([bulk_out, large_out]),
+                    bulk_bytes,
+                    pings,
+                };
+                Some(Running { id, peer: peer.clone(), key, lanes, closed })
+            }
+            Ok(Verdict::Refused(reason)) => {
+                let error = ConnectionError::Protocol(reason.into());
+                self.report(&peer.address, &error);
+                // If the peer has closed the connection meanwhile, it needs no reason.
+                let _ = sink.send(Out::Close(reason)).await;
+                None
+            }
+            Ok(Verdict::Duplicate) | Err(_) => None,
+        }
+    }
+
+    /// Runs a link until either side ends it.
+    async fn run(
+        &self,
+        running: Running,
+        mut sink: impl Sink<Out, Error = String> + Unpin,
+        stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
+    ) {
+        let Running { id, peer, key, lanes, mut closed } = running;
+        if let Some(key) = &key {
+            self.peer_keys().insert(id, (peer.name.clone(), key.clone()));
+        }
+        let pings = Arc::clone(&lanes.pings);
+        let stream = stream.inspect(move |frame| {
+            if let Ok(Frame::Pong(number)) = frame {
+                pings.answered.fetch_max(*number, Ordering::Relaxed);
+            } else if let Ok(Frame::Binary(_)) = frame {
+                pings.has_received.store(true, Ordering::Relaxed);
+            }
+        });
+        let mut is_unused = false;
+        let error = tokio::select! {
+            error = self.read(id, &peer, stream) => error,
+            error = write(lanes, &mut sink) => error,
+            unused = &mut closed => {
+                is_unused = unused.is_ok();
+                ConnectionError::Lost("this node closed the link".into())
+            }
+            () = self.security.retired(key.as_ref()) => ConnectionError::SecretRetired,
+        };
+        self.peer_keys().remove(&id);
+        if is_unused || closed.try_recv().is_ok() {
+            // If the reason does not arrive, the peer takes the link down and dials again.
+            let _ = timeout(SILENCE_MAX, sink.send(Out::Close(UNUSED))).await;
+        } else if matches!(&error, ConnectionError::Refused(reason) if reason == UNUSED) {
+            self.handle.control(Control::Unused(id));
+        } else {
+            self.handle.control(Control::Disconnected(id));
+            self.report(&peer.name, &error);
+        }
+    }
+
+    /// Passes on received frames until the connection fails. Returns the error.
+    async fn read(
+        &self,
+        connection: ConnectionId,
+        peer: &Hello,
+        mut stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
+    ) -> ConnectionError {
+        let mut joiner = Joiner::default();
+        loop {
+            let frame = match next_binary(&mut stream).await.and_then(|frame| joiner.add(frame)) {
+                Ok(Some(frame)) => frame,
+                Ok(None) => continue,
+                Err(error) => return error,
+            };
+            let envelope: Box<Envelope> = match codec::decode_frame(&frame) {
+                Ok(envelope) => envelope,
+                Err(error) => return unreadable("message", error),
+            };
+            if envelope.from != peer.node {
+                return ConnectionError::Protocol(
+                    "it sent a message under the id of another node".into(),
+                );
+            }
+            let urgent = envelope.message.lane() == Lane::Urgent;
+            let room = match u32::try_from(frame.len()) {
+                // While there is no room, nothing more is read, and the peer's lanes fill up instead.
+                Ok(bytes) if !urgent => Arc::clone(&self.room).acquire_many_owned(bytes).await.ok(),
+                _ => None,
+            };
+            self.handle.arrived(urgent, Arrival::Message { connection, envelope, room }).await;
+        }
+    }
+
+    /// Counts and logs why a connection ended. Stops the node if the peer's reason says that it must not
+    /// serve.
+    fn report(&self, who: &str, error: &ConnectionError) {
+        match error {
+            ConnectionError::Lost(_) | ConnectionError::Myself => {
+                debug!(who, "connection ended: {error}")
+            }
+            ConnectionError::Refused(reason) => {
+                warn!(who, "connection closed: {error}");
+                if let Some(reason) = reason_to_stop(reason) {
+                    self.handle.control(Control::Refuse(reason));
+                }
+            }
+            ConnectionError::SecretRetired => warn!(who, "connection closed: {error}"),
+            ConnectionError::Protocol(_) => {
+                self.counters.protocol_errors.fetch_add(1, Ordering::Relaxed);
+                warn!(who, "connection closed: {error}");
+            }
+        }
+    }
+}
+
+/// A connection that has become a link.
+struct Running {
+    id: ConnectionId,
+    peer: Hello,
+    key: Option<Key>,
+    lanes: Lanes,
+    closed: oneshot::Receiver<()>,
+}
+
+/// The frames waiting to be sent on a link.
+struct Lanes {
+    urgent: mpsc::Receiver<Bytes>,
+    bulk: [Splitter; 2],
+    bulk_bytes: Arc<AtomicU64>,
+    pings: Arc<Pings>,
+}
+
+/// A frame to send.
+enum Out {
+    Binary(Bytes),
+    /// A ping with its number.
+    Ping(u64),
+    Close(&'static str),
+}
+
+/// Sends waiting frames, urgent ones first, and flushes when none are left.
+async fn write(
+    mut lanes: Lanes,
+    mut sink: impl Sink<Out, Error = String> + Unpin,
+) -> ConnectionError {
+    let ping = || Some(Out::Ping(lanes.pings.sent.fetch_add(1, Ordering::Relaxed) + 1));
+    let mut unflushed = false;
+    loop {
+        let next = tokio::select! {
+            biased;
+            frame = lanes.urgent.recv() => frame.map(Out::Binary),
+            () = lanes.pings.wanted.notified() => ping(),
+            frame = next_bulk(&mut lanes.bulk) => frame.map(|(frame, bytes)| {
+                lanes.bulk_bytes.fetch_sub(bytes as u64, Ordering::Relaxed);
+                Out::Binary(frame)
+            }),
+            () = std::future::ready(()), if unflushed => {
+                unflushed = false;
+                match sink.flush().await {
+                    Ok(()) => continue,
+                    Err(error) => return ConnectionError::Lost(error),
+                }
+            }
+            () = sleep(PING_AFTER) => ping(),
+        };
+        let Some(out) = next else {
+            return ConnectionError::Lost("this node closed the link".into());
+        };
+        if let Err(error) = sink.feed(out).await {
+            return ConnectionError::Lost(error);
+        }
+        unflushed = true;
+    }
+}
+
+/// The next frame of the bulk lane. Its two queues take turns at random.
+async fn next_bulk([ordered, large]: &mut [Splitter; 2]) -> Option<(Bytes, usize)> {
+    tokio::select! {
+        frame = ordered.next() => frame,
+        frame = large.next() => frame,
+    }
+}
+
+/// The next binary frame. Pings and pongs only show that the peer is alive.
+async fn next_binary(
+    stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+) -> Result<Bytes, ConnectionError> {
+    loop {
+        let silence =
+            |_| ConnectionError::Lost(format!("nothing was received for {SILENCE_MAX:?}"));
+        match timeout(SILENCE_MAX, stream.next()).await.map_err(silence)? {
+            Some(Ok(Frame::Binary(bytes))) => return Ok(bytes),
+            Some(Ok(Frame::Ping | Frame::Pong(_))) => {}
+            Some(Ok(Frame::Text)) => {
+                return Err(ConnectionError::Protocol(
+                    "it sent a text frame; is it a kv node?".into(),
+                ));
+            }
+            Some(Ok(Frame::Close(reason))) if !reason.is_empty() => {
+                return Err(ConnectionError::Refused(reason));
+            }
+            Some(Ok(Frame::Close(_))) | None => {
+                return Err(ConnectionError::Lost("the peer closed the connection".into()));
+            }
+            Some(Err(error)) => return Err(error),
+        }
+    }
+}
+
+/// Why this node must not serve, if the close reason of a peer says so.
+fn reason_to_stop(reason: &str) -> Option<&'static str> {
+    match reason {
+        COPIED => Some(
+            "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
+        ),
+        OUTDATED => Some(
+            "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
+        ),
+        _ => None,
+    }
+}
+
+/// The number in a pong; 0 if it answers no ping of this node.
+fn pong(payload: &[u8]) -> Frame {
+    Frame::Pong(payload.try_into().map_or(0, u64::from_be_bytes))
+}
+
+/// Tells apart lost connections and violations of the protocol.
+fn error_of(error: &tungstenite::Error) -> ConnectionError {
+    use tungstenite::error::ProtocolError::ResetWithoutClosingHandshake;
+    match error {
+        tungstenite::Error::Protocol(ResetWithoutClosingHandshake) => {
+            ConnectionError::Lost(error.to_string())
+        }
+        tungstenite::Error::Protocol(_)
+        | tungstenite::Error::Capacity(_)
+        | tungstenite::Error::Utf8(_) => ConnectionError::Protocol(error.to_string()),
+        _ => ConnectionError::Lost(error.to_string()),
+    }
+}
+
+fn unreadable(what: &str, error: DecodeError) -> ConnectionError {
+    ConnectionError::Protocol(format!("its {what} cannot be read: {error}"))
+}
+
+impl fmt::Display for ConnectionError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lost(reason) => f.write_str(reason),
+            Self::Refused(reason) => write!(f, "the other node refused it: {reason}"),
+            Self::SecretRetired => {
+                f.write_str("the cluster secret that the peer used is no longer accepted")
+            }
+            Self::Myself => f.write_str("this node dialled itself"),
+            Self::Protocol(reason) => write!(
+                f,
+                "{reason}; nothing was changed (/ws/peer is only for kv nodes of the same release)"
+            ),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The accepting side of links: `/ws/peer` on every address that the node listens on.
+
+use std::future::ready;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::{ConnectInfo, State};
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::{SinkExt, StreamExt};
+use tokio_tungstenite::tungstenite;
+
+use super::{ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
+use crate::api::App;
+use crate::server::connections::Peer;
+use crate::server::secure::{Channel, Key};
+
+/// Accepts a connection from another node.
+pub(crate) async fn accept(
+    State(app): State<Arc<App>>,
+    ConnectInfo(from): ConnectInfo<Peer>,
+    upgrade: WebSocketUpgrade,
+) -> Response {
+    // While the link exists, its connection counts as in use.
+    let link = from.connection.begin(true);
+    let key = match from.connection.channel() {
+        Channel::Link(key) => Some(key.clone()),
+        Channel::Plain | Channel::Client => None,
+    };
+    upgrade
+        .max_message_size(FRAME_BYTES_MAX)
+        .max_frame_size(FRAME_BYTES_MAX)
+        .read_buffer_size(READ_BYTES)
+        .on_upgrade(move |socket| async move {
+            app.transport.serve(from.address, key, socket).await;
+            drop(link);
+        })
+}
+
+impl Transport {
+    async fn serve(&self, from: SocketAddr, key: Option<Key>, socket: WebSocket) {
+        let who = from.to_string();
+        let (sink, stream) = socket.split();
+        let mut stream = stream.map(|message| message.map(frame).map_err(error_of));
+        let mut sink = sink
+            .sink_map_err(|error| error.to_string())
+            .with(|out| ready(Ok::<_, String>(message(out))));
+        match self.greet(&who, &mut sink, &mut stream).await {
+            Err(error) => self.report(&who, &error),
+            Ok((peer, process)) => {
+                if let Some(running) = self.offer((&peer, process), key, true, &mut sink).await {
+                    self.run(running, sink, stream).await;
+                }
+            }
+        }
+    }
+}
+
+fn message(out: Out) -> Message {
+    match out {
+        Out::Binary(bytes) => Message::Binary(bytes),
+        Out::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
+        Out::Close(reason) => {
+            Message::Close(Some(CloseFrame { code: close_code::POLICY, reason: reason.into() }))
+        }
+    }
+}
+
+fn frame(message: Message) -> Frame {
+    match message {
+        Message::Binary(bytes) => Frame::Binary(bytes),
+        Message::Ping(_) => Frame::Ping,
+        Message::Pong(payload) => super::pong(&payload),
+        Message::Text(_) => Frame::Text,
+        Message::Close(frame) => {
+            Frame::Close(frame.map(|frame| frame.reason.to_string()).unwrap_or_default())
+        }
+    }
+}
+
+fn error_of(error: axum::Error) -> ConnectionError {
+    match error.into_inner().downcast::<tungstenite::Error>() {
+        Ok(error) => super::error_of(&error),
+        Err(other) => ConnectionError::Lost(other.to_string()),
+    }
+}

@@ -1,0 +1,33 @@
+//! The tests of real nodes, real files and the `kv` program.
+//!
+//! They are one program, so that they are linked once and run side by side.
+
+mod auth;
+mod backup;
+mod bad_input;
+mod causal;
+mod check_tool;
+mod cluster;
+mod containers;
+mod disks;
+mod dkv;
+mod eventual;
+mod faults;
+mod founding;
+mod headers;
+mod items;
+mod limits;
+mod mgmt;
+mod node_crashes;
+mod parity;
+mod play;
+mod proxy;
+mod replace;
+mod scaling;
+mod security;
+mod settings;
+mod sim_tools;
+mod storage_tools;
+mod store_crashes;
+mod strong;
+mod torture;
