@@ -32,6 +32,7 @@ const RARE: [(Bug, Profile, u64); 6] = [
 
 /// Returns the first seed that finds a violation, and the violation. Searches on all cores.
 fn search(
+    bug: Option<Bug>,
     profile: Option<Profile>,
     budget: u64,
     forgets_incarnations: bool,
@@ -40,6 +41,7 @@ fn search(
         std::env::var("BUDGET").map_or(budget, |text| text.parse().expect("BUDGET is a number"));
     let (next, found) = (Mutex::new(0..budget), Mutex::new(None::<(u64, String)>));
     let work = || {
+        inject(bug);
         // Seeds are taken in order. When one finds a violation, all smaller ones have been started.
         loop {
             let seed = next.lock().unwrap().next();
@@ -91,7 +93,7 @@ fn injected_bugs_are_found() {
         let rare = RARE.iter().find(|(rare, ..)| *rare == bug);
         let (profile, budget) =
             rare.map_or((None, BUDGET), |(_, profile, budget)| (Some(*profile), *budget));
-        match search(profile, budget, false) {
+        match search(Some(bug), profile, budget, false) {
             Some((seed, violation)) => {
                 let first = violation.lines().next().unwrap_or_default();
                 println!("{bug:?}: seed {seed}: {}", first.get(..150).unwrap_or(first));
@@ -103,7 +105,7 @@ fn injected_bugs_are_found() {
         }
     }
     inject(None);
-    let wiped = search(None, BUDGET, true);
+    let wiped = search(None, None, BUDGET, true);
     println!("a wiped disk returns as the same replica: {wiped:?}");
     if let Some((seed, violation)) = &wiped {
         rows += &format!(

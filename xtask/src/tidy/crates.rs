@@ -38,7 +38,8 @@ pub(super) fn check(metadata: &Value) -> Result<Vec<Finding>> {
                 continue;
             }
             let used = dependency["name"].as_str().context("a dependency has no name")?;
-            if !allowed.contains(&used) {
+            // A crate may depend on itself, to turn on a feature for its tests.
+            if used != name && !allowed.contains(&used) {
                 find(format!(
                     "{name} must not depend on {used}; the direction is kv-native and kv-wasm → kv-sim → \
                      kv-core, kv-tests → all"
