@@ -2,6 +2,8 @@
 
 pub(crate) mod auth;
 pub(crate) mod batch;
+#[allow(dead_code, reason = "the handlers do not use all bodies yet")]
+pub(crate) mod bodies;
 pub(crate) mod causal;
 pub(crate) mod docs;
 pub(crate) mod eventual;

@@ -1,0 +1,64 @@
+//! The bodies of health checks and of changes to the members.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A check that the node has passed.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Healthy {
+    /// The name of the node.
+    pub(crate) node: String,
+    /// `ok` from `/health`, and `ready` from `/ready`.
+    pub(crate) status: String,
+}
+
+/// The node to add.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct NewMember {
+    /// `HOST:PORT`.
+    pub(crate) address: String,
+}
+
+/// The node that was added.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct MemberAdded {
+    pub(crate) name: String,
+}
+
+/// The progress of removing a member.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Removal {
+    /// Whether the member can be switched off.
+    pub(crate) done: bool,
+    /// Describes the data that is still being moved, if that is known; absent when the removal is done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub(crate) moving: Option<Option<String>>,
+}
+
+/// What adding or removing a member would copy in the `eventual` keyspace.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Plan {
+    pub(crate) members: Vec<PlannedMember>,
+    /// The number of partitions.
+    pub(crate) partitions: u64,
+    /// Why replicas would share a zone; null if they would not.
+    #[schema(required)]
+    pub(crate) warning: Option<String>,
+}
+
+/// How many partitions a member stores before and after a change.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct PlannedMember {
+    pub(crate) name: String,
+    pub(crate) weight: u64,
+    /// Empty if the member has none.
+    pub(crate) zone: String,
+    pub(crate) partitions_before: u64,
+    pub(crate) partitions_after: u64,
+    /// How many partitions other members must copy to this one.
+    pub(crate) partitions_to_copy: u64,
+    /// An estimate; null if the responding node has not counted its keys yet.
+    #[schema(required)]
+    pub(crate) keys_to_copy: Option<u64>,
+}

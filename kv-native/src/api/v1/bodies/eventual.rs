@@ -1,0 +1,162 @@
+//! The bodies of `/v1/eventual`.
+
+use std::num::NonZeroU64;
+
+use kv_core::model::request::{ReadValue, Record};
+use kv_core::model::version::Dot;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Base64, DeletedKey, EncodedKey};
+
+/// A put or delete that a write quorum has on disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct EventualWritten {
+    /// Identifies the write, as `ACTOR:COUNTER`.
+    pub(crate) dot: String,
+    /// How many values the key now has on the coordinator.
+    pub(crate) siblings: u32,
+}
+
+/// The values that concurrent writes have left under a key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Siblings {
+    /// The newest comes first.
+    pub(crate) siblings: Vec<Sibling>,
+}
+
+/// One of several values of a key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Sibling {
+    /// Identifies the write, as `ACTOR:COUNTER`.
+    pub(crate) dot: String,
+    /// When it was written, in milliseconds since 1970.
+    pub(crate) stamp_ms: u64,
+    /// The remaining lifetime; null if it is unlimited.
+    #[schema(required)]
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) value_base64: Base64,
+}
+
+/// A page of a scan, ordered by partition and then by key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct EventualPage {
+    /// The `cursor` of the next page; null on the last page.
+    #[schema(required)]
+    pub(crate) next: Option<String>,
+    pub(crate) records: Vec<EventualRecord>,
+}
+
+/// A key with its values.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct EventualRecord {
+    pub(crate) key: EncodedKey,
+    /// The remaining lifetime of the value that lives longest; absent if it is unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) ttl_ms: Option<u64>,
+    /// Several, newest first, if concurrent writes left them; absent in a scan without values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) values_base64: Option<Vec<Base64>>,
+}
+
+/// One operation of a batch. Keys are percent-encoded, as in a path.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
+pub(crate) enum EventualOperation {
+    /// Stores either `value`, which is text, or `value_base64`.
+    #[schema(title = "Put")]
+    Put {
+        key: String,
+        value: Option<String>,
+        value_base64: Option<String>,
+        /// The lifetime; unlimited if absent.
+        #[schema(value_type = Option<u64>, minimum = 1)]
+        ttl_ms: Option<NonZeroU64>,
+        /// The `KV-Context` of an earlier response for this key.
+        context: Option<String>,
+    },
+    /// Deletes the key.
+    #[schema(title = "Delete")]
+    Delete {
+        key: String,
+        /// The `KV-Context` of an earlier response for this key.
+        context: Option<String>,
+    },
+}
+
+/// A batch that a write quorum has on disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct EventualBatchWritten {
+    /// Identifies the write, as `ACTOR:COUNTER`.
+    pub(crate) dot: String,
+}
+
+/// How a request was carried out. Nodes are given by name.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct EventualReceipt {
+    pub(crate) coordinator: String,
+    /// The replicas that were sent the request.
+    pub(crate) asked: Vec<String>,
+    /// The replicas that responded before the client got its response.
+    pub(crate) acknowledged: Vec<String>,
+    /// The replicas that have the write on disk; empty for a read.
+    pub(crate) fsynced: Vec<String>,
+    /// The size of the quorum.
+    pub(crate) needed: u32,
+    /// The nodes that stood in for owners.
+    pub(crate) stand_ins: Vec<String>,
+    /// The outdated replicas that were sent the current values.
+    pub(crate) repaired: Vec<String>,
+    /// The writes that were read or made.
+    pub(crate) dots: Vec<String>,
+    pub(crate) ring_epoch: u64,
+    pub(crate) settings_version: u64,
+}
+
+impl EventualRecord {
+    /// A record with its values, or only its key.
+    pub(crate) fn new(Record { key, values }: Record, has_values: bool) -> Self {
+        let longest = values.iter().map(|value| value.ttl).reduce(|a, b| Some(a?.max(b?)));
+        let values = values.into_iter().map(|value| Base64(value.value));
+        Self {
+            key: EncodedKey(key),
+            ttl_ms: longest.flatten().filter(|_| has_values).map(|ttl| ttl.as_millis()),
+            values_base64: has_values.then(|| values.collect()),
+        }
+    }
+}
+
+/// An event of a watch: the current state of a key that has changed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum EventualEvent {
+    Deleted(DeletedKey),
+    Stored(EventualRecord),
+}
+
+impl From<Record> for EventualEvent {
+    fn from(record: Record) -> Self {
+        match record.values.is_empty() {
+            true => Self::Deleted(DeletedKey::new(record.key)),
+            false => Self::Stored(EventualRecord::new(record, true)),
+        }
+    }
+}
+
+impl From<&ReadValue> for Sibling {
+    fn from(value: &ReadValue) -> Self {
+        Self {
+            dot: dot_text(value.dot),
+            stamp_ms: value.stamp.millis(),
+            ttl_ms: value.ttl.map(|ttl| ttl.as_millis()),
+            value_base64: Base64(value.value.clone()),
+        }
+    }
+}
+
+/// A dot as `ACTOR:COUNTER`.
+pub(crate) fn dot_text(dot: Dot) -> String {
+    format!("{}:{}", dot.actor, dot.counter)
+}

@@ -1,0 +1,176 @@
+//! The bodies of `/v1/strong`.
+
+use bytes::Bytes;
+use kv_core::model::request::strong::{KeyChange, Record};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Base64, DeletedKey, EncodedKey};
+
+/// A put that a majority of the shard has on disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongWritten {
+    /// The revision of the new value.
+    pub(crate) revision: u64,
+    /// The revision of the previous value; null if there was none.
+    #[schema(required)]
+    pub(crate) replaced: Option<u64>,
+}
+
+/// A delete that a majority of the shard has on disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongDeleted {
+    /// Whether the key had a value.
+    pub(crate) existed: bool,
+    /// The revision of the delete.
+    pub(crate) revision: u64,
+}
+
+/// A page of a scan, ordered by shard and then by key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongPage {
+    /// The `cursor` of the next page; null on the last page.
+    #[schema(required)]
+    pub(crate) next: Option<String>,
+    pub(crate) records: Vec<StrongRecord>,
+}
+
+/// A key with its value.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongRecord {
+    pub(crate) key: EncodedKey,
+    /// The revision of the write that stored the value.
+    pub(crate) revision: u64,
+    /// The remaining lifetime; absent if it is unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) value_base64: Base64,
+}
+
+/// One operation of a batch. Keys are percent-encoded, as in a path.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
+pub(crate) enum StrongOperation {
+    /// Stores either `value`, which is text, or `value_base64`.
+    #[schema(title = "Put")]
+    Put {
+        key: String,
+        value: Option<String>,
+        value_base64: Option<String>,
+        /// The lifetime; unlimited if absent.
+        ttl_ms: Option<u64>,
+        #[serde(rename = "if")]
+        expected: Option<Expected>,
+    },
+    /// Deletes the key.
+    #[schema(title = "Delete")]
+    Delete {
+        key: String,
+        #[serde(rename = "if")]
+        expected: Option<Expected>,
+    },
+    /// Only adds a condition to the batch.
+    #[schema(title = "Check")]
+    Check {
+        key: String,
+        #[serde(rename = "if")]
+        expected: Expected,
+    },
+}
+
+/// The condition of an operation: the revision that its key must have, or whether it must exist.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged, expecting = "if must be \"absent\", \"present\" or a revision")]
+pub(crate) enum Expected {
+    Revision(u64),
+    State(KeyState),
+}
+
+/// Whether a key has a value.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum KeyState {
+    Absent,
+    Present,
+}
+
+/// A batch that a majority of the shard has on disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongBatchWritten {
+    /// For each operation, the previous revision of its key, or null.
+    pub(crate) replaced: Vec<Option<u64>>,
+    /// The revision of all its writes.
+    pub(crate) revision: u64,
+}
+
+/// A new session.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct SessionOpened {
+    /// The session may end if it is not used for this long.
+    pub(crate) idle_ms: u64,
+    /// The value for `KV-Session`.
+    pub(crate) session: String,
+    /// How many writes may be outstanding.
+    pub(crate) window: u64,
+}
+
+/// An event of a watch: all changes of one revision.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongEvent {
+    pub(crate) changes: Vec<StrongChange>,
+    pub(crate) revision: u64,
+    pub(crate) shard: u32,
+}
+
+/// The new state of a key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub(crate) enum StrongChange {
+    Stored(StrongRecord),
+    Deleted(DeletedKey),
+}
+
+/// How a request was carried out.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StrongReceipt {
+    /// For a read: `linearizable` or `stale`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) read: Option<String>,
+    /// For a read: the last revision that the replica had applied.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) log_upto: Option<u64>,
+    /// For a write: `majority`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) fsynced: Option<String>,
+    /// The revision that was read or written; null if a read found no value.
+    #[schema(required)]
+    pub(crate) revision: Option<u64>,
+    pub(crate) shard: u32,
+    /// The names of the nodes that store the shard.
+    pub(crate) replicas: Vec<String>,
+    pub(crate) ring_epoch: u64,
+}
+
+impl From<(Bytes, Record)> for StrongRecord {
+    fn from((key, record): (Bytes, Record)) -> Self {
+        Self {
+            key: EncodedKey(key),
+            revision: record.revision.0,
+            ttl_ms: record.ttl.map(|ttl| ttl.as_millis()),
+            value_base64: Base64(record.value),
+        }
+    }
+}
+
+impl From<KeyChange> for StrongChange {
+    fn from(change: KeyChange) -> Self {
+        match change.record {
+            Some(record) => Self::Stored((change.key, record).into()),
+            None => Self::Deleted(DeletedKey::new(change.key)),
+        }
+    }
+}
