@@ -31,8 +31,9 @@ use crate::model::error::RequestError;
 use crate::model::id::{
     Epoch, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
 };
+use crate::model::message::Hello;
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
-use crate::model::message::{ClusterCommand, Hello, Message};
 use crate::model::request::Reply;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::ring::sharding::ContextKey;
@@ -246,7 +247,7 @@ impl Cluster {
         if leader == self.me.node {
             self.proposals.push((epoch, command));
         } else {
-            out.send(leader, None, self.layout_at, Message::Propose { epoch, command });
+            out.send(leader, None, self.layout_at, ClusterMessage::Propose { epoch, command });
         }
         Ok(())
     }
@@ -445,7 +446,7 @@ impl Cluster {
             for (&node, member) in others.filter(|(node, _)| **node != self.me.node) {
                 let linked = self.linked.get(&node);
                 if linked.is_some_and(|hello| hello.incarnation == member.incarnation) {
-                    out.send(node, None, at, Message::Adopt(Box::new(layout.clone())));
+                    out.send(node, None, at, ClusterMessage::Adopt(Box::new(layout.clone())));
                 }
             }
         }

@@ -51,8 +51,9 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::{Message, Token};
-use crate::model::request::{Reply, Request};
+use crate::model::message::Token;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now, Stamp};
@@ -178,9 +179,17 @@ impl Eventual {
         self.operations.len()
     }
 
-    /// Starts a client's read, write or watch.
-    pub fn on_request<D: Disk>(&mut self, env: &mut Env<'_, D>, id: RequestId, request: Request) {
-        self.start(env, Origin::Client(id), request);
+    /// Starts a client's read, write, scan or watch.
+    pub fn on_request<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        id: RequestId,
+        request: EventualRequest,
+    ) {
+        match request {
+            EventualRequest::Scan(request) => self.scan(env, id, request),
+            request => self.start(env, Origin::Client(id), request),
+        }
     }
 
     /// Forgets a client that no longer waits. A write that has begun continues.
@@ -194,41 +203,43 @@ impl Eventual {
         self.feed.cancel(id);
     }
 
-    /// Handles a message from a member. Returns it if it is for another machine.
+    /// Handles a message from a member.
     pub fn on_message<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        message: Message,
-    ) -> Option<Message> {
+        message: EventualMessage,
+    ) {
         match message {
-            Message::Store { token, epoch, key, object } => {
+            EventualMessage::Store { token, epoch, key, object } => {
                 self.on_store(env, from, token, epoch, &[(key, object)]);
             }
-            Message::StoreBatch { token, epoch, objects } => {
+            EventualMessage::StoreBatch { token, epoch, objects } => {
                 self.on_store(env, from, token, epoch, &objects);
             }
-            Message::Stored { token, refused } => self.on_stored(env, from, token, refused),
-            Message::Fetch { token, epoch, key } => self.on_fetch(env, from, token, epoch, &key),
-            Message::Fetched { token, object, seen } => {
+            EventualMessage::Stored { token, refused } => self.on_stored(env, from, token, refused),
+            EventualMessage::Fetch { token, epoch, key } => {
+                self.on_fetch(env, from, token, epoch, &key)
+            }
+            EventualMessage::Fetched { token, object, seen } => {
                 self.on_fetched(env, from, token, object, seen);
             }
-            Message::Forward { token, request, timeout, .. } => {
+            EventualMessage::Forward { token, request, timeout, .. } => {
                 self.on_forward(env, from, token, *request, timeout);
             }
-            Message::Forwarded { token, result } => {
+            EventualMessage::Forwarded { token, result } => {
                 self.on_forwarded(env, token, result.map(|reply| *reply));
             }
-            Message::HandOff { token, epoch, objects } => {
+            EventualMessage::HandOff { token, epoch, objects } => {
                 self.on_hand_off(env, from, token, epoch, &objects);
             }
-            Message::HandOffClock { epoch, versions } => self.on_clock(env, from, epoch, versions),
-            Message::HandedOff { token } => self.on_handed_off(env, from, token),
-            Message::AntiEntropy(message) => self.on_anti_entropy(env, from, message),
-            Message::Scanning(message) => self.on_scanning(env, from, message),
-            other => return Some(other),
+            EventualMessage::HandOffClock { epoch, versions } => {
+                self.on_clock(env, from, epoch, versions)
+            }
+            EventualMessage::HandedOff { token } => self.on_handed_off(env, from, token),
+            EventualMessage::AntiEntropy(message) => self.on_anti_entropy(env, from, message),
+            EventualMessage::Scanning(message) => self.on_scanning(env, from, message),
         }
-        None
     }
 
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
@@ -361,7 +372,7 @@ impl Eventual {
         env: &mut Env<'_, D>,
         from: NodeId,
         token: Token,
-        request: Request,
+        request: EventualRequest,
         timeout: Micros,
     ) {
         let folder = env.layout.members.get(&from).map(|member| member.incarnation);
@@ -375,7 +386,7 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         token: Token,
-        result: Result<Reply, RequestError>,
+        result: Result<EventualReply, RequestError>,
     ) {
         let Some(operation) = self.operations.get(&token) else {
             return self.feed.pass_on(env, token, result);
@@ -386,8 +397,8 @@ impl Eventual {
     }
 
     /// Starts an operation, or forwards it if it is a write that another node must coordinate.
-    fn start<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, request: Request) {
-        if let Request::Watch(request) = request {
+    fn start<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, request: EventualRequest) {
+        if let EventualRequest::Watch(request) = request {
             return self.watch(env, origin, request);
         }
         let operation = match Operation::new(env, self.me, origin, &request) {
@@ -447,7 +458,7 @@ impl Eventual {
         owners.iter().find(is_available).copied()
     }
 
-    fn forward<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, request: Request) {
+    fn forward<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, request: EventualRequest) {
         let Some(operation) = self.operations.get(&token) else { return };
         if let Origin::Peer { .. } = operation.origin {
             let message = "the node that received the request does not own the key; nothing was \
@@ -469,7 +480,8 @@ impl Eventual {
         let timeout = operation.deadline - env.now.mono;
         let partition = operation.partition;
         let epoch = env.layout.epoch;
-        let message = Message::Forward { token, epoch, request: Box::new(request), timeout };
+        let message =
+            EventualMessage::Forward { token, epoch, request: Box::new(request), timeout };
         env.out.send(to, Some(partition), LogPosition::START, message);
     }
 
@@ -505,7 +517,7 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         token: Token,
-        result: Result<Reply, RequestError>,
+        result: Result<EventualReply, RequestError>,
     ) {
         let Some(operation) = self.operations.get_mut(&token) else { return };
         let for_batch = match operation.origin {

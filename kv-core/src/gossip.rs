@@ -24,7 +24,7 @@ use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId};
-use crate::model::message::{Heartbeat, Message};
+use crate::model::message::gossip::{GossipMessage, Heartbeat};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{Micros, Mono, Now};
@@ -230,11 +230,11 @@ impl Gossip {
         out.send(node, None, self.document_at, self.heartbeats(epoch, settings));
     }
 
-    fn heartbeats(&self, epoch: Epoch, settings: &Settings) -> Message {
+    fn heartbeats(&self, epoch: Epoch, settings: &Settings) -> GossipMessage {
         let mut beats = Vec::with_capacity(1 + self.peers.len());
         beats.push(self.me);
         beats.extend(self.peers.values().map(|peer| peer.latest).filter(|beat| beat.version > 0));
-        Message::Heartbeats {
+        GossipMessage::Heartbeats {
             beats,
             epoch,
             interval: settings.span(Setting::GossipIntervalMs),
@@ -344,7 +344,7 @@ impl Gossip {
     /// Sends the settings to one node. If `answer` is set, it replies with its own where they differ.
     pub fn send_settings(&self, node: NodeId, answer: bool, out: &mut Outbox) {
         let document = self.document.clone();
-        out.send(node, None, self.document_at, Message::SettingsAre { document, answer });
+        out.send(node, None, self.document_at, GossipMessage::SettingsAre { document, answer });
     }
 
     /// Does not count the time in which this node was stalled as silence of the others.

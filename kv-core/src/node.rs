@@ -40,9 +40,13 @@ use crate::io::{Boot, Input, Output};
 use crate::model::error::RequestError;
 use crate::model::event::{Cause, DropReason, EventKind};
 use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
-use crate::model::message::{ClusterCommand, Hello, Message};
+use crate::model::message::{Hello, Message};
 use crate::model::request::Request;
+use crate::model::request::eventual::EventualRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
@@ -542,27 +546,12 @@ impl Node {
             return;
         }
         match request {
-            Request::Get { .. }
-            | Request::Put { .. }
-            | Request::Delete { .. }
-            | Request::Batch { .. }
-            | Request::Watch(_) => {
+            Request::Eventual(request) => {
                 self.with_eventual(now, disk, |eventual, env| {
                     eventual.on_request(env, id, request);
                 });
             }
-            Request::Scan(request) => {
-                self.with_eventual(now, disk, |eventual, env| eventual.scan(env, id, request));
-            }
-            Request::Set { changes } => self.set(now, id, &changes, disk),
-            Request::AddPeer { peer } => {
-                self.update_holds_keys(&*disk);
-                self.request_change(now, id, crate::cluster::PendingChange::Merge(peer));
-            }
-            Request::RemoveMember { node, force } => self.remove_member(now, id, node, force),
-            Request::ChangeAuth(change) => {
-                self.request_change(now, id, crate::cluster::PendingChange::Auth(change))
-            }
+            Request::Admin(request) => self.on_admin_request(now, id, request, disk),
             Request::Causal { request, timeout } => {
                 self.with_causal(now, disk, |causal, env| {
                     causal.on_request(env, id, request, timeout);
@@ -582,21 +571,23 @@ fn concerns_groups(input: &Input) -> bool {
     match input {
         Input::Message(envelope) => !matches!(
             envelope.message,
-            Message::Store { .. }
-                | Message::Stored { .. }
-                | Message::Fetch { .. }
-                | Message::Fetched { .. }
-                | Message::Forward { .. }
-                | Message::Forwarded { .. }
-                | Message::Heartbeats { .. }
+            Message::Eventual(
+                EventualMessage::Store { .. }
+                    | EventualMessage::Stored { .. }
+                    | EventualMessage::Fetch { .. }
+                    | EventualMessage::Fetched { .. }
+                    | EventualMessage::Forward { .. }
+                    | EventualMessage::Forwarded { .. }
+            ) | Message::Gossip(GossipMessage::Heartbeats { .. })
                 | Message::Causal(_)
         ),
         Input::Request { request, .. } => !matches!(
             **request,
-            Request::Get { .. }
-                | Request::Put { .. }
-                | Request::Delete { .. }
-                | Request::Causal { .. }
+            Request::Eventual(
+                EventualRequest::Get { .. }
+                    | EventualRequest::Put { .. }
+                    | EventualRequest::Delete { .. }
+            ) | Request::Causal { .. }
         ),
         Input::Synced { .. } => false,
         _ => true,

@@ -96,8 +96,9 @@ impl Outbox {
         to: NodeId,
         about: Option<PartitionId>,
         after: LogPosition,
-        message: Message,
+        message: impl Into<Message>,
     ) {
+        let message = message.into();
         let lane = message.lane();
         let output = self.wrap(to, message);
         let after = after.max(self.floor);
@@ -106,8 +107,8 @@ impl Outbox {
 
     /// Sends a message once the log is durable up to `after`, whatever was sent before it. For machines
     /// that tolerate messages out of order.
-    pub fn send_unordered(&mut self, to: NodeId, after: LogPosition, message: Message) {
-        let output = self.wrap(to, message);
+    pub fn send_unordered(&mut self, to: NodeId, after: LogPosition, message: impl Into<Message>) {
+        let output = self.wrap(to, message.into());
         let after = after.max(self.floor);
         self.hold(after, output);
     }
@@ -242,6 +243,7 @@ impl Outbox {
 mod tests {
     use super::*;
     use crate::model::id::FileId;
+    use crate::model::message::eventual::EventualMessage;
 
     fn at(offset: u64) -> LogPosition {
         LogPosition { segment: FileId(1), offset }
@@ -275,7 +277,7 @@ mod tests {
         let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
         outbox.release(at(5));
         for (to, token, after) in [(2, 1, at(10)), (2, 2, LogPosition::START), (3, 3, at(5))] {
-            let message = Message::HandedOff { token };
+            let message = Message::Eventual(EventualMessage::HandedOff { token });
             outbox.send(NodeId(to), None, after, message);
         }
         assert_eq!(poll_tokens(&mut outbox), [3]);
@@ -289,7 +291,7 @@ mod tests {
             _ => None,
         });
         let token = |message| match message {
-            Message::HandedOff { token } => Some(token),
+            Message::Eventual(EventualMessage::HandedOff { token }) => Some(token),
             _ => None,
         };
         sent.filter_map(token).collect()

@@ -9,6 +9,7 @@ use kv_core::io::{Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::storage::disk::DiskError;
 use shell::{Shell, get, page_of, put, scan, value_of};
 
@@ -18,7 +19,7 @@ fn a_write_is_acknowledged_only_after_its_sync() {
     let put = shell.request(put("k", "v"));
     assert!(shell.replies(put).is_empty(), "the write is not durable yet");
     shell.sync(Ok(()));
-    assert!(matches!(shell.replies(put)[..], [Ok(Reply::Written { .. })]));
+    assert!(matches!(shell.replies(put)[..], [Ok(Reply::Eventual(EventualReply::Written { .. }))]));
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn a_deleted_key_is_neither_read_nor_listed() {
     shell.settle();
     let read = shell.request(get("k"));
     assert!(
-        matches!(&shell.replies(read)[..], [Ok(Reply::Read { values, .. })] if values.is_empty())
+        matches!(&shell.replies(read)[..], [Ok(Reply::Eventual(EventualReply::Read { values, .. }))] if values.is_empty())
     );
     let scan = shell.request(scan("", None, 9));
     shell.advance(0);

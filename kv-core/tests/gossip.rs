@@ -5,7 +5,9 @@ use kv_core::gossip::Gossip;
 use kv_core::io::Output;
 use kv_core::model::event::{Cause, EventKind};
 use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
-use kv_core::model::message::{ClusterCommand, Message};
+use kv_core::model::message::Message;
+use kv_core::model::message::cluster::ClusterCommand;
+use kv_core::model::message::gossip::GossipMessage;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
@@ -70,7 +72,10 @@ impl TestNode {
     }
 
     fn hear(&mut self, now: Now, from: NodeId, message: &Message) -> Vec<EventKind> {
-        let Message::Heartbeats { beats, interval, allowed, settings, .. } = message else {
+        let Message::Gossip(GossipMessage::Heartbeats {
+            beats, interval, allowed, settings, ..
+        }) = message
+        else {
             return Vec::new();
         };
         let digest =
@@ -168,14 +173,19 @@ fn a_heartbeat_with_different_settings_is_answered_with_the_settings() {
         .map(|step| n2.tick(at(step * 10)))
         .find(|(m, _)| !m.is_empty())
         .expect("n2 sends heartbeats");
-    let Message::Heartbeats { beats, interval, allowed, settings, .. } = &messages[0] else {
+    let Message::Gossip(GossipMessage::Heartbeats { beats, interval, allowed, settings, .. }) =
+        &messages[0]
+    else {
         panic!("expected a heartbeat first");
     };
     let digest =
         kv_core::gossip::Digest { interval: *interval, allowed: *allowed, settings: *settings };
     n1.gossip.on_heartbeats(at(1_000), n2.id, beats, digest, &mut n1.out);
     let (answers, _) = n1.drain();
-    assert!(matches!(answers[..], [Message::SettingsAre { answer: true, .. }]));
+    assert!(matches!(
+        answers[..],
+        [Message::Gossip(GossipMessage::SettingsAre { answer: true, .. })]
+    ));
     assert!(n1.gossip.on_settings(n2.id, &document, false, &mut n1.out));
     assert_eq!(n1.gossip.document(), &document);
 }

@@ -4,8 +4,10 @@
 
 use kv_core::model::event::{self, Cause};
 use kv_core::model::id::NodeId;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::request::{Receipt, Reply};
 use kv_core::text;
 use kv_sim::why::{self, Finding};
 use kv_sim::{CausalOperation, ClientOperation, OperationRecord, TimedAction, TraceEntry, World};
@@ -291,7 +293,7 @@ pub(crate) fn is_done(reply: &Reply) -> bool {
 /// Describes the reply to an operation.
 fn reply_text(operation: &ClientOperation, reply: &Reply) -> String {
     match reply {
-        Reply::Causal(reply) => match (operation, reply.value()) {
+        Reply::Causal(CausalReply::Key(reply)) => match (operation, reply.value()) {
             (ClientOperation::Causal(CausalOperation::Get { .. }), Some(value)) => {
                 text::of_bytes(value)
             }
@@ -300,7 +302,7 @@ fn reply_text(operation: &ClientOperation, reply: &Reply) -> String {
             }
             _ => "written".into(),
         },
-        Reply::Read { values, .. } => match values.as_slice() {
+        Reply::Eventual(EventualReply::Read { values, .. }) => match values.as_slice() {
             [] => "there is no such key".into(),
             [one] => text::of_bytes(&one.value),
             several => {
@@ -309,12 +311,14 @@ fn reply_text(operation: &ClientOperation, reply: &Reply) -> String {
                 format!("{} concurrent values: {}", several.len(), texts.join(" | "))
             }
         },
-        Reply::Written { siblings: 0 | 1, .. } => "written".into(),
-        Reply::Written { siblings, .. } => {
+        Reply::Eventual(EventualReply::Written { siblings: 0 | 1, .. }) => "written".into(),
+        Reply::Eventual(EventualReply::Written { siblings, .. }) => {
             format!("written; the key now has {siblings} concurrent values")
         }
-        Reply::Changed(changed) => format!("{} changed keys", changed.keys.len()),
-        Reply::Page { records, .. } => format!("{} keys", records.len()),
+        Reply::Eventual(EventualReply::Changed(changed)) => {
+            format!("{} changed keys", changed.keys.len())
+        }
+        Reply::Eventual(EventualReply::Page { records, .. }) => format!("{} keys", records.len()),
         Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
             text::of_bytes(&record.value)
         }
@@ -328,20 +332,27 @@ fn reply_text(operation: &ClientOperation, reply: &Reply) -> String {
         Reply::Strong(StrongReply::Unmet { found: None, .. }) => {
             "nothing changed, because there is no such key".into()
         }
-        Reply::CausalPage(_) | Reply::Strong(_) | Reply::Done | Reply::InProgress => "done".into(),
+        Reply::Causal(CausalReply::Page(_))
+        | Reply::Strong(_)
+        | Reply::Done
+        | Reply::InProgress => "done".into(),
     }
 }
 
 fn receipt(reply: &Reply, names: &Names) -> String {
     match reply {
-        Reply::Read { receipt, .. } => receipt_text(receipt, "answered by", names),
-        Reply::Written { receipt, .. } => receipt_text(receipt, "on the disks of", names),
-        Reply::Causal(reply) => {
+        Reply::Eventual(EventualReply::Read { receipt, .. }) => {
+            receipt_text(receipt, "answered by", names)
+        }
+        Reply::Eventual(EventualReply::Written { receipt, .. }) => {
+            receipt_text(receipt, "on the disks of", names)
+        }
+        Reply::Causal(CausalReply::Key(reply)) => {
             format!("answered by {} in shard {}", names.name(reply.replica), reply.shard)
         }
-        Reply::CausalPage(_)
-        | Reply::Page { .. }
-        | Reply::Changed(_)
+        Reply::Causal(CausalReply::Page(_))
+        | Reply::Eventual(EventualReply::Page { .. })
+        | Reply::Eventual(EventualReply::Changed(_))
         | Reply::Strong(_)
         | Reply::Done
         | Reply::InProgress => String::new(),

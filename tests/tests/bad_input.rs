@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kv_core::codec::encode_frame;
 use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
+use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::ring::Placement;
 use kv_tests::cluster::Cluster;
@@ -257,7 +258,7 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
         from: NodeId::of_name("n2"),
         incarnation: Incarnation(1),
         to: NodeId::of_name("n1"),
-        message: Message::HandedOff { token: 1 },
+        message: Message::Eventual(EventualMessage::HandedOff { token: 1 }),
     };
     let mut other_version = encode_frame(&hello("outsider"));
     other_version[0] = 99;

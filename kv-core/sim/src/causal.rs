@@ -11,7 +11,7 @@ use kv_core::collections::Set;
 use kv_core::model::causality::{CausalContext, CausalDot, Seen, Version};
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
-use kv_core::model::request::causal::{Access, CausalReply, CausalRequest};
+use kv_core::model::request::causal::{Access, CausalReply, CausalRequest, KeyReply};
 use kv_core::model::time::Mono;
 use kv_core::node::Node;
 
@@ -74,7 +74,7 @@ pub(crate) struct CausalClient {
 }
 
 impl CausalClient {
-    pub(crate) fn learn(&mut self, record: &OperationRecord, reply: &CausalReply) {
+    pub(crate) fn learn(&mut self, record: &OperationRecord, reply: &KeyReply) {
         // Like a real client, it keeps only the latest context, unless its operations have overlapped.
         match self.sent_with.take() == Some(record.number) {
             true => self.context.clone_from(&reply.context),
@@ -104,7 +104,9 @@ impl OperationRecord {
     /// The causal write that the operation has read or made, and the replica that answered.
     #[must_use]
     pub fn causal_version(&self) -> Option<(&Version, NodeId)> {
-        let Some((_, Ok(Reply::Causal(reply)))) = &self.outcome else { return None };
+        let Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) = &self.outcome else {
+            return None;
+        };
         Some((reply.version.as_ref()?, reply.replica))
     }
 }

@@ -16,10 +16,12 @@ use kv_core::collections::Map;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{RequestId, ShardId};
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::strong::{
     self, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
 };
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
 use kv_core::model::version::Context;
 
@@ -169,13 +171,16 @@ impl Clients {
     /// Records the outcome of an operation.
     pub(crate) fn end(&mut self, now: Mono, number: u64, outcome: Outcome) {
         let Some(record) = self.records.get_mut(number) else { return };
-        if let (Ok(Reply::Written { context, .. }), Some(client)) = (&outcome, record.client)
+        if let (Ok(Reply::Eventual(EventualReply::Written { context, .. })), Some(client)) =
+            (&outcome, record.client)
             && !client.is_multiple_of(2)
         {
             let key = record.operation.key().clone();
             self.contexts.insert(client, (key, context.clone()));
         }
-        if let (Ok(Reply::Causal(reply)), Some(client)) = (&outcome, record.client) {
+        if let (Ok(Reply::Causal(CausalReply::Key(reply))), Some(client)) =
+            (&outcome, record.client)
+        {
             self.causal.entry(client).or_default().learn(record, reply);
         }
         record.outcome = Some((now, outcome));
@@ -201,9 +206,13 @@ pub(crate) fn request(
         QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() };
     let basis = context.map_or(Basis::ReadFirst, Basis::Context);
     match operation.clone() {
-        ClientOperation::Get { key } => Request::Get { key, options },
-        ClientOperation::Put { key, value } => Request::Put { key, value, basis, options },
-        ClientOperation::Delete { key } => Request::Delete { key, basis, options },
+        ClientOperation::Get { key } => Request::Eventual(EventualRequest::Get { key, options }),
+        ClientOperation::Put { key, value } => {
+            Request::Eventual(EventualRequest::Put { key, value, basis, options })
+        }
+        ClientOperation::Delete { key } => {
+            Request::Eventual(EventualRequest::Delete { key, basis, options })
+        }
         ClientOperation::Strong(operation) => strong_request(operation, session),
         ClientOperation::Causal(operation) => {
             let request = operation.request(seen.cloned().unwrap_or_default());

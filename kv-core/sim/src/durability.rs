@@ -30,9 +30,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::id::GroupId;
-use kv_core::model::message::anti_entropy::AntiEntropy;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::message::{Envelope, Message, Token};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Dot, Object};
 use kv_core::raft::GroupView;
@@ -91,51 +92,8 @@ impl DurabilityChecker {
 
     /// Checks a message from one node to another.
     pub(crate) fn sent(&mut self, to: u16, envelope: &Envelope, from: Sender<'_>) {
-        let (as_request, as_answer) = ((to, from.node), (from.node, to));
         match &envelope.message {
-            Message::Fetch { token, key, .. } => {
-                self.remember(as_request, *token, || OpenRequest::Fetch(key.clone()));
-            }
-            Message::Fetched { token, object: Ok(Some(object)), .. } => {
-                if let Some(OpenRequest::Fetch(key)) = self.take_request(as_answer, *token) {
-                    self.check_versions(from, "returns", &key, dots(object));
-                }
-            }
-            Message::Store { token, key, object, .. } => {
-                self.remember(as_request, *token, || {
-                    OpenRequest::Store([(key.clone(), object.clone())].into())
-                });
-                let own = |dot: &Dot| dot.actor == envelope.incarnation && from.owns(key);
-                self.check_versions(from, "sends", key, dots(object).filter(own));
-            }
-            Message::HandOff { token, objects, .. } => {
-                self.remember(as_request, *token, || OpenRequest::Store(objects.clone()));
-                for (key, object) in objects {
-                    self.check_versions(from, "hands off", key, dots(object));
-                }
-            }
-            Message::AntiEntropy(AntiEntropy::Versions(versions)) => {
-                for (key, object) in versions.objects.iter().filter(|(key, _)| from.owns(key)) {
-                    self.check_versions(from, "compares", key, dots(object));
-                }
-            }
-            Message::Stored { token, refused: None } | Message::HandedOff { token } => {
-                if let Some(OpenRequest::Store(objects)) = self.take_request(as_answer, *token) {
-                    for (key, object) in &objects {
-                        self.check_versions(from, "confirms", key, dots(object));
-                    }
-                }
-            }
-            Message::Forward { token, request, .. } => {
-                if let Request::Put { key, .. } | Request::Delete { key, .. } = &**request {
-                    self.remember(as_request, *token, || OpenRequest::Write(key.clone()));
-                }
-            }
-            Message::Forwarded { token, result: Ok(reply) } => {
-                if let Some(OpenRequest::Write(key)) = self.take_request(as_answer, *token) {
-                    self.replied(&key, reply, from);
-                }
-            }
+            Message::Eventual(message) => self.sent_eventual(to, envelope, message, from),
             Message::Raft(messages) => {
                 let image = image(&mut self.images, from);
                 let claim =
@@ -148,9 +106,68 @@ impl DurabilityChecker {
         }
     }
 
+    fn sent_eventual(
+        &mut self,
+        to: u16,
+        envelope: &Envelope,
+        message: &EventualMessage,
+        from: Sender<'_>,
+    ) {
+        let (as_request, as_answer) = ((to, from.node), (from.node, to));
+        match message {
+            EventualMessage::Fetch { token, key, .. } => {
+                self.remember(as_request, *token, || OpenRequest::Fetch(key.clone()));
+            }
+            EventualMessage::Fetched { token, object: Ok(Some(object)), .. } => {
+                if let Some(OpenRequest::Fetch(key)) = self.take_request(as_answer, *token) {
+                    self.check_versions(from, "returns", &key, dots(object));
+                }
+            }
+            EventualMessage::Store { token, key, object, .. } => {
+                self.remember(as_request, *token, || {
+                    OpenRequest::Store([(key.clone(), object.clone())].into())
+                });
+                let own = |dot: &Dot| dot.actor == envelope.incarnation && from.owns(key);
+                self.check_versions(from, "sends", key, dots(object).filter(own));
+            }
+            EventualMessage::HandOff { token, objects, .. } => {
+                self.remember(as_request, *token, || OpenRequest::Store(objects.clone()));
+                for (key, object) in objects {
+                    self.check_versions(from, "hands off", key, dots(object));
+                }
+            }
+            EventualMessage::AntiEntropy(AntiEntropy::Versions(versions)) => {
+                for (key, object) in versions.objects.iter().filter(|(key, _)| from.owns(key)) {
+                    self.check_versions(from, "compares", key, dots(object));
+                }
+            }
+            EventualMessage::Stored { token, refused: None }
+            | EventualMessage::HandedOff { token } => {
+                if let Some(OpenRequest::Store(objects)) = self.take_request(as_answer, *token) {
+                    for (key, object) in &objects {
+                        self.check_versions(from, "confirms", key, dots(object));
+                    }
+                }
+            }
+            EventualMessage::Forward { token, request, .. } => {
+                if let EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } =
+                    &**request
+                {
+                    self.remember(as_request, *token, || OpenRequest::Write(key.clone()));
+                }
+            }
+            EventualMessage::Forwarded { token, result: Ok(reply) } => {
+                if let Some(OpenRequest::Write(key)) = self.take_request(as_answer, *token) {
+                    self.replied(&key, reply, from);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Checks the reply that a node gives to a client or to another node, for an operation on this key.
-    pub(crate) fn replied(&mut self, key: &Bytes, reply: &Reply, from: Sender<'_>) {
-        if let Reply::Written { dot, .. } = reply
+    pub(crate) fn replied(&mut self, key: &Bytes, reply: &EventualReply, from: Sender<'_>) {
+        if let EventualReply::Written { dot, .. } = reply
             && from.coordinated(*dot)
         {
             self.check_versions(from, "acknowledges", key, [*dot].into_iter());

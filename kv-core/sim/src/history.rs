@@ -11,7 +11,8 @@ use kv_core::hash;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, Incarnation};
 use kv_core::model::request::Reply;
-use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::causal::{CausalReply, KeyReply};
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
@@ -175,7 +176,9 @@ impl From<&OperationRecord> for Operation {
         let end = record.outcome.as_ref().map(|(at, outcome)| {
             let outcome = match outcome {
                 Ok(Reply::Strong(StrongReply::Unmet { .. })) => Outcome::Failed,
-                Ok(Reply::Causal(reply)) => Outcome::Done(causal_answer(reply, kind == Kind::Read)),
+                Ok(Reply::Causal(CausalReply::Key(reply))) => {
+                    Outcome::Done(causal_answer(reply, kind == Kind::Read))
+                }
                 Ok(reply) => Outcome::Done(answer(reply, !record.by_context)),
                 Err(RequestError::Unknown(_)) => Outcome::Unknown,
                 Err(RequestError::Invalid(_)) => Outcome::Refused,
@@ -195,7 +198,7 @@ impl From<&OperationRecord> for Operation {
 }
 
 /// The checker needs the dot only to tell deletes apart.
-fn causal_answer(reply: &CausalReply, is_read: bool) -> Answer {
+fn causal_answer(reply: &KeyReply, is_read: bool) -> Answer {
     let dots = reply.version.iter().map(|version| Dot {
         actor: Incarnation(hash::of_value(&version.dot.actor)),
         counter: version.dot.counter,
@@ -207,7 +210,7 @@ fn causal_answer(reply: &CausalReply, is_read: bool) -> Answer {
 
 fn answer(reply: &Reply, is_latest: bool) -> Answer {
     match reply {
-        Reply::Read { values, context, receipt } => Answer {
+        Reply::Eventual(EventualReply::Read { values, context, receipt }) => Answer {
             values: values.iter().map(|value| value.value.clone()).collect(),
             versions: Some(Versions {
                 dots: values.iter().map(|value| value.dot).collect(),
@@ -216,7 +219,7 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
                 is_latest,
             }),
         },
-        Reply::Written { dot, context, receipt, .. } => {
+        Reply::Eventual(EventualReply::Written { dot, context, receipt, .. }) => {
             let dots = Vec::from([*dot]);
             let (context, epoch) = (context.clone(), receipt.epoch);
             let versions = Versions { dots, context, epoch, is_latest };
@@ -225,10 +228,8 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
             Answer { values: Vec::from([record.value.clone()]), versions: None }
         }
-        Reply::Page { .. }
-        | Reply::Changed(_)
+        Reply::Eventual(_)
         | Reply::Causal(_)
-        | Reply::CausalPage(_)
         | Reply::Strong(_)
         | Reply::Done
         | Reply::InProgress => Answer::default(),

@@ -9,9 +9,10 @@ use kv_core::model::auth::Keyspace;
 use kv_core::model::causality;
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::message::Message;
-use kv_core::model::message::anti_entropy::AntiEntropy;
 use kv_core::model::message::causal::CausalMessage;
-use kv_core::model::request::Request;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
+use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::version::Object;
 use kv_core::text;
 
@@ -50,16 +51,19 @@ fn word(message: &Message, wanted: &[u8]) -> Option<String> {
     let stored =
         |object: &Object| save(object.siblings().filter_map(|(_, one)| one.value.as_ref()));
     Some(match message {
-        Message::Fetch { key, .. } if key == wanted => question(),
-        Message::Store { key, object, .. } if key == wanted => stored(object),
-        Message::Forward { request, .. } => match &**request {
-            Request::Get { key, .. } if key == wanted => question(),
-            Request::Put { key, value, .. } if key == wanted => save([value]),
+        Message::Eventual(message) => match message {
+            EventualMessage::Fetch { key, .. } if key == wanted => question(),
+            EventualMessage::Store { key, object, .. } if key == wanted => stored(object),
+            EventualMessage::Forward { request, .. } => match &**request {
+                EventualRequest::Get { key, .. } if key == wanted => question(),
+                EventualRequest::Put { key, value, .. } if key == wanted => save([value]),
+                _ => return None,
+            },
+            EventualMessage::AntiEntropy(AntiEntropy::Objects(objects)) => {
+                stored(&objects.iter().find(|(key, _)| key == wanted)?.1)
+            }
             _ => return None,
         },
-        Message::AntiEntropy(AntiEntropy::Objects(objects)) => {
-            stored(&objects.iter().find(|(key, _)| key == wanted)?.1)
-        }
         Message::Causal(CausalMessage::Updates(updates)) => {
             save(&updates.iter().rfind(|update| update.key == wanted)?.version.value)
         }

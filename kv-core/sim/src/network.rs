@@ -337,6 +337,7 @@ mod tests {
 
     use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
     use kv_core::model::message::Message;
+    use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::ring::Placement;
     use kv_core::rng::{Ratio, Rng};
 
@@ -362,7 +363,10 @@ mod tests {
             from: NodeId(0),
             incarnation: Incarnation(1),
             to: NodeId(1),
-            message: Message::JoinRefused { later: true, reason: String::new() },
+            message: Message::Cluster(ClusterMessage::JoinRefused {
+                later: true,
+                reason: String::new(),
+            }),
         })
     }
 
@@ -415,7 +419,10 @@ mod tests {
         let reason = "long".repeat(16 * 1_024);
         for sent in 0..2 * UNMEASURED as u64 {
             let mut envelope = envelope(sent);
-            envelope.message = Message::JoinRefused { later: true, reason: reason.clone() };
+            envelope.message = Message::Cluster(ClusterMessage::JoinRefused {
+                later: true,
+                reason: reason.clone(),
+            });
             drop(network.send(Mono(sent), (0, 1), Lane::Bulk, envelope, sent));
         }
         let (under_way, room) = (network.in_flight().count(), BYTES_MAX / reason.len());

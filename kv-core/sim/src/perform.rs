@@ -4,6 +4,7 @@ use alloc::format;
 
 use kv_core::model::id::FileId;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::settings::Setting;
@@ -228,7 +229,7 @@ impl World {
             Action::Lose { message } => self.network.lose(message),
             Action::Delay { message, by } => self.delay(message, by),
             Action::Set { node, changes } => {
-                self.ask(node, Purpose::Settings, Request::Set { changes });
+                self.ask(node, Purpose::Settings, Request::Admin(AdminRequest::Set { changes }));
             }
             Action::Fill { node, free } => {
                 self.change_disk(node, |disk| disk.limit(Some(disk.used().saturating_add(free))));
@@ -272,7 +273,8 @@ impl World {
         if force {
             self.note_disk_loss(node);
         }
-        let request = Request::RemoveMember { node: self.node_id(node), force };
+        let request =
+            Request::Admin(AdminRequest::RemoveMember { node: self.node_id(node), force });
         self.ask(by, Purpose::Removal { node, force }, request);
     }
 

@@ -9,8 +9,10 @@ use alloc::vec::Vec;
 
 use kv_core::collections::{self, Map};
 use kv_core::model::id::NodeId;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::request::{Receipt, Reply};
 use kv_core::model::version::{Dot, Object};
 use kv_core::text;
 
@@ -57,7 +59,7 @@ impl Names {
 #[must_use]
 pub fn operation(names: &Names, record: &OperationRecord) -> String {
     let outcome = match &record.outcome {
-        Some((_, Ok(Reply::Causal(reply)))) => {
+        Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) => {
             let replica = names.list([&reply.replica]);
             match (&record.operation, reply.value()) {
                 (ClientOperation::Causal(CausalOperation::Get { .. }), value) => format!(
@@ -76,7 +78,7 @@ pub fn operation(names: &Names, record: &OperationRecord) -> String {
 fn outcome_text(names: &Names, outcome: &Outcome) -> String {
     let on = |receipt: &Receipt| names.list(&receipt.acknowledged);
     match outcome {
-        Ok(Reply::Read { values, receipt, .. }) => {
+        Ok(Reply::Eventual(EventualReply::Read { values, receipt, .. })) => {
             let found: Vec<_> = values.iter().map(|value| one_line(&value.value)).collect();
             let found = if found.is_empty() { "absent".to_owned() } else { found.join(" and ") };
             let repaired = if receipt.repaired.is_empty() {
@@ -86,7 +88,7 @@ fn outcome_text(names: &Names, outcome: &Outcome) -> String {
             };
             format!("{found} (from {}{repaired})", on(receipt))
         }
-        Ok(Reply::Written { dot, siblings, receipt, .. }) => {
+        Ok(Reply::Eventual(EventualReply::Written { dot, siblings, receipt, .. })) => {
             let siblings =
                 if *siblings > 1 { format!(", {siblings} siblings") } else { String::new() };
             format!("written as {} on {}{siblings}", names.dot(*dot), on(receipt))

@@ -10,6 +10,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use kv_core::model::request::Reply;
 use kv_core::collections::{Map, Set};
 use kv_core::hash::{self, Rolling};
 use kv_core::io::{Input, Output};
@@ -17,6 +18,7 @@ use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::time::{Micros, Mono, Wall};
 use kv_core::model::version::Object;
 use kv_core::node::Node;
@@ -469,7 +471,7 @@ impl World {
                 }
             }
             Output::Reply { id, result, .. } => {
-                if let Ok(reply) = &result {
+                if let Ok(Reply::Eventual(reply)) = &result {
                     self.check_claim(index, |checker, from, clients| {
                         if let Some(key) = clients.key_of(id) {
                             checker.replied(key, reply, from);
@@ -593,7 +595,7 @@ impl World {
     fn set_first_settings(&mut self) {
         if self.is_up(0) {
             let changes = self.config.settings.clone();
-            self.ask(0, Purpose::FirstSettings, Request::Set { changes });
+            self.ask(0, Purpose::FirstSettings, Request::Admin(AdminRequest::Set { changes }));
         } else {
             self.retry_first_settings();
         }

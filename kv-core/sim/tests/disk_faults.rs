@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
@@ -51,7 +52,7 @@ fn put(world: &mut World, key: &str, bytes: usize) -> (Result<Reply, RequestErro
 fn exists(world: &mut World, key: &str) -> bool {
     let key = Bytes::copy_from_slice(key.as_bytes());
     match request(world, ClientOperation::Get { key }).0.unwrap() {
-        Reply::Read { values, .. } => !values.is_empty(),
+        Reply::Eventual(EventualReply::Read { values, .. }) => !values.is_empty(),
         other => panic!("{other:?}"),
     }
 }
@@ -165,7 +166,7 @@ fn a_flipped_bit_is_detected_or_harmless() {
             for number in 0..10 {
                 let key = Bytes::from(format!("k{number}"));
                 match request(&mut world, ClientOperation::Get { key }).0 {
-                    Ok(Reply::Read { values, .. }) => {
+                    Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
                         assert_eq!(values.len(), 1, "{file} at {offset}: k{number}");
                         assert!(values[0].value.iter().all(|byte| *byte == b'v'));
                     }
@@ -205,7 +206,7 @@ fn a_misdirected_read_is_detected() {
             }
             let key = Bytes::from(format!("k{number}"));
             match request(&mut world, ClientOperation::Get { key }).0 {
-                Ok(Reply::Read { values, .. }) => {
+                Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
                     assert_eq!(values.len(), 1, "k{number}");
                     assert!(values[0].value.iter().all(|byte| *byte == b'v'));
                 }

@@ -13,7 +13,9 @@ use crate::model::error::RequestError;
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::causal::CausalMessage;
-use crate::model::request::causal::{Access, CausalFailure, CausalPage, CausalRequest, Cursor};
+use crate::model::request::causal::{
+    Access, CausalFailure, CausalPage, CausalReply, CausalRequest, Cursor,
+};
 use crate::model::request::{Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
@@ -69,7 +71,11 @@ impl Causal {
             // A backup should not start a keyspace that nobody uses.
             CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
                 let page = CausalPage { records: Vec::new(), next: Cursor::at(PARTITIONS) };
-                return origin.answer(env.out, LogPosition::START, Ok(Reply::CausalPage(page)));
+                return origin.answer(
+                    env.out,
+                    LogPosition::START,
+                    Ok(Reply::Causal(CausalReply::Page(page))),
+                );
             }
             CausalRequest::Scan(scan) => Ok(scan.start.partition),
             // No member forwards these.

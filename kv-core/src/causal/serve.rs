@@ -16,7 +16,9 @@ use crate::model::error::RequestError;
 use crate::model::id::LogPosition;
 use crate::model::message::causal::Update;
 use crate::model::request::Reply;
-use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, CausalScan};
+use crate::model::request::causal::{
+    Access, CausalPage, CausalReply, CausalRequest, CausalScan, KeyReply,
+};
 use crate::model::time::Stamp;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -64,8 +66,8 @@ impl Causal {
             self.stability.shorten(&mut context, &env.layout.causal);
         }
         let shard = env.layout.causal.shard_at(partition) as u32;
-        let reply = CausalReply { version, context, existed, shard, replica: self.me };
-        Ok(Some((Reply::Causal(Box::new(reply)), after)))
+        let reply = KeyReply { version, context, existed, shard, replica: self.me };
+        Ok(Some((Reply::Causal(CausalReply::Key(Box::new(reply))), after)))
     }
 
     /// Names a write. It outranks what it depends on and what it replaces, whatever the wall clock shows.
@@ -118,6 +120,6 @@ impl Causal {
                 })?;
             Ok(CausalPage { records, next })
         })?;
-        Ok((Reply::CausalPage(page), self.state_at))
+        Ok((Reply::Causal(CausalReply::Page(page)), self.state_at))
     }
 }

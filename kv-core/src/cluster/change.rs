@@ -12,7 +12,7 @@ use alloc::vec;
 use crate::collections::{Map, Set};
 use crate::model::error::RequestError;
 use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
-use crate::model::message::ClusterCommand;
+use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
 use crate::model::ring::sharding::{Sharding, ShardingChange};

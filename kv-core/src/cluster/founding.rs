@@ -27,7 +27,7 @@ use crate::hash;
 use crate::io::Founding;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::message::Message;
+use crate::model::message::cluster::ClusterMessage;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 
@@ -97,7 +97,7 @@ impl Cluster {
         let ballot = &mut self.joining.ballot;
         if let Some((promise, at)) = ballot.promise.zip(ballot.promise_at) {
             // Repeated in case it was lost. If it no longer counts, the other node releases it.
-            out.send(promise.founder, None, at, Message::Promised { round: promise.round });
+            out.send(promise.founder, None, at, ClusterMessage::Promised { round: promise.round });
             return false;
         }
         if free.len() < ballot.majority() || self.joining.known_member.is_some() {
@@ -119,7 +119,7 @@ impl Cluster {
             (ballot.last_round, Set::new())
         });
         for node in free.into_iter().filter(|node| *node != me && !promised.contains(node)) {
-            let message = Message::Found { round: *round, list };
+            let message = ClusterMessage::Found { round: *round, list };
             out.send(node, None, LogPosition::START, message);
         }
         ballot.is_won()
@@ -168,7 +168,7 @@ impl Cluster {
                 "the two nodes were started with different lists of founding members, so no \
                  cluster was founded: start all of them with the same --cluster list, in any order",
             );
-            let refusal = Message::JoinRefused { later: false, reason };
+            let refusal = ClusterMessage::JoinRefused { later: false, reason };
             out.send(from, None, LogPosition::START, refusal);
             return false;
         }
@@ -181,7 +181,7 @@ impl Cluster {
         }
         if let Some((round, promised)) = ballot.asking.take() {
             for &node in promised.iter() {
-                out.send(node, None, LogPosition::START, Message::Released { round });
+                out.send(node, None, LogPosition::START, ClusterMessage::Released { round });
             }
         }
         (ballot.promise, ballot.promise_at) = (Some(requested), None);
@@ -201,7 +201,7 @@ impl Cluster {
                     self.timers.set(RETRY_TIMER, now);
                 }
             }
-            _ => out.send(from, None, LogPosition::START, Message::Released { round }),
+            _ => out.send(from, None, LogPosition::START, ClusterMessage::Released { round }),
         }
     }
 
@@ -235,7 +235,7 @@ impl Cluster {
     pub fn promise_written(&mut self, at: LogPosition, out: &mut Outbox) {
         self.promise_read(self.promise(), at);
         if let Some(Promise { founder, round }) = self.promise() {
-            out.send(founder, None, at, Message::Promised { round });
+            out.send(founder, None, at, ClusterMessage::Promised { round });
         }
     }
 
@@ -254,7 +254,7 @@ impl Cluster {
             .membership()
             .is_some_and(|layout| layout.founder == self.me.node && layout.members.len() == 1);
         for (&node, _) in self.linked.iter().filter(|(_, peer)| is_new && peer.cluster.is_none()) {
-            out.send(node, None, self.layout_at, Message::Invite { size: self.size() });
+            out.send(node, None, self.layout_at, ClusterMessage::Invite { size: self.size() });
         }
     }
 

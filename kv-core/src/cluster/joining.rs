@@ -19,7 +19,8 @@ use crate::io::Founding;
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, RequestId};
-use crate::model::message::{ClusterCommand, ClusterSize, Hello, Message};
+use crate::model::message::Hello;
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
 use crate::model::ring::layout::Member;
 use crate::model::time::{Mono, Now};
 use crate::outbox::Outbox;
@@ -114,7 +115,12 @@ impl Cluster {
         out: &mut Outbox,
     ) {
         let refuse = |later: bool, reason: String, out: &mut Outbox| {
-            out.send(who.node, None, LogPosition::START, Message::JoinRefused { later, reason });
+            out.send(
+                who.node,
+                None,
+                LogPosition::START,
+                ClusterMessage::JoinRefused { later, reason },
+            );
         };
         let Some(layout) = self.membership() else {
             refuse(true, String::from("it is not yet in a cluster itself"), out);
@@ -122,7 +128,7 @@ impl Cluster {
         };
         if layout.is_member(who.node, who.incarnation) {
             let layout = Box::new(layout.clone());
-            out.send(who.node, None, self.layout_at, Message::Adopt(layout));
+            out.send(who.node, None, self.layout_at, ClusterMessage::Adopt(layout));
             return;
         }
         if let Some(reason) = self.reason_to_refuse(who, size, reachable) {
@@ -244,7 +250,8 @@ impl Cluster {
             Some(_) => None,
         };
         if let Some(reason) = refusal {
-            let message = Message::JoinRefused { later: false, reason: String::from(reason) };
+            let message =
+                ClusterMessage::JoinRefused { later: false, reason: String::from(reason) };
             out.send(from, None, LogPosition::START, message);
             // The client may have sent its request to either node.
             self.refuse_merges(from, reason, out);
@@ -253,7 +260,7 @@ impl Cluster {
             self.ask_to_join(from, out);
             self.update_retry_timer(now.mono);
         } else {
-            out.send(from, None, self.layout_at, Message::Invite { size: mine });
+            out.send(from, None, self.layout_at, ClusterMessage::Invite { size: mine });
         }
     }
 
@@ -301,7 +308,7 @@ impl Cluster {
             refuse(RequestError::Conflict(String::from(message)), out);
             return;
         }
-        let invite = Message::Invite { size: self.size() };
+        let invite = ClusterMessage::Invite { size: self.size() };
         out.send(peer, None, self.layout_at, invite);
         self.pending.insert(id, (PendingChange::Merge(peer), now.mono + CHANGE_TIMEOUT));
         self.update_retry_timer(now.mono);
@@ -316,7 +323,7 @@ impl Cluster {
     }
 
     pub(super) fn ask_to_join(&self, node: NodeId, out: &mut Outbox) {
-        let join = Message::Join { who: self.me.clone(), size: self.size() };
+        let join = ClusterMessage::Join { who: self.me.clone(), size: self.size() };
         out.send(node, None, LogPosition::START, join);
     }
 

@@ -4,7 +4,7 @@ use super::change;
 use crate::collections::Map;
 use crate::model::error::RequestError;
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::message::ClusterCommand;
+use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::layout::Layout;
 
 /// What a change would mean for one member, in partitions of the `eventual` keyspace.

@@ -30,8 +30,8 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
-use crate::model::message::Message;
-use crate::model::message::anti_entropy::{AntiEntropy, Covered, Root, Versions};
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, Versions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Stamp};
 use crate::model::version::{Clock, Dot, Object};
@@ -307,9 +307,13 @@ impl Eventual {
     ) {
         self.record_traffic(env, &message);
         if is_injected(Bug::ComparedDuringWrite) {
-            return env.out.send_unordered(to, LogPosition::START, Message::AntiEntropy(message));
+            return env.out.send_unordered(
+                to,
+                LogPosition::START,
+                EventualMessage::AntiEntropy(message),
+            );
         }
-        env.out.send(to, about, after, Message::AntiEntropy(message));
+        env.out.send(to, about, after, EventualMessage::AntiEntropy(message));
     }
 
     fn record_traffic<D>(&mut self, env: &Env<'_, D>, message: &AntiEntropy) {

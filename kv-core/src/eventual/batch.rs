@@ -16,7 +16,8 @@ use super::operation::{Intent, Origin, Phase};
 use super::{Env, Eventual};
 use crate::model::error::RequestError;
 use crate::model::message::Token;
-use crate::model::request::{Basis, KeyWrite, Reply, Request, check_sizes};
+use crate::model::request::check_sizes;
+use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::storage::disk::Disk;
 
 /// The maximum number of keys in a batch.
@@ -61,7 +62,7 @@ impl Eventual {
         let unread = writes.filter(|(_, write)| write.basis == Basis::ReadFirst);
         let keys: Vec<_> = unread.map(|(number, write)| (number, write.key.clone())).collect();
         for (write, key) in keys {
-            self.start(env, Origin::Batch { token, write }, Request::Get { key, options });
+            self.start(env, Origin::Batch { token, write }, EventualRequest::Get { key, options });
         }
     }
 
@@ -71,11 +72,11 @@ impl Eventual {
         env: &mut Env<'_, D>,
         token: Token,
         write: usize,
-        result: Result<Reply, RequestError>,
+        result: Result<EventualReply, RequestError>,
     ) {
         let Some(operation) = self.operations.get_mut(&token) else { return };
         match (&mut operation.intent, result) {
-            (Intent::Write(writes), Ok(Reply::Read { context, .. })) => {
+            (Intent::Write(writes), Ok(EventualReply::Read { context, .. })) => {
                 writes[write].basis = Basis::Context(context);
                 if !operation.intent.reads_first() {
                     self.begin_write(env, token, None);

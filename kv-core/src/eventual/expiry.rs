@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::operation::Origin;
 use super::{Env, Eventual};
 use crate::model::id::PartitionId;
-use crate::model::request::{Basis, QuorumOptions, Request};
+use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::Context;
@@ -53,7 +53,7 @@ impl Eventual {
             if let Ok(Some((object, _))) = Self::load(env, *partition, key) {
                 let basis = Basis::Context(Context::of(key, object.clock().clone()));
                 let (key, options) = (key.clone(), QuorumOptions::default());
-                self.start(env, Origin::Nobody, Request::Delete { key, basis, options });
+                self.start(env, Origin::Nobody, EventualRequest::Delete { key, basis, options });
             }
         }
         // If the first one could not be deleted, for example because the disk is full, the others wait, too.

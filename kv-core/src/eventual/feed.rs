@@ -15,9 +15,10 @@ use super::{Env, Eventual};
 use crate::hash;
 use crate::model::error::RequestError;
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
-use crate::model::message::{Message, Token};
-use crate::model::request::watch::{ChangedKeys, FeedPosition, WatchRequest};
-use crate::model::request::{Reply, Request};
+use crate::model::message::Token;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchRequest};
+use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
@@ -78,8 +79,8 @@ impl Eventual {
             self.feed.is_recording = true;
         } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
             let (token, epoch) = (self.new_token(), env.layout.epoch);
-            let request = Box::new(Request::Watch(watch.request.clone()));
-            let message = Message::Forward { token, epoch, request, timeout: wait };
+            let request = Box::new(EventualRequest::Watch(watch.request.clone()));
+            let message = EventualMessage::Forward { token, epoch, request, timeout: wait };
             env.out.send(member, None, LogPosition::START, message);
             watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
             watch.forwarded = Some(token);
@@ -135,7 +136,7 @@ impl Feed {
         &mut self,
         env: &mut Env<'_, D>,
         token: Token,
-        result: Result<Reply, RequestError>,
+        result: Result<EventualReply, RequestError>,
     ) {
         if let Some(index) = self.watches.iter().position(|watch| watch.forwarded == Some(token)) {
             deliver(env, self.watches.swap_remove(index).origin, None, LogPosition::START, result);
@@ -164,7 +165,7 @@ impl Feed {
             let page = self.page(&watch.request);
             if has_expired || page.gap || !page.keys.is_empty() || watch.request.after.is_none() {
                 let after = env.store.end();
-                return deliver(env, watch.origin, None, after, Ok(Reply::Changed(page)));
+                return deliver(env, watch.origin, None, after, Ok(EventualReply::Changed(page)));
             }
             watch.request.after = Some(page.upto);
         } else if has_expired {

@@ -28,8 +28,10 @@ use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::anti_entropy::{Covered, Versions};
-use crate::model::message::{Message, Token};
+use crate::model::message::Token;
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::{Covered, Versions};
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
@@ -56,7 +58,7 @@ pub(super) struct HandOff {
     clocks: Vec<(PartitionId, Clock, Bytes)>,
     token: Token,
     /// What each new owner has not confirmed.
-    awaited: Map<NodeId, Message>,
+    awaited: Map<NodeId, EventualMessage>,
     /// The size of the objects in the current batch, in bytes.
     bytes: u64,
     throttle: Throttle,
@@ -159,7 +161,7 @@ impl Eventual {
             && let Ok(at) = self.store_merged(env, objects)
         {
             let after = if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { at };
-            env.out.send(from, None, after, Message::HandedOff { token });
+            env.out.send(from, None, after, EventualMessage::HandedOff { token });
         }
     }
 
@@ -177,7 +179,7 @@ impl Eventual {
         }
         // This node still has the objects, because the copying begins anew if a member loses its disk.
         if self.adopt_clock(env, versions).is_some() {
-            env.out.send(from, None, env.store.end(), Message::HandedOff { token });
+            env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { token });
         }
     }
 
@@ -226,7 +228,7 @@ impl Eventual {
         if handoff.token != token {
             return;
         }
-        if let Some(Message::HandOff { objects, .. }) = handoff.awaited.remove(&from) {
+        if let Some(EventualMessage::HandOff { objects, .. }) = handoff.awaited.remove(&from) {
             *handoff.sent.entry(from).or_default() += objects.len() as u64;
         }
         if handoff.awaited.is_empty() {
@@ -279,7 +281,7 @@ impl Eventual {
         handoff.bytes = bytes;
         let (token, epoch) = (handoff.token, handoff.since);
         for (owner, objects) in batches {
-            handoff.awaited.insert(owner, Message::HandOff { token, epoch, objects });
+            handoff.awaited.insert(owner, EventualMessage::HandOff { token, epoch, objects });
         }
     }
 
@@ -302,7 +304,7 @@ impl Eventual {
         let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
         let covers = Some(Covered { end, ..covered });
         let versions = Versions { token: handoff.token, partition, seen, objects, covers };
-        let message = Message::HandOffClock { epoch: handoff.since, versions };
+        let message = EventualMessage::HandOffClock { epoch: handoff.since, versions };
         handoff.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
     }
 
@@ -326,7 +328,7 @@ impl Eventual {
         for (&node, message) in &handoff.awaited {
             if !handoff.sent.contains_key(&node) {
                 // The node accepts nothing until it knows of the move.
-                let layout = Message::Adopt(Box::new(env.layout.clone()));
+                let layout = ClusterMessage::Adopt(Box::new(env.layout.clone()));
                 env.out.send(node, None, LogPosition::START, layout);
             }
             env.out.send(node, None, handoff.after, message.clone());

@@ -23,7 +23,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::message::Token;
-use crate::model::message::anti_entropy::{AntiEntropy, Covered, Versions};
+use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;

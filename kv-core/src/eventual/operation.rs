@@ -14,8 +14,12 @@ use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::{Message, Token};
-use crate::model::request::{Basis, KeyWrite, QuorumOptions, Receipt, Reply, Request, check_sizes};
+use crate::model::message::Token;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, Receipt,
+};
+use crate::model::request::{Reply, check_sizes};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Context, Dot, Object};
@@ -282,24 +286,24 @@ impl Operation {
         env: &Env<'_, D>,
         me: NodeId,
         origin: Origin,
-        request: &Request,
+        request: &EventualRequest,
     ) -> Result<Self, RequestError> {
         let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
             Intent::Write([KeyWrite { key, value, basis, ttl }].into())
         };
         let (key, options, intent) = match request {
-            Request::Get { key, options } => (key, options, Intent::Read),
-            Request::Put { key, value, basis, options } => {
+            EventualRequest::Get { key, options } => (key, options, Intent::Read),
+            EventualRequest::Put { key, value, basis, options } => {
                 (key, options, write(key, Some(value), basis, options.ttl))
             }
-            Request::Delete { key, basis, options } => {
+            EventualRequest::Delete { key, basis, options } => {
                 (key, options, write(key, None, basis, None))
             }
-            Request::Batch { writes, options } => {
+            EventualRequest::Batch { writes, options } => {
                 (batch::check(env, writes)?, options, Intent::Write(writes.clone()))
             }
-            _ => {
+            EventualRequest::Scan(_) | EventualRequest::Watch(_) => {
                 return Err(RequestError::Invalid(String::from(
                     "this request does not belong to the eventual keyspace",
                 )));
@@ -375,7 +379,11 @@ impl Operation {
     }
 
     /// Answers whoever is waiting. This happens once per operation.
-    pub(super) fn answer<D>(&mut self, env: &mut Env<'_, D>, result: Result<Reply, RequestError>) {
+    pub(super) fn answer<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        result: Result<EventualReply, RequestError>,
+    ) {
         debug_assert!(!self.answered, "an operation is answered only once");
         self.answered = true;
         deliver(env, self.origin, Some(self.partition), self.after, result);
@@ -465,12 +473,12 @@ pub(super) fn deliver<D>(
     origin: Origin,
     partition: Option<PartitionId>,
     after: LogPosition,
-    result: Result<Reply, RequestError>,
+    result: Result<EventualReply, RequestError>,
 ) {
     match origin {
-        Origin::Client(id) => env.out.reply(id, after, result),
+        Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
         Origin::Peer { node, token, .. } => {
-            let message = Message::Forwarded { token, result: result.map(Box::new) };
+            let message = EventualMessage::Forwarded { token, result: result.map(Box::new) };
             env.out.send(node, partition, after, message);
         }
         Origin::Batch { .. } | Origin::Nobody => {}

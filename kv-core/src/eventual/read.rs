@@ -21,8 +21,9 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::message::{Message, Refusal, Token};
-use crate::model::request::{ReadValue, Reply};
+use crate::model::message::Token;
+use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::eventual::{EventualReply, ReadValue};
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
 use crate::storage::disk::Disk;
@@ -279,7 +280,7 @@ impl Eventual {
         if !operation.awaits_readers(env.reachable) {
             self.repair_late_answers(env, token);
         }
-        self.finish(env, token, Ok(Reply::Read { values, context, receipt }));
+        self.finish(env, token, Ok(EventualReply::Read { values, context, receipt }));
     }
 
     /// Sends a replica the merged object. Its confirmation comes back under `reply_token`.
@@ -303,7 +304,7 @@ impl Eventual {
         if node != self.me {
             let after = operation.after;
             let epoch = env.layout.epoch;
-            let message = Message::Store { token: reply_token, epoch, key, object };
+            let message = EventualMessage::Store { token: reply_token, epoch, key, object };
             env.out.send(node, Some(partition), after, message);
             return;
         }
@@ -319,7 +320,8 @@ impl Eventual {
 
 impl Operation {
     fn ask_reader<D>(&self, env: &mut Env<'_, D>, token: Token, node: NodeId) {
-        let message = Message::Fetch { token, epoch: env.layout.epoch, key: self.key.clone() };
+        let message =
+            EventualMessage::Fetch { token, epoch: env.layout.epoch, key: self.key.clone() };
         env.out.send(node, Some(self.partition), LogPosition::START, message);
     }
 

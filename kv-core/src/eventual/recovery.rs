@@ -19,8 +19,9 @@ use crate::codec;
 use crate::collections::{Map, Set};
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
-use crate::model::message::scan::{Position, ScanPart, ScanRange, Scanning};
-use crate::model::message::{Message, Token};
+use crate::model::message::Token;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::storage::disk::Disk;
@@ -138,7 +139,7 @@ impl Eventual {
         };
         for node in &others {
             let (token, epoch, range) = (recovery.token, env.layout.epoch, range.clone());
-            let message = Message::Scanning(Scanning::Scan { token, epoch, range });
+            let message = EventualMessage::Scanning(Scanning::Scan { token, epoch, range });
             env.out.send(*node, Some(partition), LogPosition::START, message);
         }
         recovery.awaited = others.into_iter().collect();

@@ -17,7 +17,9 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::{Message, Refusal, Token};
+use crate::model::message::Token;
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
@@ -42,7 +44,7 @@ impl Eventual {
             Ok(at) => (None, at),
             Err(refusal) => (Some(refusal), LogPosition::START),
         };
-        env.out.send(from, partition, after, Message::Stored { token, refused });
+        env.out.send(from, partition, after, EventualMessage::Stored { token, refused });
     }
 
     pub(super) fn on_fetch<D: Disk>(
@@ -73,7 +75,7 @@ impl Eventual {
                 }
             }
         };
-        let message = Message::Fetched { token, object, seen };
+        let message = EventualMessage::Fetched { token, object, seen };
         env.out.send(from, Some(partition), after, message);
     }
 
@@ -196,7 +198,7 @@ pub(super) fn refuses_epoch<D>(env: &mut Env<'_, D>, from: NodeId, epoch: Epoch)
     let stale = epoch < env.layout.epoch;
     if stale {
         let layout = Box::new(env.layout.clone());
-        env.out.send(from, None, LogPosition::START, Message::Adopt(layout));
+        env.out.send(from, None, LogPosition::START, ClusterMessage::Adopt(layout));
     }
     stale
 }

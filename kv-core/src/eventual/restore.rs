@@ -21,8 +21,9 @@ use crate::codec;
 use crate::hash;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::{Refusal, Token};
-use crate::model::request::{QuorumOptions, Request};
+use crate::model::message::Token;
+use crate::model::message::eventual::Refusal;
+use crate::model::request::eventual::{EventualRequest, QuorumOptions};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
 
@@ -47,7 +48,7 @@ impl Eventual {
         if self.restoring.contains_key(key) || self.restoring.len() >= RESTORING_MAX {
             return;
         }
-        let request = Request::Get { key: key.clone(), options: QuorumOptions::default() };
+        let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
         let Ok(mut operation) = Operation::new(env, self.me, Origin::Nobody, &request) else {
             return;
         };

@@ -23,9 +23,11 @@ use crate::codec;
 use crate::collections::{Map, Set};
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::scan::{Position, ScanPart, ScanRange, Scanning};
-use crate::model::message::{Message, Refusal, Token};
-use crate::model::request::{Record, Reply, ScanRequest};
+use crate::model::message::Token;
+use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
+use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::Reply;
+use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Mono, Wall};
@@ -133,7 +135,12 @@ impl Scan {
 
 impl Eventual {
     /// Starts to collect a page for a client.
-    pub fn scan<D: Disk>(&mut self, env: &mut Env<'_, D>, id: RequestId, request: ScanRequest) {
+    pub(super) fn scan<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        id: RequestId,
+        request: ScanRequest,
+    ) {
         let read_quorum = match self.check_scan(env, &request) {
             Ok(read_quorum) => read_quorum,
             Err(error) => return env.out.reply(id, LogPosition::START, Err(error)),
@@ -246,7 +253,7 @@ impl Eventual {
                 };
                 let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
                 let part = part.map(|(part, _)| part);
-                let message = Message::Scanning(Scanning::Scanned { token, part });
+                let message = EventualMessage::Scanning(Scanning::Scanned { token, part });
                 env.out.send(from, None, after, message);
             }
             Scanning::Scanned { token, part: Ok(part) } => {
@@ -327,7 +334,8 @@ impl Eventual {
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
             let (id, after, records) = (scan.id, scan.after, scan.records);
-            return env.out.reply(id, after, Ok(Reply::Page { records, next: None }));
+            let page = EventualReply::Page { records, next: None };
+            return env.out.reply(id, after, Ok(Reply::Eventual(page)));
         }
         if scan.is_full() {
             return end_page(env, scan);
@@ -395,15 +403,15 @@ impl Eventual {
 
 fn ask<D>(env: &mut Env<'_, D>, node: NodeId, token: Token, range: &ScanRange) {
     let (epoch, range) = (env.layout.epoch, range.clone());
-    let message = Message::Scanning(Scanning::Scan { token, epoch, range });
+    let message = EventualMessage::Scanning(Scanning::Scan { token, epoch, range });
     env.out.send(node, None, LogPosition::START, message);
 }
 
 /// Answers with the records found so far. The next page continues after the last of them.
 fn end_page<D>(env: &mut Env<'_, D>, scan: Scan) {
     let next = scan.records.last().map(|record| record.key.clone());
-    let reply = Reply::Page { records: scan.records, next };
-    env.out.reply(scan.id, scan.after, Ok(reply));
+    let reply = EventualReply::Page { records: scan.records, next };
+    env.out.reply(scan.id, scan.after, Ok(Reply::Eventual(reply)));
 }
 
 /// Answers a scan that cannot continue: with an incomplete page, or with an error if that would be empty.

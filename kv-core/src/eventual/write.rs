@@ -21,8 +21,9 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
-use crate::model::message::{Message, Refusal, Token};
-use crate::model::request::{Basis, KeyWrite, Receipt, Reply, Request};
+use crate::model::message::Token;
+use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite, Receipt};
 use crate::model::settings::Setting;
 use crate::model::time::Wall;
 use crate::model::version::{Context, Dot, Object, Sibling};
@@ -134,7 +135,7 @@ impl Eventual {
         let Some(operation) = self.operations.get(&token) else { return };
         let (writes, options) =
             (operation.intent.writes().to_vec(), operation.options(env.now.mono));
-        self.forward(env, token, Request::Batch { writes, options });
+        self.forward(env, token, EventualRequest::Batch { writes, options });
     }
 
     /// Writes the operation's values to the local copies, in one log record.
@@ -243,10 +244,13 @@ impl Eventual {
             }
             let epoch = env.layout.epoch;
             let message = match &writing.objects[..] {
-                [(key, object)] => {
-                    Message::Store { token, epoch, key: key.clone(), object: object.clone() }
-                }
-                objects => Message::StoreBatch { token, epoch, objects: objects.to_vec() },
+                [(key, object)] => EventualMessage::Store {
+                    token,
+                    epoch,
+                    key: key.clone(),
+                    object: object.clone(),
+                },
+                objects => EventualMessage::StoreBatch { token, epoch, objects: objects.to_vec() },
             };
             let after = operation.after;
             env.out.send(node, Some(operation.partition), after, message);
@@ -266,7 +270,7 @@ impl Eventual {
         if writing.groups.iter().all(|group| count(group) + missing >= group.need) {
             let needed = writing.groups.iter().map(|group| group.need).max().unwrap_or_default();
             let (_, first) = &writing.objects[0];
-            let reply = Reply::Written {
+            let reply = EventualReply::Written {
                 dot: writing.dot,
                 context: writing.context.clone(),
                 siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),

@@ -10,8 +10,10 @@ use crate::codec;
 use crate::model::error::RequestError;
 use crate::model::event::{EventKind, Operation};
 use crate::model::id::{LogPosition, NodeId, RequestId, ShardId};
-use crate::model::message::ClusterCommand;
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::request::admin::AdminRequest;
 use crate::model::request::causal::{Access, CausalRequest};
+use crate::model::request::eventual::EventualRequest;
 use crate::model::request::strong::StrongRequest;
 use crate::model::request::{Reply, Request};
 use crate::model::ring::layout::Shard;
@@ -21,14 +23,28 @@ use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
 
 impl Node {
-    /// Changes settings, all or none. N is changed by a command of the cluster.
-    pub(super) fn set(
+    pub(super) fn on_admin_request(
         &mut self,
         now: Now,
         id: RequestId,
-        changes: &[(Setting, u64)],
+        request: AdminRequest,
         disk: &mut impl Disk,
     ) {
+        match request {
+            AdminRequest::Set { changes } => self.set(now, id, &changes, disk),
+            AdminRequest::AddPeer { peer } => {
+                self.update_holds_keys(&*disk);
+                self.request_change(now, id, PendingChange::Merge(peer));
+            }
+            AdminRequest::RemoveMember { node, force } => self.remove_member(now, id, node, force),
+            AdminRequest::ChangeAuth(change) => {
+                self.request_change(now, id, PendingChange::Auth(change))
+            }
+        }
+    }
+
+    /// Changes settings, all or none. N is changed by a command of the cluster.
+    fn set(&mut self, now: Now, id: RequestId, changes: &[(Setting, u64)], disk: &mut impl Disk) {
         if let Err(message) = self.settings.with(changes) {
             self.out.reply(id, LogPosition::START, Err(RequestError::Invalid(message)));
             return;
@@ -59,7 +75,7 @@ impl Node {
 
     /// Removes a member. Without force, the member must be reachable to hand over what it holds, and no
     /// shard may be left without a majority of reachable replicas.
-    pub(super) fn remove_member(&mut self, now: Now, id: RequestId, node: NodeId, force: bool) {
+    fn remove_member(&mut self, now: Now, id: RequestId, node: NodeId, force: bool) {
         let reason = if force { None } else { self.reason_against_removal(node) };
         let member = self.cluster.membership().and_then(|layout| layout.members.get(&node));
         let incarnation = member.map(|member| member.incarnation).unwrap_or_default();
@@ -191,16 +207,20 @@ impl Node {
 /// The kind of a request, for events.
 pub(super) fn operation_of(request: &Request) -> Operation {
     match request {
-        Request::Get { .. } => Operation::Get,
-        Request::Put { .. } => Operation::Put,
-        Request::Delete { .. } => Operation::Delete,
-        Request::Batch { .. } => Operation::Write,
-        Request::Watch(_) => Operation::Watch,
-        Request::Scan(_) => Operation::Scan,
-        Request::Set { .. } => Operation::Set,
-        Request::AddPeer { .. } => Operation::AddPeer,
-        Request::RemoveMember { .. } => Operation::RemoveMember,
-        Request::ChangeAuth(_) => Operation::ChangeAuth,
+        Request::Eventual(request) => match request {
+            EventualRequest::Get { .. } => Operation::Get,
+            EventualRequest::Put { .. } => Operation::Put,
+            EventualRequest::Delete { .. } => Operation::Delete,
+            EventualRequest::Batch { .. } => Operation::Write,
+            EventualRequest::Watch(_) => Operation::Watch,
+            EventualRequest::Scan(_) => Operation::Scan,
+        },
+        Request::Admin(request) => match request {
+            AdminRequest::Set { .. } => Operation::Set,
+            AdminRequest::AddPeer { .. } => Operation::AddPeer,
+            AdminRequest::RemoveMember { .. } => Operation::RemoveMember,
+            AdminRequest::ChangeAuth(_) => Operation::ChangeAuth,
+        },
         Request::Causal { request, .. } => match request {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,
             CausalRequest::Key { access: Access::Put(_), .. } => Operation::Put,

@@ -16,7 +16,7 @@ use crate::cluster::{Adoption, Cluster};
 use crate::codec;
 use crate::hash;
 use crate::model::id::{Epoch, GroupId, Index, Replica, Term};
-use crate::model::message::ClusterCommand;
+use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};

@@ -9,7 +9,9 @@ use crate::codec;
 use crate::gossip::Digest;
 use crate::model::event::DropReason;
 use crate::model::id::{ClusterId, Epoch, Incarnation, LogPosition, NodeId, Replica};
-use crate::model::message::{ClusterCommand, Envelope, Heartbeat, Hello, Message};
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
+use crate::model::message::gossip::{GossipMessage, Heartbeat};
+use crate::model::message::{Envelope, Hello, Message};
 use crate::model::ring::layout::Layout;
 use crate::model::time::Now;
 use crate::raft::Group;
@@ -24,8 +26,54 @@ impl Node {
             self.out.dropped(from, DropReason::Misdirected);
             return;
         }
+        if let Message::Gossip(GossipMessage::Heartbeats { epoch, .. }) = message {
+            self.request_missing_layout(cluster, from, epoch);
+        }
+        let sender = Replica { node: from, incarnation };
         match message {
-            Message::Join { who, size } => {
+            Message::Cluster(message) => {
+                self.on_cluster_message(now, cluster, sender, message, disk)
+            }
+            Message::Raft(mut messages) => {
+                if cluster.is_some() && cluster == self.cluster.hello().cluster {
+                    self.with_strong(now, disk, |strong, env| {
+                        strong.drop_entries_without_space(env, &mut messages);
+                    });
+                    self.on_raft(now, sender, messages);
+                } else {
+                    self.drop_raft(sender);
+                }
+            }
+            // The other protocols accept messages only from members.
+            _ if !self.is_from_member(cluster, from, incarnation) => {}
+            Message::Gossip(message) => self.on_gossip(now, from, message, disk),
+            Message::Eventual(message) => {
+                self.with_eventual(now, disk, |eventual, env| {
+                    eventual.on_message(env, from, message)
+                });
+            }
+            Message::Causal(message) => {
+                self.with_causal(now, disk, |causal, env| causal.on_message(env, from, message));
+            }
+            Message::Strong(messages) => {
+                self.with_strong(now, disk, |strong, env| {
+                    strong.on_messages(env, from, messages);
+                });
+            }
+        }
+    }
+
+    fn on_cluster_message(
+        &mut self,
+        now: Now,
+        cluster: Option<ClusterId>,
+        sender: Replica,
+        message: ClusterMessage,
+        disk: &mut impl Disk,
+    ) {
+        let Replica { node: from, incarnation } = sender;
+        match message {
+            ClusterMessage::Join { who, size } => {
                 if !self.is_authentic(from, incarnation, &who) {
                     return;
                 }
@@ -38,48 +86,35 @@ impl Node {
                     self.gossip.send_settings(from, false, &mut self.out);
                 }
             }
-            Message::JoinRefused { later, reason } => {
+            ClusterMessage::JoinRefused { later, reason } => {
                 self.cluster.on_join_refused(from, cluster, later, reason, &mut self.out);
             }
-            Message::Invite { size } => {
+            ClusterMessage::Invite { size } => {
                 self.update_holds_keys(&*disk);
                 self.cluster.on_invite(now, from, cluster, size, &mut self.out);
             }
-            Message::Found { round, list } => {
+            ClusterMessage::Found { round, list } => {
                 if self.cluster.on_found(from, round, list, &mut self.out) {
                     self.write_promise(disk);
                 }
             }
-            Message::Promised { round } => {
+            ClusterMessage::Promised { round } => {
                 self.cluster.on_promised(now.mono, from, round, &mut self.out);
             }
-            Message::Released { round } => {
+            ClusterMessage::Released { round } => {
                 if self.cluster.on_released(from, round) {
                     self.write_promise(disk);
                 }
             }
-            Message::Adopt(layout) => {
+            ClusterMessage::Adopt(layout) => {
                 self.update_holds_keys(&*disk);
                 if let Some(adoption) = self.cluster.consider(*layout) {
                     self.adopt(now, adoption, disk);
                 }
             }
-            Message::Raft(mut messages) => {
-                if cluster.is_some() && cluster == self.cluster.hello().cluster {
-                    self.with_strong(now, disk, |strong, env| {
-                        strong.drop_entries_without_space(env, &mut messages);
-                    });
-                    self.on_raft(now, Replica { node: from, incarnation }, messages);
-                } else {
-                    self.drop_raft(Replica { node: from, incarnation });
-                }
-            }
-            message => {
-                if let Message::Heartbeats { epoch, .. } = message {
-                    self.request_missing_layout(cluster, from, epoch);
-                }
+            ClusterMessage::Propose { epoch, command } => {
                 if self.is_from_member(cluster, from, incarnation) {
-                    self.on_member_message(now, from, message, disk);
+                    self.on_propose(from, epoch, command);
                 }
             }
         }
@@ -107,43 +142,16 @@ impl Node {
         }
     }
 
-    /// Handles a message from a member of this node's own cluster.
-    fn on_member_message(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        message: Message,
-        disk: &mut impl Disk,
-    ) {
+    fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut impl Disk) {
         match message {
-            Message::Heartbeats { beats, epoch, interval, allowed, settings } => {
+            GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings } => {
                 let digest = Digest { interval, allowed, settings };
                 self.on_heartbeats(now, from, &beats, epoch, digest);
             }
-            Message::SettingsAre { document, answer } => {
+            GossipMessage::SettingsAre { document, answer } => {
                 if self.gossip.on_settings(from, &document, answer, &mut self.out) {
                     self.write_settings(now, disk);
                 }
-            }
-            Message::Propose { epoch, command } => {
-                self.on_propose(from, epoch, command);
-            }
-            Message::Causal(message) => {
-                self.with_causal(now, disk, |causal, env| causal.on_message(env, from, message));
-            }
-            Message::Strong(messages) => {
-                self.with_strong(now, disk, |strong, env| {
-                    strong.on_messages(env, from, messages);
-                });
-            }
-            message => {
-                let unhandled = self.with_eventual(now, disk, |eventual, env| {
-                    eventual.on_message(env, from, message)
-                });
-                debug_assert!(
-                    unhandled.flatten().is_none(),
-                    "every message is handled by one of the protocols"
-                );
             }
         }
     }
@@ -208,7 +216,7 @@ impl Node {
 
     pub(super) fn send_layout(&mut self, to: NodeId) {
         if let Some(layout) = self.cluster.layout() {
-            let message = Message::Adopt(Box::new(layout.clone()));
+            let message = ClusterMessage::Adopt(Box::new(layout.clone()));
             self.out.send(to, None, LogPosition::START, message);
         }
     }

@@ -7,7 +7,10 @@ use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{LogPosition, RequestId};
-use kv_core::model::request::{Basis, QuorumOptions, Record, Reply, Request, ScanRequest};
+use kv_core::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, QuorumOptions, Record, ScanRequest,
+};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Mono, Now, Wall};
@@ -149,26 +152,30 @@ fn open(entropy: u64, now: Now, disk: &mut MemoryDisk) -> Node {
 }
 
 pub(crate) fn put(key: &str, value: &str) -> Request {
-    Request::Put {
+    Request::Eventual(EventualRequest::Put {
         key: Bytes::copy_from_slice(key.as_bytes()),
         value: Bytes::copy_from_slice(value.as_bytes()),
         basis: Basis::ReadFirst,
         options: QuorumOptions::default(),
-    }
+    })
 }
 
 pub(crate) fn get(key: &str) -> Request {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Get { key, options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Get { key, options: QuorumOptions::default() })
 }
 
 pub(crate) fn delete(key: &str) -> Request {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Delete { key, basis: Basis::ReadFirst, options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Delete {
+        key,
+        basis: Basis::ReadFirst,
+        options: QuorumOptions::default(),
+    })
 }
 
 pub(crate) fn with_write_quorum(mut request: Request, nodes: u32) -> Request {
-    if let Request::Put { options, .. } = &mut request {
+    if let Request::Eventual(EventualRequest::Put { options, .. }) = &mut request {
         options.write_quorum = Some(nodes);
     }
     request
@@ -177,7 +184,7 @@ pub(crate) fn with_write_quorum(mut request: Request, nodes: u32) -> Request {
 /// The single value that a read found.
 pub(crate) fn value_of(answers: &[Answer]) -> String {
     match answers {
-        [Ok(Reply::Read { values, .. })] if values.len() == 1 => {
+        [Ok(Reply::Eventual(EventualReply::Read { values, .. }))] if values.len() == 1 => {
             String::from_utf8(values[0].value.to_vec()).expect("tests only write text")
         }
         other => panic!("expected one value, got {other:?}"),
@@ -186,19 +193,25 @@ pub(crate) fn value_of(answers: &[Answer]) -> String {
 
 pub(crate) fn dot_of(answers: &[Answer]) -> Option<Dot> {
     answers.iter().find_map(|answer| match answer {
-        Ok(Reply::Written { dot, .. }) => Some(*dot),
+        Ok(Reply::Eventual(EventualReply::Written { dot, .. })) => Some(*dot),
         _ => None,
     })
 }
 
 pub(crate) fn scan(prefix: &str, after: Option<String>, limit: u32) -> Request {
     let (prefix, after) = (Bytes::from(prefix.to_owned()), after.map(Bytes::from));
-    Request::Scan(ScanRequest { prefix, after, limit, values: true, ..ScanRequest::default() })
+    Request::Eventual(EventualRequest::Scan(ScanRequest {
+        prefix,
+        after,
+        limit,
+        values: true,
+        ..ScanRequest::default()
+    }))
 }
 
 /// The keys in a page, and whether more follow.
 pub(crate) fn page_of(answers: &[Answer]) -> (Vec<String>, bool) {
-    let [Ok(Reply::Page { records, next })] = answers else {
+    let [Ok(Reply::Eventual(EventualReply::Page { records, next }))] = answers else {
         panic!("not a page: {answers:?}");
     };
     let name = |record: &Record| String::from_utf8_lossy(&record.key).into_owned();

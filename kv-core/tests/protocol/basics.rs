@@ -1,6 +1,7 @@
 //! The basics: keys have N copies, requests need R or W answers, any node serves them, and every setting can
 //! be changed at any time.
 
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::{Kind, Setting, TABLE};
 
@@ -16,7 +17,7 @@ fn each_key_is_stored_on_n_nodes() {
     }
     for replicas in 3..=5 {
         let changes = vec![(Setting::Replicas, replicas)];
-        assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+        assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
         for key in &keys {
             let copies = (0..5).filter(|index| net.object(*index, key.as_bytes()).is_some());
             assert_eq!(copies.count() as u64, replicas, "{key}");
@@ -59,7 +60,12 @@ fn every_setting_can_be_changed_while_the_cluster_runs() {
             Kind::Switch => 1 - spec.default,
         };
         let changes = vec![(spec.setting, value)];
-        assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done), "{}", spec.name);
+        assert_eq!(
+            net.ask(0, Request::Admin(AdminRequest::Set { changes })),
+            Ok(Reply::Done),
+            "{}",
+            spec.name
+        );
         net.run(1_000);
         for index in 0..5 {
             assert_eq!(net.view(index).settings.get(spec.setting), value, "{}", spec.name);

@@ -1,7 +1,9 @@
 //! Batches of the `eventual` keyspace change all of their keys, or none.
 
 use kv_core::model::error::RequestError;
-use kv_core::model::request::{Basis, KeyWrite, QuorumOptions, Reply, Request};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
@@ -15,7 +17,10 @@ fn batch(pairs: &[(&str, &str)], basis: &Basis) -> Request {
         basis: basis.clone(),
         ttl: None,
     };
-    Request::Batch { writes: pairs.iter().map(write).collect(), options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Batch {
+        writes: pairs.iter().map(write).collect(),
+        options: QuorumOptions::default(),
+    })
 }
 
 #[test]
@@ -37,7 +42,7 @@ fn a_batch_replaces_and_deletes_values_through_any_node() {
 fn a_batch_that_is_refused_changes_no_key() {
     let mut net = Net::cluster(3);
     let changes = vec![(Setting::SiblingsMax, 2)];
-    assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
     let unseen = Basis::Context(Context::default());
     for value in ["1", "2"] {
         assert!(is_written(Some(&net.ask(0, batch(&[("{t}full", value)], &unseen)))));

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use kv_core::io::Founding;
 use kv_core::model::id::RequestId;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::settings::Setting;
 use kv_core::rng::{Ratio, Rng};
 
@@ -55,12 +56,12 @@ impl Chaos {
             2 if a != b && self.up[a] && self.up[b] => self.net.unlink(a, b),
             3 | 4 if a != b && self.up[a] && self.up[b] => self.net.link(a, b),
             5 if a != b && self.up[a] => {
-                self.net.request(a, Request::AddPeer { peer: id(b) });
+                self.net.request(a, Request::Admin(AdminRequest::AddPeer { peer: id(b) }));
             }
             6 if self.up[a] => {
                 let replicas = self.rng.between(2, 4);
                 let changes = vec![(Setting::Replicas, replicas)];
-                self.net.request(a, Request::Set { changes });
+                self.net.request(a, Request::Admin(AdminRequest::Set { changes }));
             }
             _ if self.up[a] => {
                 let key = format!("k{step}");
@@ -91,7 +92,7 @@ impl Chaos {
             for from in [0, index, 0, index] {
                 if !is_merged(&self.net) {
                     let peer = id(if from == 0 { index } else { 0 });
-                    self.net.ask(from, Request::AddPeer { peer }).ok();
+                    self.net.ask(from, Request::Admin(AdminRequest::AddPeer { peer })).ok();
                     self.net.run(2_000);
                 }
             }

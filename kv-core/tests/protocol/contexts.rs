@@ -1,6 +1,7 @@
 //! Clients that use the context of their own last write.
 
-use kv_core::model::request::{Basis, Reply};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::version::Context;
 
 use super::net::{Net, get, put_with, values};
@@ -17,7 +18,8 @@ fn a_write_replaces_the_last_write_of_its_client() {
                 let value = format!("{client}.{number}").into_bytes();
                 let basis = Basis::Context(seen.clone());
                 let answer = net.ask((number + client) % nodes, put_with("k", value, basis));
-                let Ok(Reply::Written { context, siblings, .. }) = answer else {
+                let Ok(Reply::Eventual(EventualReply::Written { context, siblings, .. })) = answer
+                else {
                     panic!("write {number} of client {client}: {answer:?}");
                 };
                 assert!(siblings <= 2, "{siblings} siblings after write {number}");

@@ -2,7 +2,8 @@
 
 use kv_core::model::id::FileKind;
 use kv_core::model::message::Message;
-use kv_core::model::request::Basis;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::request::eventual::Basis;
 use kv_core::storage::Suspect;
 use kv_core::storage::disk::Disk;
 
@@ -58,7 +59,8 @@ fn a_lost_key_cannot_be_written_until_it_is_restored() {
     let key = &damage_tables(&mut net, 2)[0];
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Fetched { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
     });
     let write = with_quorums(put(key, "new"), None, Some(3));
     assert!(!is_written(Some(&net.ask(0, write))), "n3 does not know what the write would replace");
@@ -72,7 +74,8 @@ fn late_repairs_do_not_undo_newer_writes() {
     let mut net = filled();
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Fetched { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
     });
     net.disk(2).misread_next_table();
     net.request(0, get("k0"));

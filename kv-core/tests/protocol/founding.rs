@@ -6,6 +6,7 @@ use kv_core::io::Founding;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ClusterId;
 use kv_core::model::message::Message;
+use kv_core::model::message::cluster::ClusterMessage;
 use kv_core::rng::{Ratio, Rng};
 
 use super::net::{Net, get, id, is_written, name, put, values};
@@ -145,7 +146,9 @@ fn nodes_wait_for_the_founder_they_promised_to() {
             net.add(listed(&[0, 1, 2]));
         }
         // As far as the others know, n1 may have founded the cluster before it crashed.
-        net.hold = Box::new(|envelope| matches!(envelope.message, Message::Promised { .. }));
+        net.hold = Box::new(|envelope| {
+            matches!(envelope.message, Message::Cluster(ClusterMessage::Promised { .. }))
+        });
         net.link_all();
         net.run(100);
         net.crash(0);

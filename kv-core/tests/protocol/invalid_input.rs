@@ -2,8 +2,11 @@
 
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, Incarnation};
-use kv_core::model::message::{ClusterCommand, Message};
-use kv_core::model::request::{Basis, Reply, Request};
+use kv_core::model::message::Message;
+use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::eventual::{Basis, EventualReply};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Stamp;
@@ -48,7 +51,8 @@ fn a_context_of_another_key_is_refused() {
     let mut net = Net::cluster(1);
     let [a, b] = two_keys_of_one_partition();
     assert!(is_written(Some(&net.ask(0, put(&b, "unseen")))));
-    let Ok(Reply::Written { context, .. }) = net.ask(0, put(&a, "1")) else {
+    let Ok(Reply::Eventual(EventualReply::Written { context, .. })) = net.ask(0, put(&a, "1"))
+    else {
         panic!("expected a write")
     };
     let context = Context::from_text(&context.to_text()).expect("the context can be parsed");
@@ -71,11 +75,11 @@ fn an_invalid_layout_is_not_adopted() {
         ..layout.clone()
     };
     for invalid in [last, finer] {
-        net.inject(1, 0, Message::Adopt(Box::new(invalid)));
+        net.inject(1, 0, Message::Cluster(ClusterMessage::Adopt(Box::new(invalid))));
         assert_eq!(net.layout(0).as_ref(), Some(&layout));
     }
     let changes = vec![(Setting::Replicas, 4)];
-    assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
 }
 
 #[test]
@@ -91,7 +95,7 @@ fn a_member_with_an_overlong_name_address_or_zone_is_refused() {
         let placement = Placement { weight: 1, zone };
         let incarnation = Incarnation(7);
         let command = ClusterCommand::AddMember { name, incarnation, address, placement };
-        net.inject(1, 0, Message::Propose { epoch, command });
+        net.inject(1, 0, Message::Cluster(ClusterMessage::Propose { epoch, command }));
     }
     assert_eq!(net.node(0).epoch(), epoch);
 }

@@ -4,7 +4,10 @@ use kv_core::io::Founding;
 use kv_core::model::auth::{AuthChange, Hidden, ROOT};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::PartitionId;
-use kv_core::model::message::{ClusterCommand, Message};
+use kv_core::model::message::Message;
+use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Stage;
@@ -31,10 +34,13 @@ fn two_clusters(joiner: usize) -> Net {
 #[test]
 fn a_removed_member_fails_its_open_requests() {
     let mut net = Net::cluster(3);
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::Fetch { .. }));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. }))
+    });
     let open = [net.request(2, get("a")), net.request(2, put("b", "1"))];
     assert!(open.iter().all(|request| net.answer(2, *request).is_none()));
-    let removed = net.request(0, Request::RemoveMember { node: id(2), force: false });
+    let removed =
+        net.request(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false }));
     net.run(1_500);
     assert_eq!(net.answer(0, removed), Some(&Ok(Reply::Done)));
     assert!(net.layout(2).is_some_and(|layout| !layout.members.contains_key(&id(2))));
@@ -43,7 +49,7 @@ fn a_removed_member_fails_its_open_requests() {
     net.run(10_000);
     assert!(net.ask(2, get("a")).is_err());
 
-    let back = net.ask(0, Request::AddPeer { peer: id(2) });
+    let back = net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
     assert_eq!(back, Ok(Reply::Done));
     net.run(5_000);
     assert!(is_written(Some(&net.ask(2, put("a", "2")))));
@@ -52,10 +58,14 @@ fn a_removed_member_fails_its_open_requests() {
 #[test]
 fn a_member_that_returns_learns_of_it_even_if_the_first_layout_is_lost() {
     let mut net = Net::cluster(3);
-    assert_eq!(net.ask(0, Request::RemoveMember { node: id(2), force: false }), Ok(Reply::Done));
+    assert_eq!(
+        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
+        Ok(Reply::Done)
+    );
     net.run(5_000);
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::Adopt(_)));
-    net.request(0, Request::AddPeer { peer: id(2) });
+    net.hold =
+        Box::new(|envelope| matches!(envelope.message, Message::Cluster(ClusterMessage::Adopt(_))));
+    net.request(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
     net.hold = Box::new(|_| false);
     net.run(5_000);
     let layout = net.layout(0).expect("the node is a member");
@@ -67,12 +77,15 @@ fn a_member_that_returns_learns_of_it_even_if_the_first_layout_is_lost() {
 fn a_removed_member_can_join_another_cluster() {
     let mut net = Net::cluster(3);
     assert!(is_written(Some(&net.ask(2, put("k", "v")))));
-    assert_eq!(net.ask(0, Request::RemoveMember { node: id(2), force: false }), Ok(Reply::Done));
+    assert_eq!(
+        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
+        Ok(Reply::Done)
+    );
     net.run(5_000);
     let n4 = net.add(Founding::Alone);
     net.run(1_000);
     net.link(n4, 2);
-    assert_eq!(net.ask(n4, Request::AddPeer { peer: id(2) }), Ok(Reply::Done));
+    assert_eq!(net.ask(n4, Request::Admin(AdminRequest::AddPeer { peer: id(2) })), Ok(Reply::Done));
     net.run(2_000);
     assert_eq!(net.layout(2), net.layout(n4));
     assert!(is_written(Some(&net.ask(2, put("l", "w")))));
@@ -110,8 +123,10 @@ fn two_clusters_merge_although_the_joining_node_restarts() {
     for asked in [0, 1] {
         let mut net = two_clusters(1);
         assert!(is_written(Some(&net.ask(1, put("k", "v")))));
-        net.hold = Box::new(|envelope| matches!(envelope.message, Message::Adopt(_)));
-        net.request(asked, Request::AddPeer { peer: id(1 - asked) });
+        net.hold = Box::new(|envelope| {
+            matches!(envelope.message, Message::Cluster(ClusterMessage::Adopt(_)))
+        });
+        net.request(asked, Request::Admin(AdminRequest::AddPeer { peer: id(1 - asked) }));
         net.run(1_000);
         assert_eq!(net.layout(0).expect("the node is a member").members.len(), 2);
         assert_eq!(net.layout(1).expect("the node is a member").members.len(), 1);
@@ -135,7 +150,10 @@ fn merged_clusters_keep_the_values_of_both() {
         for index in [0, 1] {
             assert!(is_written(Some(&net.ask(index, put(&format!("k{index}"), "v")))));
         }
-        assert_eq!(net.ask(asked, Request::AddPeer { peer: id(1 - asked) }), Ok(Reply::Done));
+        assert_eq!(
+            net.ask(asked, Request::Admin(AdminRequest::AddPeer { peer: id(1 - asked) })),
+            Ok(Reply::Done)
+        );
         for key in ["k0", "k1"] {
             assert_eq!(values(&net.ask(0, get(key))), ["v"]);
             assert_eq!(values(&net.ask(1, get(key))), ["v"]);
@@ -148,7 +166,7 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
     let mut net = two_clusters(1);
     // The last report of n2 was for epoch 3 of its own cluster. The first move with n1 has the same epoch.
     let changes = vec![(Setting::Replicas, 2), (Setting::ReadQuorum, 2)];
-    assert_eq!(net.ask(1, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(1, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
     net.crash(0);
     net.set_address(0, "elsewhere:1");
     net.start(0);
@@ -158,8 +176,10 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
         assert!(is_written(Some(&net.ask(1, put(&format!("k{key}"), "v")))));
     }
     net.link_all();
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::HandOff { .. }));
-    net.request(0, Request::AddPeer { peer: id(1) });
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    });
+    net.request(0, Request::Admin(AdminRequest::AddPeer { peer: id(1) }));
     net.run(3_000);
     let moving =
         net.layout(0).and_then(|layout| layout.moving).expect("the partitions are still moving");
@@ -175,7 +195,7 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
 fn a_new_member_has_the_settings_of_its_cluster_at_once() {
     let mut net = Net::cluster(1);
     let changes = vec![(Setting::ReadQuorum, 1), (Setting::WriteQuorum, 3)];
-    assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
     let n2 = net.add(Founding::Join);
     net.link(0, n2);
     while net.layout(n2).is_none() {
@@ -205,14 +225,18 @@ fn a_new_node_is_silent_until_its_identity_is_durable() {
 fn a_repeated_proposal_does_not_undo_later_changes() {
     let mut net = Net::cluster(4);
     let replicas = |net: &Net| net.layout(0).expect("the node is a member").replicas;
-    let choose = |value| Request::Set { changes: vec![(Setting::Replicas, value)] };
+    let choose =
+        |value| Request::Admin(AdminRequest::Set { changes: vec![(Setting::Replicas, value)] });
     let epoch = net.node(1).epoch();
     assert_eq!(net.ask(1, choose(4)), Ok(Reply::Done));
     net.run(2_000);
     assert_eq!(net.ask(1, choose(3)), Ok(Reply::Done));
     net.run(2_000);
     // The first proposal arrives again.
-    let repeated = Message::Propose { epoch, command: ClusterCommand::SetReplicas(4) };
+    let repeated = Message::Cluster(ClusterMessage::Propose {
+        epoch,
+        command: ClusterCommand::SetReplicas(4),
+    });
     net.inject(1, 0, repeated);
     net.run(2_000);
     assert_eq!(replicas(&net), 3);
@@ -234,11 +258,11 @@ fn written(net: &mut Net, keys: u32) -> impl Fn(&mut Net, usize) + use<> {
 
 fn one_replica() -> Request {
     let settings = [Setting::Replicas, Setting::ReadQuorum, Setting::WriteQuorum];
-    Request::Set { changes: settings.map(|setting| (setting, 1)).into() }
+    Request::Admin(AdminRequest::Set { changes: settings.map(|setting| (setting, 1)).into() })
 }
 
 fn remove(node: usize) -> Request {
-    Request::RemoveMember { node: id(node), force: false }
+    Request::Admin(AdminRequest::RemoveMember { node: id(node), force: false })
 }
 
 #[test]
@@ -279,7 +303,9 @@ fn a_member_hands_over_single_copies_before_it_leaves() {
 fn a_removal_waits_until_all_keys_have_moved() {
     let mut net = Net::cluster(4);
     let check = written(&mut net, 50);
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::HandOff { .. }));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    });
     let removal = net.request(0, remove(2));
     net.run(11_000);
     assert_eq!(
@@ -309,7 +335,9 @@ fn a_removal_waits_until_all_keys_have_moved() {
 fn fewer_replicas_are_confirmed_once_they_have_all_keys() {
     let mut net = Net::cluster(5);
     let check = written(&mut net, 50);
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::HandOff { .. }));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    });
     let fewer = net.request(0, one_replica());
     net.run(3_000);
     assert_eq!(net.answer(0, fewer), None, "keys are still moving to their only owner");
@@ -323,13 +351,13 @@ fn fewer_replicas_are_confirmed_once_they_have_all_keys() {
 fn users_and_roles_reach_all_members_and_survive_a_restart() {
     let mut net = Net::cluster(3);
     let user = administrator();
-    let enable = || Request::ChangeAuth(AuthChange::Enabled(true));
+    let enable = || Request::Admin(AdminRequest::ChangeAuth(AuthChange::Enabled(true)));
     assert!(
         matches!(net.ask(1, enable()), Err(RequestError::Conflict(_))),
         "without users, nobody could log in"
     );
     for change in [user.clone(), user, AuthChange::Enabled(true)] {
-        assert_eq!(net.ask(1, Request::ChangeAuth(change)), Ok(Reply::Done));
+        assert_eq!(net.ask(1, Request::Admin(AdminRequest::ChangeAuth(change))), Ok(Reply::Done));
     }
     net.run(1_000);
     net.crash(2);
@@ -347,14 +375,20 @@ fn a_cluster_with_users_merges_only_at_its_own_request() {
         let mut net = two_clusters(joiner);
         let user = administrator();
         for change in [user, AuthChange::Enabled(true)] {
-            assert_eq!(net.ask(0, Request::ChangeAuth(change)), Ok(Reply::Done));
+            assert_eq!(
+                net.ask(0, Request::Admin(AdminRequest::ChangeAuth(change))),
+                Ok(Reply::Done)
+            );
         }
         // The operator of the other node asks that node.
-        let refused = net.ask(1, Request::AddPeer { peer: id(0) });
+        let refused = net.ask(1, Request::Admin(AdminRequest::AddPeer { peer: id(0) }));
         assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
         assert_eq!(net.layout(0).map(|layout| layout.members.len()), Some(1));
         // An administrator asks the node with users.
-        assert_eq!(net.ask(0, Request::AddPeer { peer: id(1) }), Ok(Reply::Done));
+        assert_eq!(
+            net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(1) })),
+            Ok(Reply::Done)
+        );
         net.run(2_000);
         let layout = net.layout(1).expect("the node is a member");
         assert_eq!((layout.members.len(), layout.auth.enabled), (2, true), "joiner {joiner}");
@@ -365,16 +399,22 @@ fn a_cluster_with_users_merges_only_at_its_own_request() {
 fn a_removed_member_does_not_give_protected_keys_to_other_clusters() {
     let mut net = Net::cluster(3);
     assert!(is_written(Some(&net.ask(2, put("k", "v")))));
-    assert_eq!(net.ask(0, Request::ChangeAuth(administrator())), Ok(Reply::Done));
-    assert_eq!(net.ask(0, Request::RemoveMember { node: id(2), force: false }), Ok(Reply::Done));
+    assert_eq!(
+        net.ask(0, Request::Admin(AdminRequest::ChangeAuth(administrator()))),
+        Ok(Reply::Done)
+    );
+    assert_eq!(
+        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
+        Ok(Reply::Done)
+    );
     net.run(5_000);
     let n4 = net.add(Founding::Alone);
     net.run(1_000);
     net.link(n4, 2);
-    let refused = net.ask(n4, Request::AddPeer { peer: id(2) });
+    let refused = net.ask(n4, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
     assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
     assert_eq!(
-        net.ask(0, Request::AddPeer { peer: id(2) }),
+        net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) })),
         Ok(Reply::Done),
         "its own cluster may take it back"
     );

@@ -9,7 +9,8 @@ use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
 use kv_core::model::message::{Envelope, Hello, Message};
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::ring::sharding::ContextKey;
@@ -372,18 +373,23 @@ pub(crate) fn put(key: &str, value: &str) -> Request {
 
 pub(crate) fn put_with(key: &str, value: Vec<u8>, basis: Basis) -> Request {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Put { key, value: value.into(), basis, options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Put {
+        key,
+        value: value.into(),
+        basis,
+        options: QuorumOptions::default(),
+    })
 }
 
 pub(crate) fn get(key: &str) -> Request {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Get { key, options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Get { key, options: QuorumOptions::default() })
 }
 
 /// The values of a read, newest first.
 pub(crate) fn values(answer: &Answer) -> Vec<String> {
     match answer {
-        Ok(Reply::Read { values, .. }) => {
+        Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
             values.iter().map(|value| String::from_utf8_lossy(&value.value).into_owned()).collect()
         }
         other => panic!("expected a read, got {other:?}"),
@@ -391,5 +397,5 @@ pub(crate) fn values(answer: &Answer) -> Vec<String> {
 }
 
 pub(crate) fn is_written(answer: Option<&Answer>) -> bool {
-    matches!(answer, Some(Ok(Reply::Written { .. })))
+    matches!(answer, Some(Ok(Reply::Eventual(EventualReply::Written { .. }))))
 }

@@ -1,14 +1,19 @@
 //! Options of single requests: lifetimes, and how many owners must take part.
 
 use kv_core::model::message::Message;
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
 use super::net::{Net, get, id, is_written, put, put_with, values};
 
 fn with(mut request: Request, set: impl FnOnce(&mut QuorumOptions)) -> Request {
-    if let Request::Put { options, .. } | Request::Get { options, .. } = &mut request {
+    if let Request::Eventual(EventualRequest::Put { options, .. })
+    | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
+    {
         set(options);
     }
     request
@@ -84,7 +89,9 @@ fn owners_can_be_required_even_if_others_stand_in() {
 fn a_request_can_use_fewer_replicas() {
     let mut net = Net::cluster(3);
     let one = with(put("k", "v"), |options| options.replicas = Some(1));
-    let Ok(Reply::Written { receipt, .. }) = net.ask(0, one) else { panic!("not written") };
+    let Ok(Reply::Eventual(EventualReply::Written { receipt, .. })) = net.ask(0, one) else {
+        panic!("not written")
+    };
     assert_eq!(receipt.acknowledged.len(), 1);
     let error = net.ask(0, with(get("k"), |options| options.replicas = Some(4))).unwrap_err();
     assert!(error.to_string().contains("n must be from 1 to replicas (3), not 4"), "{error}");
@@ -94,11 +101,12 @@ fn a_request_can_use_fewer_replicas() {
 fn reads_repair_nothing_if_read_repair_is_off() {
     let mut net = Net::cluster(3);
     let changes = vec![(Setting::ReadRepair, 0), (Setting::HintedHandoff, 0)];
-    assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
     net.run(500);
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
     net.drop_held();

@@ -2,14 +2,19 @@
 
 use kv_core::io::Founding;
 use kv_core::model::message::Message;
-use kv_core::model::request::{QuorumOptions, Request};
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::eventual::{EventualRequest, QuorumOptions};
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 
 use super::net::{Net, get, id, is_written, put, values};
 
 pub(crate) fn with_quorums(mut request: Request, read: Option<u32>, write: Option<u32>) -> Request {
-    if let Request::Put { options, .. } | Request::Get { options, .. } = &mut request {
+    if let Request::Eventual(EventualRequest::Put { options, .. })
+    | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
+    {
         let default = QuorumOptions::default();
         *options = QuorumOptions { read_quorum: read, write_quorum: write, ..default };
     }
@@ -21,12 +26,15 @@ fn a_read_finds_the_last_write_while_replicas_are_removed() {
     let mut net = Net::cluster(3);
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::HandOff { .. }));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    });
     let changes = vec![(Setting::Replicas, 1), (Setting::ReadQuorum, 1), (Setting::WriteQuorum, 1)];
-    net.request(0, Request::Set { changes });
+    net.request(0, Request::Admin(AdminRequest::Set { changes }));
     net.run(1_000);
     for index in 0..3 {
         let layout = net.layout(index).expect("the node is a member");
@@ -42,8 +50,11 @@ fn requests_are_repeated_when_a_lost_link_returns() {
     for request in [get("k"), put("k", "w")] {
         let n1 = id(0);
         net.hold = Box::new(move |envelope| {
-            let is_request =
-                matches!(envelope.message, Message::Fetch { .. } | Message::Store { .. });
+            let is_request = matches!(
+                envelope.message,
+                Message::Eventual(EventualMessage::Fetch { .. })
+                    | Message::Eventual(EventualMessage::Store { .. })
+            );
             envelope.from == n1 && is_request
         });
         let asked = net.request(0, with_quorums(request, Some(2), Some(2)));
@@ -64,7 +75,9 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
     for number in 0..50 {
         assert!(is_written(Some(&net.ask(0, put(&format!("moved {number}"), "v")))));
     }
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::HandOff { .. }));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    });
     net.add(Founding::Join);
     net.link_all();
     net.run(3_000);
@@ -82,13 +95,17 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
     let (key, leaves, stays, new) = moved.expect("at least one partition moves");
     let index = |node| (0..4).find(|index| id(*index) == node).expect("the node is one of four");
     net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::HandOff { .. } | Message::Store { .. })
+        matches!(
+            envelope.message,
+            Message::Eventual(EventualMessage::HandOff { .. })
+                | Message::Eventual(EventualMessage::Store { .. })
+        )
     });
     net.request(index(leaves), put(&key, "v"));
     net.run(100);
     net.hold = Box::new(move |envelope| match envelope.message {
-        Message::HandOff { .. } => true,
-        Message::Fetch { .. } => envelope.to == stays,
+        Message::Eventual(EventualMessage::HandOff { .. }) => true,
+        Message::Eventual(EventualMessage::Fetch { .. }) => envelope.to == stays,
         _ => false,
     });
     assert_eq!(values(&net.ask(index(leaves), get(&key))), ["v"]);
@@ -104,13 +121,17 @@ fn a_read_that_repairs_a_replica_survives_a_new_layout() {
     let mut net = Net::cluster(3);
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
     let n2 = id(1);
     net.hold = Box::new(move |envelope| {
-        let store = envelope.to == n3 && matches!(envelope.message, Message::Store { .. });
-        store || (envelope.to == n2 && matches!(envelope.message, Message::Fetch { .. }))
+        let store = envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }));
+        store
+            || (envelope.to == n2
+                && matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. })))
     });
     let read = net.request(0, get("k"));
     net.run(100);
@@ -127,13 +148,16 @@ fn a_read_counts_replicas_that_need_no_repair() {
     let mut net = Net::cluster(3);
     let n3 = id(2);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n3 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n3
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
     let n2 = id(1);
     net.hold = Box::new(move |envelope| {
-        envelope.to == n2 && matches!(envelope.message, Message::Fetch { .. })
-            || envelope.to == n3 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n2
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. }))
+            || envelope.to == n3
+                && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     let read = net.request(0, get("k"));
     net.run(100);
@@ -148,10 +172,11 @@ fn a_wiped_replica_does_not_count_for_a_write() {
     let mut net = Net::cluster(3);
     let [n2, n3] = [id(1), id(2)];
     net.hold = Box::new(move |envelope| {
-        envelope.to == n2 && matches!(envelope.message, Message::Store { .. })
+        envelope.to == n2
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
     let mut request = with_quorums(put("k", "v"), None, Some(3));
-    if let Request::Put { options, .. } = &mut request {
+    if let Request::Eventual(EventualRequest::Put { options, .. }) = &mut request {
         options.timeout = Some(kv_core::model::time::Micros::from_millis(60_000));
     }
     let write = net.request(0, request);
@@ -160,8 +185,8 @@ fn a_wiped_replica_does_not_count_for_a_write() {
     net.crash(2);
     net.wipe(2);
     net.hold = Box::new(move |envelope| match envelope.message {
-        Message::HandOff { .. } => true,
-        Message::Store { .. } => envelope.to == n3,
+        Message::Eventual(EventualMessage::HandOff { .. }) => true,
+        Message::Eventual(EventualMessage::Store { .. }) => envelope.to == n3,
         _ => false,
     });
     net.start(2);

@@ -4,9 +4,13 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use kv_core::io::Founding;
-use kv_core::model::message::anti_entropy::AntiEntropy;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
+use kv_core::model::message::gossip::GossipMessage;
 use kv_core::model::message::{Envelope, Message};
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Object;
 
@@ -14,13 +18,13 @@ use super::net::{Net, get, id, is_written, put, values};
 
 fn set(net: &mut Net, changes: &[(Setting, u64)]) {
     let changes = changes.to_vec();
-    assert_eq!(net.ask(0, Request::Set { changes }), Ok(Reply::Done));
+    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
     net.run(1_500);
 }
 
 fn delete(key: &str) -> Request {
     let (key, basis) = (key.to_owned().into(), Basis::ReadFirst);
-    Request::Delete { key, basis, options: QuorumOptions::default() }
+    Request::Eventual(EventualRequest::Delete { key, basis, options: QuorumOptions::default() })
 }
 
 /// Whether a node holds a value under a key.
@@ -29,7 +33,7 @@ fn holds(net: &Net, index: usize, key: &str) -> bool {
 }
 
 fn is_store(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::Store { .. })
+    matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
 }
 
 #[test]
@@ -41,8 +45,9 @@ fn an_owner_that_was_down_gets_the_writes_it_missed() {
     }
     assert_eq!(net.view(0).repairs.missed, [(id(2), 20)]);
     // Without comparisons, only the nodes that remember the writes can deliver them.
-    let is_root =
-        |message: &Message| matches!(message, Message::AntiEntropy(AntiEntropy::Roots(_)));
+    let is_root = |message: &Message| {
+        matches!(message, Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Roots(_))))
+    };
     net.hold = Box::new(move |envelope| is_root(&envelope.message));
     net.start(2);
     net.link_all();
@@ -62,10 +67,15 @@ fn an_owner_that_stores_nothing_is_not_asked_all_the_time() {
     let questions = Rc::new(Cell::new(0));
     let counter = Rc::clone(&questions);
     net.hold = Box::new(move |envelope| {
-        if let Message::AntiEntropy(AntiEntropy::Versions(versions)) = &envelope.message {
+        if let Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) =
+            &envelope.message
+        {
             counter.set(counter.get() + u32::from(versions.covers.is_none()));
         }
-        matches!(envelope.message, Message::AntiEntropy(AntiEntropy::Objects(_)))
+        matches!(
+            envelope.message,
+            Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Objects(_)))
+        )
     });
     net.start(2);
     net.link_all();
@@ -101,7 +111,10 @@ fn a_node_shows_in_which_bucket_the_copy_of_another_owner_differs() {
     let n3 = id(2);
     // n3 gets neither the write nor a list of versions, so the difference stays.
     net.hold = Box::new(move |envelope| {
-        let is_list = matches!(envelope.message, Message::AntiEntropy(AntiEntropy::Versions(_)));
+        let is_list = matches!(
+            envelope.message,
+            Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(_)))
+        );
         is_list || envelope.to == n3 && is_store(envelope)
     });
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
@@ -152,7 +165,9 @@ fn other_nodes_stand_in_for_owners_that_are_down() {
     net.crash(owned[2]);
     assert!(net.ask(owned[0], put("k", "v")).is_err(), "two of three owners are down");
     let sloppy = |mut request| {
-        if let Request::Put { options, .. } | Request::Get { options, .. } = &mut request {
+        if let Request::Eventual(EventualRequest::Put { options, .. })
+        | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
+        {
             options.sloppy = Some(true);
         }
         request
@@ -201,16 +216,21 @@ fn the_number_of_buckets_can_change_at_any_time() {
         assert!(is_written(Some(&net.ask(0, put(&key, "v")))));
         net.drop_held();
         // The other nodes learn of the change only later, while they already compare.
-        let is_setting = |message: &Message| matches!(message, Message::SettingsAre { .. });
+        let is_setting = |message: &Message| {
+            matches!(message, Message::Gossip(GossipMessage::SettingsAre { .. }))
+        };
         net.hold = Box::new(move |envelope| is_setting(&envelope.message));
-        net.request(0, Request::Set { changes: vec![(Setting::MerkleBuckets, buckets)] });
+        net.request(
+            0,
+            Request::Admin(AdminRequest::Set { changes: vec![(Setting::MerkleBuckets, buckets)] }),
+        );
         net.run(2_000);
         net.release();
         net.run(4_000);
         assert!(holds(&net, 2, &key), "{buckets} buckets");
     }
     let changes = vec![(Setting::MerkleBuckets, 100)];
-    let error = net.ask(0, Request::Set { changes }).unwrap_err().to_string();
+    let error = net.ask(0, Request::Admin(AdminRequest::Set { changes })).unwrap_err().to_string();
     assert!(error.contains("a power of two from 1 to 1024"), "{error}");
 }
 
@@ -226,7 +246,9 @@ fn new_owners_do_not_get_deleted_values_from_a_stale_owner() {
     net.run(10_000);
     assert_eq!([0, 1].map(|index| net.view(index).repairs.tombstones), [0, 0]);
     // The stale owner returns, and partitions move before anybody has repaired it.
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::AntiEntropy(_)));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
+    });
     net.start(2);
     let new = net.add(Founding::Join);
     net.link_all();
@@ -249,7 +271,9 @@ fn stand_ins_accept_writes_while_all_owners_are_down() {
     assert!(net.ask(others[0], get("k")).is_err(), "stand-ins cannot tell that a key is absent");
     assert!(net.ask(others[0], delete("k")).is_err(), "nor what a delete must remove");
     for index in &others {
-        let Ok(Reply::Written { receipt, .. }) = net.ask(*index, put("k", "v")) else {
+        let Ok(Reply::Eventual(EventualReply::Written { receipt, .. })) =
+            net.ask(*index, put("k", "v"))
+        else {
             panic!("no write through {index}")
         };
         assert!(receipt.acknowledged.iter().all(|node| receipt.stand_ins.contains(node)));
@@ -287,7 +311,9 @@ fn partitions_move_at_the_rate_that_is_set() {
     let mut net = Net::cluster(1);
     set(&mut net, &[(Setting::MoveBytesPerSecond, 1_024)]);
     // Anti-entropy would copy the keys as well, at a rate of its own.
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::AntiEntropy(_)));
+    net.hold = Box::new(|envelope| {
+        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
+    });
     for number in 0..30 {
         assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), &"v".repeat(20_000))))));
     }

@@ -1,7 +1,7 @@
 //! Requests that must not use ever more memory.
 
 use kv_core::model::error::RequestError;
-use kv_core::model::request::Basis;
+use kv_core::model::request::eventual::Basis;
 use kv_core::model::version::Context;
 
 use super::net::{Net, get, id, is_written, put, put_with};

@@ -3,7 +3,11 @@
 use bytes::Bytes;
 use kv_core::model::error::RequestError;
 use kv_core::model::message::Message;
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request, ScanRequest};
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, QuorumOptions, ScanRequest,
+};
+use kv_core::model::request::{Reply, Request};
 
 use super::net::{Net, id, is_written, put, put_with};
 
@@ -12,9 +16,12 @@ fn scan_all(net: &mut Net, index: usize, request: &ScanRequest) -> Vec<(String, 
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let (mut found, mut after) = (Vec::new(), None);
     loop {
-        let page = Request::Scan(ScanRequest { after, ..request.clone() });
+        let page =
+            Request::Eventual(EventualRequest::Scan(ScanRequest { after, ..request.clone() }));
         let answer = net.ask(index, page);
-        let Ok(Reply::Page { records, next }) = answer else { panic!("no page: {answer:?}") };
+        let Ok(Reply::Eventual(EventualReply::Page { records, next })) = answer else {
+            panic!("no page: {answer:?}")
+        };
         assert!(records.len() <= request.limit as usize);
         for record in &records {
             let values = record.values.iter().map(|value| text(&value.value));
@@ -47,9 +54,14 @@ fn a_scan_lists_each_live_key_once() {
     let (key, basis) = (Bytes::from("user/10"), Basis::ReadFirst);
     // One node misses the delete, and one is down.
     net.hold = Box::new(|envelope| {
-        envelope.to == id(1) && matches!(envelope.message, Message::Store { .. })
+        envelope.to == id(1)
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
     });
-    let delete = Request::Delete { key, basis, options: QuorumOptions::default() };
+    let delete = Request::Eventual(EventualRequest::Delete {
+        key,
+        basis,
+        options: QuorumOptions::default(),
+    });
     assert!(is_written(Some(&net.ask(0, delete))));
     net.drop_held();
     net.crash(4);
@@ -94,13 +106,13 @@ fn a_scan_without_a_quorum_fails() {
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
     net.crash(1);
     net.crash(2);
-    let answer = net.ask(0, Request::Scan(all_of(10)));
+    let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(all_of(10))));
     let Err(RequestError::Unavailable(message)) = &answer else { panic!("{answer:?}") };
     assert!(message.contains("only 1 of 3 replicas"), "{message}");
     let one = ScanRequest { read_quorum: Some(1), ..all_of(10) };
     assert_eq!(keys(scan_all(&mut net, 0, &one)), ["k"]);
     for limit in [0, 10_001] {
-        let answer = net.ask(0, Request::Scan(all_of(limit)));
+        let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(all_of(limit))));
         assert!(matches!(answer, Err(RequestError::Invalid(_))), "{answer:?}");
     }
 }

@@ -5,6 +5,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::RaftMessage;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{
     Action, Condition, Freshness, Session, SessionSeq, StrongReply, StrongRequest, WriteOperation,
 };
@@ -405,7 +406,8 @@ fn all_members_are_replaced_while_clients_write() {
         net.run(5_000);
     }
     for leaving in 0..3 {
-        let removed = Request::RemoveMember { node: id(leaving), force: false };
+        let removed =
+            Request::Admin(AdminRequest::RemoveMember { node: id(leaving), force: false });
         assert_eq!(net.ask(4, removed), Ok(Reply::Done));
         written(&mut net, 4, put("during", &leaving.to_string()));
         net.run(5_000);
@@ -436,7 +438,9 @@ fn a_removal_waits_until_no_shard_needs_the_member() {
         Message::Raft(messages) => envelope.to == id(next) && messages.iter().any(is_of_shard),
         _ => false,
     });
-    let removal = |at: usize| Request::RemoveMember { node: id(holders[at]), force: false };
+    let removal = |at: usize| {
+        Request::Admin(AdminRequest::RemoveMember { node: id(holders[at]), force: false })
+    };
     let first = net.request(asked, removal(0));
     net.run(3_000);
     assert_eq!(net.answer(asked, first), None, "the shard still needs the member");
@@ -460,7 +464,8 @@ fn either_of_two_members_may_stop_after_its_removal() {
         let mut net = Net::cluster(2);
         let staying = 1 - leaving;
         written(&mut net, staying, put("k", "v"));
-        let removal = Request::RemoveMember { node: id(leaving), force: false };
+        let removal =
+            Request::Admin(AdminRequest::RemoveMember { node: id(leaving), force: false });
         assert_eq!(net.ask(staying, removal), Ok(Reply::Done));
         net.crash(leaving);
         net.run(3_000);
@@ -478,10 +483,10 @@ fn a_removal_that_would_leave_no_majority_must_be_forced() {
     let mut net = Net::cluster(3);
     net.crash(2);
     net.run(5_000);
-    let gone = |force| Request::RemoveMember { node: id(1), force };
+    let gone = |force| Request::Admin(AdminRequest::RemoveMember { node: id(1), force });
     let refused = net.ask(0, gone(false));
     assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
-    let dead = |force| Request::RemoveMember { node: id(2), force };
+    let dead = |force| Request::Admin(AdminRequest::RemoveMember { node: id(2), force });
     let refused = net.ask(0, dead(false));
     assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
     assert_eq!(net.ask(0, dead(true)), Ok(Reply::Done));

@@ -3,6 +3,7 @@
 use kv_core::io::Founding;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, RequestId, ShardId};
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
@@ -137,7 +138,10 @@ fn a_watch_fails_on_a_node_that_receives_no_changes() {
     let mut net = Net::cluster(3);
     let begin = written(&mut net, 0, put("k", "v"));
     let watching = net.request(1, watch("k", begin));
-    assert_eq!(net.ask(0, Request::RemoveMember { node: id(1), force: false }), Ok(Reply::Done));
+    assert_eq!(
+        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(1), force: false })),
+        Ok(Reply::Done)
+    );
     net.run(1_000);
     match net.answer(1, watching) {
         Some(Err(RequestError::Unavailable(message))) => {

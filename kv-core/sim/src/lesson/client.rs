@@ -9,6 +9,8 @@ use kv_core::collections;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 
 use super::scene::{Device, Reason, Tone, Word};
@@ -250,7 +252,7 @@ impl Stage {
         let (at, outcome) = record.outcome.as_ref()?;
         let mut word = outcome_word(outcome);
         let writes = !record.operation.name().ends_with("get");
-        if let (false, Ok(Reply::Causal(reply))) = (writes, outcome) {
+        if let (false, Ok(Reply::Causal(CausalReply::Key(reply)))) = (writes, outcome) {
             word = joined(reply.value().map(|it| Tone::New.word(text(it))).into_iter().collect());
         }
         let finding = why::finding(&self.world, record);
@@ -258,9 +260,10 @@ impl Stage {
             word.tone = Tone::Old;
         }
         let confirmed = match outcome {
-            Ok(Reply::Read { receipt, .. } | Reply::Written { receipt, .. }) => {
-                &receipt.acknowledged[..]
-            }
+            Ok(
+                Reply::Eventual(EventualReply::Read { receipt, .. })
+                | Reply::Eventual(EventualReply::Written { receipt, .. }),
+            ) => &receipt.acknowledged[..],
             _ => &[],
         };
         let quorum: Vec<u16> = (0..self.world.nodes())
@@ -330,7 +333,7 @@ fn request_word(operation: &ClientOperation) -> Word {
 
 pub(super) fn outcome_word(outcome: &Outcome) -> Word {
     match outcome {
-        Ok(Reply::Read { values, .. }) => {
+        Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
             let mut values: Vec<Word> =
                 values.iter().map(|it| Tone::New.word(text(&it.value))).collect();
             collections::sort_by_key(&mut values, |word| word.text.clone());

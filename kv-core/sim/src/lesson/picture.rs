@@ -8,6 +8,7 @@ use kv_core::collections;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::model::version::{Dot, Object};
@@ -74,7 +75,7 @@ impl Stage {
         let mut copies = (0..self.world.nodes()).filter_map(|node| self.world.object(node, key));
         copies.any(|copy| copy.knows(write) && copy.live().all(|dot| dot != write))
             || self.world.operations().any(|record| match &record.outcome {
-                Some((_, Ok(Reply::Written { dot, context, .. }))) => {
+                Some((_, Ok(Reply::Eventual(EventualReply::Written { dot, context, .. })))) => {
                     record.operation.key() == key && *dot != write && context.covers(write)
                 }
                 _ => false,

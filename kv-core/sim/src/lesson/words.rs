@@ -7,13 +7,16 @@ use core::mem;
 
 use bytes::Bytes;
 use kv_core::model::auth::Keyspace;
-use kv_core::model::message::anti_entropy::AntiEntropy;
 use kv_core::model::message::causal::CausalMessage;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
+use kv_core::model::message::gossip::GossipMessage;
 use kv_core::model::message::raft::{Appended, Payload, RaftBody, RaftMessage};
 use kv_core::model::message::strong::StrongMessage;
 use kv_core::model::message::{Message, Token};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::strong::{Action, StrongRequest, WriteOperation};
-use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Object;
 use kv_core::strong;
@@ -111,48 +114,48 @@ struct Labeller<'a> {
 impl Labeller<'_> {
     fn word(&mut self, message: &Message) -> Option<Word> {
         match (message, self.stage.keyspace) {
-            (Message::Heartbeats { .. }, _) => {
+            (Message::Gossip(GossipMessage::Heartbeats { .. }), _) => {
                 self.stage.has(Extra::Heartbeats).then(|| Tone::Plain.word("alive"))
             }
             (Message::Raft(all), Keyspace::Strong) => all.iter().find_map(|it| self.raft(it)),
             (Message::Strong(all), Keyspace::Strong) => all.iter().find_map(|it| self.strong(it)),
             (Message::Causal(message), Keyspace::Causal) => self.causal(message),
-            (_, Keyspace::Eventual) => self.eventual(message),
+            (Message::Eventual(message), Keyspace::Eventual) => self.eventual(message),
             _ => None,
         }
     }
 
-    fn eventual(&mut self, message: &Message) -> Option<Word> {
+    fn eventual(&mut self, message: &EventualMessage) -> Option<Word> {
         match message {
-            Message::Store { token, key, object, .. } => {
+            EventualMessage::Store { token, key, object, .. } => {
                 self.ask(*token, key)?;
                 Some(self.save(key, object))
             }
-            Message::Stored { token, refused } => {
+            EventualMessage::Stored { token, refused } => {
                 self.answer(*token)?;
                 Some(Tone::Plain.word(if refused.is_some() { "no" } else { "ok" }))
             }
             // A write begins with a read too, which would only distract.
-            Message::Fetch { token, key, .. }
+            EventualMessage::Fetch { token, key, .. }
                 if self.stage.clients.iter().any(Client::is_reading) =>
             {
                 self.ask(*token, key)?;
                 Some(Tone::Plain.word(format!("{}?", text(key))))
             }
-            Message::Fetched { token, object: Ok(object), .. } => {
+            EventualMessage::Fetched { token, object: Ok(object), .. } => {
                 let key = self.answer(*token)?;
                 Some(joined(object.iter().flat_map(|it| self.stage.values(&key, it)).collect()))
             }
-            Message::Forward { token, request, .. } => {
-                let Request::Put { key, value, .. } = &**request else { return None };
+            EventualMessage::Forward { token, request, .. } => {
+                let EventualRequest::Put { key, value, .. } = &**request else { return None };
                 self.ask(*token, key)?;
                 Some(Tone::New.word(format!("save {}", text(value))))
             }
-            Message::Forwarded { token, result } => {
+            EventualMessage::Forwarded { token, result } => {
                 self.answer(*token)?;
-                Some(outcome_word(&result.clone().map(|reply| *reply)))
+                Some(outcome_word(&result.clone().map(|reply| Reply::Eventual(*reply))))
             }
-            Message::AntiEntropy(message) => self.repair(message),
+            EventualMessage::AntiEntropy(message) => self.repair(message),
             _ => None,
         }
     }

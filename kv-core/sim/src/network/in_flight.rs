@@ -128,6 +128,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use kv_core::model::id::{Incarnation, MessageId, NodeId};
+    use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::message::{Lane, Message};
     use kv_core::model::time::Mono;
     use kv_core::rng::Rng;
@@ -151,7 +152,10 @@ mod tests {
             from: NodeId(0),
             incarnation: Incarnation(1),
             to: NodeId(1),
-            message: Message::JoinRefused { later: true, reason: String::new() },
+            message: Message::Cluster(ClusterMessage::JoinRefused {
+                later: true,
+                reason: String::new(),
+            }),
         };
         Flight { info, connection: None, envelope: Box::new(envelope), bytes, hash: number }
     }

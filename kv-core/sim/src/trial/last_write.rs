@@ -11,6 +11,7 @@ use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 
 use crate::checker::{Guarantee, Violation};
 use crate::{ClientOperation, History, OperationRecord};
@@ -40,12 +41,17 @@ pub(super) fn check(history: &History, final_reads: u64) -> Option<Violation> {
     }
     history.records().filter(|record| record.number >= final_reads).find_map(|read| {
         let write = last.get(read.operation.key())?;
-        let (ClientOperation::Put { value, .. }, Some((_, Ok(Reply::Written { .. })))) =
-            (&write.operation, &write.outcome)
+        let (
+            ClientOperation::Put { value, .. },
+            Some((_, Ok(Reply::Eventual(EventualReply::Written { .. })))),
+        ) = (&write.operation, &write.outcome)
         else {
             return None;
         };
-        let Some((at, Ok(Reply::Read { values, .. }))) = &read.outcome else { return None };
+        let Some((at, Ok(Reply::Eventual(EventualReply::Read { values, .. })))) = &read.outcome
+        else {
+            return None;
+        };
         let is_lost = values.iter().all(|found| found.value != *value);
         is_lost.then(|| {
             let operations = [write.number, read.number].into();

@@ -5,6 +5,7 @@ use alloc::format;
 use kv_core::collections::Set;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 
 use crate::History;
 use crate::checker::{Guarantee, Violation};
@@ -14,8 +15,10 @@ pub(super) fn check_quorums(history: &History) -> Option<Violation> {
     history.records().find_map(|record| {
         let (at, Ok(reply)) = record.outcome.as_ref()? else { return None };
         let (receipt, found_nothing) = match reply {
-            Reply::Read { receipt, context, .. } => (receipt, context.latest().next().is_none()),
-            Reply::Written { receipt, .. } => (receipt, false),
+            Reply::Eventual(EventualReply::Read { receipt, context, .. }) => {
+                (receipt, context.latest().next().is_none())
+            }
+            Reply::Eventual(EventualReply::Written { receipt, .. }) => (receipt, false),
             _ => return None,
         };
         // Only an owner can tell that a key was never written.
@@ -35,7 +38,11 @@ pub(super) fn check_quorums(history: &History) -> Option<Violation> {
 pub(super) fn check_repairs_end(history: &History, final_reads: u64) -> Option<Violation> {
     let mut read = Set::new();
     history.records().filter(|record| record.number >= final_reads).find_map(|record| {
-        let (at, Ok(Reply::Read { receipt, .. })) = record.outcome.as_ref()? else { return None };
+        let (at, Ok(Reply::Eventual(EventualReply::Read { receipt, .. }))) =
+            record.outcome.as_ref()?
+        else {
+            return None;
+        };
         let is_second = !read.insert(record.operation.key().clone());
         (is_second && !receipt.repaired.is_empty()).then(|| {
             let (number, operation) = (record.number, &record.operation);

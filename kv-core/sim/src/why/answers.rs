@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::event::EventKind;
 use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
 use kv_core::model::time::Mono;
 use kv_core::{hash, text};
 
@@ -135,7 +136,7 @@ impl Why<'_> {
 
     /// On whose word a successful operation was answered.
     fn quorum(&self, record: &OperationRecord) -> String {
-        if let Some((_, Ok(Reply::Causal(reply)))) = &record.outcome {
+        if let Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) = &record.outcome {
             let replica = names(&self.indices(&[reply.replica]));
             return format!("in the causal keyspace, hearing from {replica} was enough");
         }

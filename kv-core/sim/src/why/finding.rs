@@ -6,8 +6,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections;
 use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::request::{Receipt, Reply};
 use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
 use kv_core::text;
@@ -59,7 +61,7 @@ pub(crate) fn is_overdue(world: &World, record: &OperationRecord) -> bool {
 #[must_use]
 pub fn answer(record: &OperationRecord) -> Option<String> {
     Some(match &record.outcome.as_ref()?.1 {
-        Ok(Reply::Read { values, .. }) if !values.is_empty() => {
+        Ok(Reply::Eventual(EventualReply::Read { values, .. })) if !values.is_empty() => {
             let mut texts: Vec<_> = values.iter().map(|one| text::of_bytes(&one.value)).collect();
             collections::sort(&mut texts);
             listed(&texts)
@@ -67,8 +69,10 @@ pub fn answer(record: &OperationRecord) -> Option<String> {
         Ok(Reply::Strong(StrongReply::Value { record: Some(found), .. })) => {
             text::of_bytes(&found.value)
         }
-        Ok(Reply::Read { .. } | Reply::Strong(StrongReply::Value { .. })) => "nothing".into(),
-        Ok(Reply::Causal(reply))
+        Ok(
+            Reply::Eventual(EventualReply::Read { .. }) | Reply::Strong(StrongReply::Value { .. }),
+        ) => "nothing".into(),
+        Ok(Reply::Causal(CausalReply::Key(reply)))
             if matches!(record.operation, ClientOperation::Causal(CausalOperation::Get { .. })) =>
         {
             reply.value().map_or_else(|| "nothing".into(), |value| text::of_bytes(value))
@@ -99,8 +103,12 @@ pub(super) fn missed_write<'a>(
     record: &OperationRecord,
 ) -> Option<MissedWrite<'a>> {
     let seen = match &record.outcome {
-        Some((_, Ok(Reply::Read { context, .. }))) => context,
-        Some((_, Ok(Reply::Written { context, .. }))) if !record.by_context => context,
+        Some((_, Ok(Reply::Eventual(EventualReply::Read { context, .. })))) => context,
+        Some((_, Ok(Reply::Eventual(EventualReply::Written { context, .. }))))
+            if !record.by_context =>
+        {
+            context
+        }
         _ => return None,
     };
     let (mut written, mut read) = (None, None);
@@ -112,10 +120,10 @@ pub(super) fn missed_write<'a>(
         let missed =
             |dot, value, receipt| MissedWrite { dot, value, witness, known: *known, receipt };
         match reply {
-            Reply::Written { dot, receipt, .. } if !seen.covers(*dot) => {
+            Reply::Eventual(EventualReply::Written { dot, receipt, .. }) if !seen.covers(*dot) => {
                 written = Some(missed(*dot, witness.operation.value(), receipt));
             }
-            Reply::Read { values, receipt, .. } if read.is_none() => {
+            Reply::Eventual(EventualReply::Read { values, receipt, .. }) if read.is_none() => {
                 let unseen = values.iter().find(|one| !seen.covers(one.dot));
                 read = unseen.map(|one| missed(one.dot, Some(&one.value), receipt));
             }
@@ -128,9 +136,13 @@ pub(super) fn missed_write<'a>(
 /// The receipt of an operation that a quorum has answered.
 pub(super) fn receipt(record: &OperationRecord) -> Option<&Receipt> {
     match &record.outcome {
-        Some((_, Ok(Reply::Read { receipt, .. } | Reply::Written { receipt, .. }))) => {
-            Some(receipt)
-        }
+        Some((
+            _,
+            Ok(
+                Reply::Eventual(EventualReply::Read { receipt, .. })
+                | Reply::Eventual(EventualReply::Written { receipt, .. }),
+            ),
+        )) => Some(receipt),
         _ => None,
     }
 }

@@ -1,5 +1,6 @@
 //! The requests and replies of the `causal` keyspace.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -72,9 +73,18 @@ impl Cursor {
     }
 }
 
+/// The answer to a read, write or scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CausalReply {
+    /// Answers a read or write.
+    Key(Box<KeyReply>),
+    /// Answers a scan.
+    Page(CausalPage),
+}
+
 /// The answer to a read or write of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CausalReply {
+pub struct KeyReply {
     /// The write that was read or made. `None` if the key was never written.
     pub version: Option<Version>,
     /// The context of the request together with that of the version, for the client's next request.
@@ -87,7 +97,7 @@ pub struct CausalReply {
     pub replica: NodeId,
 }
 
-impl CausalReply {
+impl KeyReply {
     /// The value that was read or written.
     #[must_use]
     pub fn value(&self) -> Option<&Bytes> {

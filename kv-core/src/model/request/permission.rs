@@ -12,28 +12,36 @@ use super::Request;
 use super::causal::{Access, CausalRequest};
 use super::strong::{Action, Condition, StrongRequest, WriteOperation};
 use crate::model::auth::{KeyRange, Keyspace, Rights};
+use crate::model::request::eventual::EventualRequest;
 
 impl Request {
     /// Whether these rights allow the request.
     #[must_use]
     pub fn is_allowed_by(&self, rights: &Rights<'_>) -> bool {
-        let eventual = Keyspace::Eventual;
         match self {
-            Self::Get { key, .. } => rights.reads(eventual, &KeyRange::of_key(key)),
-            Self::Put { key, .. } | Self::Delete { key, .. } => {
-                rights.writes(eventual, &KeyRange::of_key(key))
-            }
-            Self::Batch { writes, .. } => {
-                writes.iter().all(|write| rights.writes(eventual, &KeyRange::of_key(&write.key)))
-            }
-            Self::Watch(request) => rights.reads(eventual, &KeyRange::of_prefix(&request.prefix)),
-            Self::Scan(request) => rights.reads(eventual, &KeyRange::of_prefix(&request.prefix)),
-            Self::Set { .. }
-            | Self::AddPeer { .. }
-            | Self::RemoveMember { .. }
-            | Self::ChangeAuth(_) => rights.administers(),
+            Self::Eventual(request) => is_eventual_allowed(request, rights),
+            Self::Admin(_) => rights.administers(),
             Self::Strong { request, .. } => is_strong_allowed(request, rights),
             Self::Causal { request, .. } => is_causal_allowed(request, rights),
+        }
+    }
+}
+
+fn is_eventual_allowed(request: &EventualRequest, rights: &Rights<'_>) -> bool {
+    let eventual = Keyspace::Eventual;
+    match request {
+        EventualRequest::Get { key, .. } => rights.reads(eventual, &KeyRange::of_key(key)),
+        EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } => {
+            rights.writes(eventual, &KeyRange::of_key(key))
+        }
+        EventualRequest::Batch { writes, .. } => {
+            writes.iter().all(|write| rights.writes(eventual, &KeyRange::of_key(&write.key)))
+        }
+        EventualRequest::Watch(request) => {
+            rights.reads(eventual, &KeyRange::of_prefix(&request.prefix))
+        }
+        EventualRequest::Scan(request) => {
+            rights.reads(eventual, &KeyRange::of_prefix(&request.prefix))
         }
     }
 }
@@ -85,8 +93,9 @@ mod tests {
     use super::*;
     use crate::model::auth::{AuthChange, Grant};
     use crate::model::id::{NodeId, ShardId};
+    use crate::model::request::admin::AdminRequest;
+    use crate::model::request::eventual::{Basis, QuorumOptions, ScanRequest};
     use crate::model::request::strong::Freshness;
-    use crate::model::request::{Basis, QuorumOptions, ScanRequest};
 
     /// One request of each kind, for the key `app/1` or the prefix `app/`. A new kind fails to compile in
     /// [`Request::is_allowed_by`]. Add it here too.
@@ -102,17 +111,38 @@ mod tests {
         let value = Bytes::from("v");
         let put = Action::Put { value: value.clone(), ttl: None };
         vec![
-            ("get", Request::Get { key: key.clone(), options }),
-            ("put", Request::Put { key: key.clone(), value, basis: Basis::ReadFirst, options }),
-            ("delete", Request::Delete { key: key.clone(), basis: Basis::ReadFirst, options }),
+            ("get", Request::Eventual(EventualRequest::Get { key: key.clone(), options })),
+            (
+                "put",
+                Request::Eventual(EventualRequest::Put {
+                    key: key.clone(),
+                    value,
+                    basis: Basis::ReadFirst,
+                    options,
+                }),
+            ),
+            (
+                "delete",
+                Request::Eventual(EventualRequest::Delete {
+                    key: key.clone(),
+                    basis: Basis::ReadFirst,
+                    options,
+                }),
+            ),
             (
                 "scan",
-                Request::Scan(ScanRequest { prefix: prefix.clone(), ..ScanRequest::default() }),
+                Request::Eventual(EventualRequest::Scan(ScanRequest {
+                    prefix: prefix.clone(),
+                    ..ScanRequest::default()
+                })),
             ),
-            ("set", Request::Set { changes: Vec::new() }),
-            ("add peer", Request::AddPeer { peer: NodeId(1) }),
-            ("remove member", Request::RemoveMember { node: NodeId(1), force: false }),
-            ("change auth", Request::ChangeAuth(AuthChange::Enabled(false))),
+            ("set", Request::Admin(AdminRequest::Set { changes: Vec::new() })),
+            ("add peer", Request::Admin(AdminRequest::AddPeer { peer: NodeId(1) })),
+            (
+                "remove member",
+                Request::Admin(AdminRequest::RemoveMember { node: NodeId(1), force: false }),
+            ),
+            ("change auth", Request::Admin(AdminRequest::ChangeAuth(AuthChange::Enabled(false)))),
             ("strong get", strong(StrongRequest::Get { key, freshness })),
             ("strong put", write(Condition::Any, put.clone())),
             ("strong put if absent", write(Condition::Absent, put)),

@@ -15,7 +15,8 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -66,9 +67,9 @@ pub(crate) fn register(api: Api) -> Api {
 async fn get(app: App, uri: Uri) -> Result<Response, Failure> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let options = QuorumOptions::default();
-    let reply = app.handle.request(Request::Get { key, options }).await;
+    let reply = app.handle.request(Request::Eventual(EventualRequest::Get { key, options })).await;
     match reply.map_err(|error| Failure::of(Style::Detail, &error))? {
-        Reply::Read { values, .. } => match values.first() {
+        Reply::Eventual(EventualReply::Read { values, .. }) => match values.first() {
             Some(newest) => {
                 let siblings = u32::try_from(values.len()).unwrap_or(u32::MAX);
                 Ok(answer(siblings, format!("{{{}}}", value_fields(&newest.value))))
@@ -90,10 +91,11 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     let text = format!("{{\"key\":{name},\"value\":{value}}}");
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
-    let request = Request::Put { key, value, basis: Basis::ReadFirst, options };
+    let request =
+        Request::Eventual(EventualRequest::Put { key, value, basis: Basis::ReadFirst, options });
     let reply = app.handle.request(request).await;
     match reply.map_err(|error| Failure::of(Style::Detail, &error))? {
-        Reply::Written { siblings, .. } => Ok(answer(siblings, text)),
+        Reply::Eventual(EventualReply::Written { siblings, .. }) => Ok(answer(siblings, text)),
         other => Err(Failure::unexpected(Style::Detail, &other)),
     }
 }

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::auth::{Auth, AuthChange, Grant, User};
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -233,7 +234,7 @@ async fn remove(
 }
 
 async fn change(app: &App, change: AuthChange) -> Result<Response, Failure> {
-    let reply = app.handle.request(Request::ChangeAuth(change)).await;
+    let reply = app.handle.request(Request::Admin(AdminRequest::ChangeAuth(change))).await;
     reply.map_err(|error| Failure::of(Style::Error, &error))?;
     Ok(Json(json!({})).into_response())
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use kv_core::model::causality::{Actor, CausalDot, PARTITIONS};
 use kv_core::model::error::RequestError;
 use kv_core::model::request::causal::{
-    Access, CausalPage, CausalReply, CausalRequest, CausalScan, Cursor,
+    Access, CausalPage, CausalReply, CausalRequest, CausalScan, Cursor, KeyReply,
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
@@ -160,14 +160,14 @@ pub(crate) async fn page(
 ) -> Result<CausalPage, Failure> {
     let request = Request::Causal { request: CausalRequest::Scan(scan), timeout };
     match handle.request(request).await.map_err(failure)? {
-        Reply::CausalPage(page) => Ok(page),
+        Reply::Causal(CausalReply::Page(page)) => Ok(page),
         other => Err(Failure::unexpected(Style::Error, &other)),
     }
 }
 
-pub(crate) fn key_reply(result: Result<Reply, RequestError>) -> Result<CausalReply, Failure> {
+pub(crate) fn key_reply(result: Result<Reply, RequestError>) -> Result<KeyReply, Failure> {
     match result.map_err(failure)? {
-        Reply::Causal(reply) => Ok(*reply),
+        Reply::Causal(CausalReply::Key(reply)) => Ok(*reply),
         other => Err(Failure::unexpected(Style::Error, &other)),
     }
 }

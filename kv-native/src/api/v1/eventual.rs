@@ -19,7 +19,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
-use kv_core::model::request::{Basis, ReadValue, Receipt, Reply, Request};
+use kv_core::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, ReadValue, Receipt,
+};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
 pub(crate) use options::unsupported as unsupported_option;
@@ -114,9 +117,9 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     let key = key_of(&uri)?;
     refuse_headers(&headers)?;
     let Options { quorum: options, receipt: receipt_wanted } = Options::of_read(&uri)?;
-    let reply = app.handle.request(Request::Get { key, options }).await;
+    let reply = app.handle.request(Request::Eventual(EventualRequest::Get { key, options })).await;
     match reply.map_err(failure)? {
-        Reply::Read { values, context, receipt } => {
+        Reply::Eventual(EventualReply::Read { values, context, receipt }) => {
             let mut response = read(&values);
             add_context(&mut response, &context, values.len());
             if receipt_wanted {
@@ -135,7 +138,8 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
         Options::of_write(&uri, &app.handle.status().settings, options::OF_PUTS)?;
     let basis = basis_of(&headers)?;
     let value = body::value(&app, &headers, body).await?;
-    write(&app, Request::Put { key, value, basis, options }, receipt).await
+    write(&app, Request::Eventual(EventualRequest::Put { key, value, basis, options }), receipt)
+        .await
 }
 
 async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
@@ -143,12 +147,12 @@ async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Fail
     let Options { quorum: options, receipt } =
         Options::of_write(&uri, &app.handle.status().settings, options::OF_DELETES)?;
     let basis = basis_of(&headers)?;
-    write(&app, Request::Delete { key, basis, options }, receipt).await
+    write(&app, Request::Eventual(EventualRequest::Delete { key, basis, options }), receipt).await
 }
 
 async fn write(app: &App, request: Request, receipt_wanted: bool) -> Result<Response, Failure> {
     match app.handle.request(request).await.map_err(failure)? {
-        Reply::Written { dot, context, siblings, receipt } => {
+        Reply::Eventual(EventualReply::Written { dot, context, siblings, receipt }) => {
             let mut response =
                 Json(json!({ "dot": dot_text(dot), "siblings": siblings })).into_response();
             add_context(&mut response, &context, siblings as usize);

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::ring::layout::Layout;
 use serde_json::{Value, json};
 
@@ -140,7 +141,8 @@ async fn remove(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response
     app.handle.check_administrator().map_err(|error| Failure::of(Style::Error, &error))?;
     let force = force_of(&uri)?;
     let node = find(app.handle.status().layout.as_ref(), &name)?;
-    let reply = app.handle.request(Request::RemoveMember { node, force }).await;
+    let reply =
+        app.handle.request(Request::Admin(AdminRequest::RemoveMember { node, force })).await;
     let reply = reply.map_err(|error| Failure::of(Style::Error, &error))?;
     Ok(moves::answer(&app, &reply))
 }

@@ -5,7 +5,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::cluster::preview::preview;
 use kv_core::model::id::Incarnation;
-use kv_core::model::message::ClusterCommand;
+use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::ring::{Placement, WEIGHT_MAX};
 use serde_json::{Value, json};

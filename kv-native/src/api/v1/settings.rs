@@ -5,6 +5,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::{Kind, Setting, Settings, Spec, TABLE};
 use serde_json::{Map, Value, json};
@@ -132,7 +133,7 @@ async fn change(
     let body = body::small(style, headers, body).await?;
     let changes = changes_of(&body)
         .map_err(|message| Failure::new(style, StatusCode::BAD_REQUEST, message))?;
-    let reply = app.handle.request(Request::Set { changes }).await;
+    let reply = app.handle.request(Request::Admin(AdminRequest::Set { changes })).await;
     reply.map_err(|error| Failure::of(style, &error))
 }
 

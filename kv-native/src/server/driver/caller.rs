@@ -3,6 +3,7 @@
 use kv_core::model::auth::{AuthChange, Rights};
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use tracing::info;
 
@@ -99,35 +100,30 @@ impl Handle {
 /// Describes how a request changes the cluster itself, if it does.
 fn describe_change(request: &Request) -> Option<String> {
     match request {
-        Request::Set { changes } => {
-            let changes = changes.iter().map(|(of, to)| format!("{} = {to}", of.spec().name));
-            Some(format!("set {}", changes.collect::<Vec<_>>().join(", ")))
-        }
-        Request::AddPeer { peer } => Some(format!("add member {peer}")),
-        Request::RemoveMember { node, force } => {
-            Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))
-        }
-        Request::ChangeAuth(change) => Some(match change {
-            AuthChange::User { name, .. } => format!("change user {name}"),
-            AuthChange::RemoveUser(name) => format!("remove user {name}"),
-            AuthChange::Role { name, grants: Some(_) } => format!("change role {name}"),
-            AuthChange::Role { name, grants: None } => format!("remove role {name}"),
-            AuthChange::Enabled(true) => "require tokens".into(),
-            AuthChange::Enabled(false) => "stop requiring tokens".into(),
-        }),
+        Request::Admin(request) => match request {
+            AdminRequest::Set { changes } => {
+                let changes = changes.iter().map(|(of, to)| format!("{} = {to}", of.spec().name));
+                Some(format!("set {}", changes.collect::<Vec<_>>().join(", ")))
+            }
+            AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
+            AdminRequest::RemoveMember { node, force } => {
+                Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))
+            }
+            AdminRequest::ChangeAuth(change) => Some(match change {
+                AuthChange::User { name, .. } => format!("change user {name}"),
+                AuthChange::RemoveUser(name) => format!("remove user {name}"),
+                AuthChange::Role { name, grants: Some(_) } => format!("change role {name}"),
+                AuthChange::Role { name, grants: None } => format!("remove role {name}"),
+                AuthChange::Enabled(true) => "require tokens".into(),
+                AuthChange::Enabled(false) => "stop requiring tokens".into(),
+            }),
+        },
         Request::Causal { request: CausalRequest::Reshard(count), .. } => {
             Some(format!("divide the causal keyspace into {count} shards"))
         }
         Request::Causal { request: CausalRequest::Change(_), .. } => {
             Some("change the view or the replicas of a causal shard".into())
         }
-        Request::Get { .. }
-        | Request::Causal { .. }
-        | Request::Put { .. }
-        | Request::Delete { .. }
-        | Request::Scan(_)
-        | Request::Batch { .. }
-        | Request::Watch(_)
-        | Request::Strong { .. } => None,
+        Request::Eventual(_) | Request::Causal { .. } | Request::Strong { .. } => None,
     }
 }

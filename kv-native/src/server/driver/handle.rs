@@ -10,6 +10,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
 use kv_core::model::request::causal::{Access, CausalRequest};
+use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
@@ -273,11 +274,11 @@ impl Handle {
 /// The time limit of a request, if its kind has one.
 fn time_limit(request: &mut Request) -> Option<&mut Option<Micros>> {
     match request {
-        Request::Get { options, .. }
-        | Request::Put { options, .. }
-        | Request::Batch { options, .. }
-        | Request::Delete { options, .. } => Some(&mut options.timeout),
-        Request::Scan(scan) => Some(&mut scan.timeout),
+        Request::Eventual(EventualRequest::Get { options, .. })
+        | Request::Eventual(EventualRequest::Put { options, .. })
+        | Request::Eventual(EventualRequest::Batch { options, .. })
+        | Request::Eventual(EventualRequest::Delete { options, .. }) => Some(&mut options.timeout),
+        Request::Eventual(EventualRequest::Scan(scan)) => Some(&mut scan.timeout),
         Request::Strong { timeout, .. } | Request::Causal { timeout, .. } => Some(timeout),
         _ => None,
     }
@@ -290,11 +291,11 @@ fn duration(micros: Micros) -> Duration {
 /// How much of [`WAITING_BYTES`] a request takes.
 fn weight(request: &Request) -> u32 {
     let value = match request {
-        Request::Put { value, .. }
+        Request::Eventual(EventualRequest::Put { value, .. })
         | Request::Causal {
             request: CausalRequest::Key { access: Access::Put(value), .. }, ..
         } => value.len(),
-        Request::Batch { writes, .. } => {
+        Request::Eventual(EventualRequest::Batch { writes, .. }) => {
             writes.iter().flat_map(|write| &write.value).map(|value| value.len()).sum()
         }
         _ => 0,

@@ -254,6 +254,7 @@ mod tests {
     use super::*;
     use kv_core::model::id::{BootCount, Incarnation, MessageId};
     use kv_core::model::message::Message;
+    use kv_core::model::message::eventual::EventualMessage;
     use kv_core::model::ring::Placement;
 
     pub(super) fn connection(
@@ -374,7 +375,7 @@ mod tests {
             from: NodeId(1),
             incarnation: Incarnation(1),
             to: NodeId(2),
-            message: Message::HandedOff { token: 1 },
+            message: Message::Eventual(EventualMessage::HandedOff { token: 1 }),
         };
         assert_eq!(links.send(Lane::Urgent, &envelope), None);
         assert!(matches!(links.send(Lane::Urgent, &envelope), Some(Input::Link { up: false, .. })));

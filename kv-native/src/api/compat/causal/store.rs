@@ -14,7 +14,7 @@ use bytes::Bytes;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Request;
-use kv_core::model::request::causal::{Access, CausalFailure, CausalReply, CausalRequest};
+use kv_core::model::request::causal::{Access, CausalFailure, CausalRequest, KeyReply};
 use kv_core::model::time::Micros;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -137,7 +137,7 @@ async fn ask(
     key: Bytes,
     access: Access,
     context: CausalContext,
-) -> Result<CausalReply, Failure> {
+) -> Result<KeyReply, Failure> {
     let start = Instant::now();
     shards::ensure_shards(app).await?;
     let request = CausalRequest::Key { key, access, context };
@@ -150,7 +150,7 @@ async fn ask(
     key_reply(result)
 }
 
-fn success(app: &App, reply: &CausalReply, message: &str, (flag, value): (&str, bool)) -> Value {
+fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, bool)) -> Value {
     let version = reply.version.as_ref();
     json!({
         "message": message,

@@ -13,6 +13,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
 use serde_json::{Value, json};
 
 use crate::api::http::body;
@@ -135,7 +136,8 @@ pub(crate) async fn join(app: &App, style: Style, address: &str) -> Result<Hello
     if is_member(&app.handle.status(), peer.node) {
         return Err(known());
     }
-    let result = app.handle.request(Request::AddPeer { peer: peer.node }).await;
+    let result =
+        app.handle.request(Request::Admin(AdminRequest::AddPeer { peer: peer.node })).await;
     let Err(error) = result else { return Ok(peer) };
     if matches!(error, RequestError::Conflict(_)) && !is_member(&app.handle.status(), peer.node) {
         app.handle.control(Control::Unlink(peer.node));

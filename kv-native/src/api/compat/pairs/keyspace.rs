@@ -10,7 +10,10 @@ use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::join_all;
 use kv_core::model::error::RequestError;
-use kv_core::model::request::{Basis, QuorumOptions, Reply, Request, ScanRequest};
+use kv_core::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, QuorumOptions, ScanRequest,
+};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -154,12 +157,12 @@ impl Keyspace {
 
     /// Stores a pair. Returns its key if that fails.
     async fn write(&self, pair: Pair, length: usize) -> Option<(Element, Failure)> {
-        let request = Request::Put {
+        let request = Request::Eventual(EventualRequest::Put {
             key: pair.key.to_key(),
             value: pair.value.to_value(),
             basis: Basis::ReadFirst,
             options: QuorumOptions::default(),
-        };
+        });
         self.ask(request, length).await.err().map(|failure| (pair.key, failure))
     }
 
@@ -170,10 +173,13 @@ impl Keyspace {
         length: usize,
         taken: &AtomicUsize,
     ) -> Option<(Element, Result<Element, Failure>)> {
-        let request = Request::Get { key: key.to_key(), options: QuorumOptions::default() };
+        let request = Request::Eventual(EventualRequest::Get {
+            key: key.to_key(),
+            options: QuorumOptions::default(),
+        });
         let value = match self.ask(request, length).await {
             // The newest value comes first.
-            Ok(Reply::Read { values, .. }) => {
+            Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
                 let value = &values.first()?.value;
                 match taken.fetch_add(value.len(), Ordering::Relaxed) > ANSWER_BYTES_MAX {
                     true => Err(too_much()),
@@ -207,8 +213,13 @@ impl PairStore for Keyspace {
     async fn page(&self, from: Position) -> Result<Page, Failure> {
         let request =
             ScanRequest { after: from.after, limit: PAGE, values: true, ..ScanRequest::default() };
-        match self.handle.request(Request::Scan(request)).await.map_err(failure)? {
-            Reply::Page { records, next } => {
+        match self
+            .handle
+            .request(Request::Eventual(EventualRequest::Scan(request)))
+            .await
+            .map_err(failure)?
+        {
+            Reply::Eventual(EventualReply::Page { records, next }) => {
                 let pairs = records.iter().filter_map(|record| {
                     let key = Element::of_key(&record.key)?;
                     Some(Pair { key, value: Element::of_value(&record.values.first()?.value) })

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use kv_core::model::request::{ReadValue, Record};
+use kv_core::model::request::eventual::{ReadValue, Record};
 use kv_core::model::version::Dot;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

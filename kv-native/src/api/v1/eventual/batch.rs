@@ -4,7 +4,8 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::request::{Basis, KeyWrite, Reply, Request};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
@@ -78,11 +79,11 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     }
     match app
         .handle
-        .request(Request::Batch { writes, options: options.quorum })
+        .request(Request::Eventual(EventualRequest::Batch { writes, options: options.quorum }))
         .await
         .map_err(failure)?
     {
-        Reply::Written { dot, receipt, .. } => {
+        Reply::Eventual(EventualReply::Written { dot, receipt, .. }) => {
             let mut response = Json(json!({ "dot": dot_text(dot) })).into_response();
             if options.receipt {
                 add_receipt(&mut response, &status, &receipt, vec![dot], true);

@@ -1,7 +1,7 @@
 //! The query parameters of reads and writes in the `eventual` keyspace.
 
 use axum::http::{StatusCode, Uri};
-use kv_core::model::request::QuorumOptions;
+use kv_core::model::request::eventual::QuorumOptions;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::Micros;
 

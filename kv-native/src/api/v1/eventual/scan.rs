@@ -8,7 +8,8 @@ use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kv_core::model::request::{Record, Reply, Request, ScanRequest};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest, Record, ScanRequest};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use serde_json::{Value, json};
 
@@ -56,8 +57,13 @@ async fn scan(app: App, uri: Uri) -> Result<Response, Failure> {
     check_keyspace(uri.path().split('/').nth(2).unwrap_or_default())?;
     let request = request_of(&uri)?;
     let has_values = request.values;
-    match app.handle.request(Request::Scan(request)).await.map_err(failure)? {
-        Reply::Page { records, next } => {
+    match app
+        .handle
+        .request(Request::Eventual(EventualRequest::Scan(request)))
+        .await
+        .map_err(failure)?
+    {
+        Reply::Eventual(EventualReply::Page { records, next }) => {
             let records = records.iter().map(|record| record_json(record, has_values));
             let records: Vec<Value> = records.collect();
             let next = next.map(|key| query::encoded(&key));

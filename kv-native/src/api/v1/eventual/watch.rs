@@ -20,8 +20,9 @@ use futures_util::{FutureExt, StreamExt, stream};
 use kv_core::collections::Set;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
-use kv_core::model::request::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
-use kv_core::model::request::{QuorumOptions, Record, Reply, Request};
+use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Dot;
 use serde_json::json;
@@ -137,7 +138,9 @@ impl Watch {
         };
         for (member, answer) in join_all(self.members().into_iter().map(ask)).await {
             match answer {
-                Ok(Reply::Changed(changed)) => self.cursor.advance(member, &changed),
+                Ok(Reply::Eventual(EventualReply::Changed(changed))) => {
+                    self.cursor.advance(member, &changed)
+                }
                 Ok(_) | Err(RequestError::Unavailable(_)) => {
                     self.silent.insert(member);
                 }
@@ -208,7 +211,9 @@ impl Watch {
         self.asked.remove(&member);
         self.silent.remove(&member);
         match answer {
-            Ok(Reply::Changed(changed)) => self.current = Some((member, changed)),
+            Ok(Reply::Eventual(EventualReply::Changed(changed))) => {
+                self.current = Some((member, changed))
+            }
             Err(error @ RequestError::Denied(_)) => return Err(error.to_string()),
             // The other owners of its keys report the same changes.
             Ok(_) | Err(_) => {
@@ -221,7 +226,8 @@ impl Watch {
     /// Reads keys, and queues an event for each one whose values the client does not have yet.
     async fn read(&mut self, keys: Vec<Bytes>) -> Result<(), String> {
         let options = QuorumOptions::default();
-        let get = |key| self.app.handle.request(Request::Get { key, options });
+        let get =
+            |key| self.app.handle.request(Request::Eventual(EventualRequest::Get { key, options }));
         let replies = join_all(keys.clone().into_iter().map(get)).await;
         if self.sent.len() > REMEMBERED_MAX {
             self.sent.clear();
@@ -229,7 +235,7 @@ impl Watch {
         for (key, reply) in keys.into_iter().zip(replies) {
             let reply = reply
                 .map_err(|error| elsewhere(&format!("a changed key cannot be read ({error})")))?;
-            let Reply::Read { values, .. } = reply else { continue };
+            let Reply::Eventual(EventualReply::Read { values, .. }) = reply else { continue };
             let dots: Vec<Dot> = values.iter().map(|value| value.dot).collect();
             if self.sent.insert(key.clone(), dots.clone()) != Some(dots) {
                 let data = match values.is_empty() {
@@ -250,7 +256,7 @@ impl Watch {
     ) -> BoxFuture<'static, Answered> {
         let handle = self.app.handle.clone();
         let request = WatchRequest { member, prefix: self.prefix.clone(), after, wait };
-        async move { (member, handle.watch(Request::Watch(request)).await) }.boxed()
+        async move { (member, handle.watch(Request::Eventual(EventualRequest::Watch(request))).await) }.boxed()
     }
 
     fn members(&self) -> Vec<NodeId> {

@@ -142,6 +142,7 @@ impl Links {
 mod tests {
     use kv_core::model::id::{Incarnation, MessageId};
     use kv_core::model::message::Message;
+    use kv_core::model::message::eventual::EventualMessage;
     use tokio::sync::mpsc;
 
     use super::*;
@@ -159,8 +160,11 @@ mod tests {
     }
 
     fn message(token: u64) -> Envelope {
-        let (id, incarnation, message) =
-            (MessageId(token), Incarnation(1), Message::HandedOff { token });
+        let (id, incarnation, message) = (
+            MessageId(token),
+            Incarnation(1),
+            Message::Eventual(EventualMessage::HandedOff { token }),
+        );
         Envelope { id, cluster: None, from: OWN, incarnation, to: NodeId(9), message }
     }
 

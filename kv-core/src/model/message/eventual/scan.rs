@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Refusal, Token};
+use super::Refusal;
 use crate::model::id::{Epoch, PartitionId};
+use crate::model::message::Token;
 use crate::model::version::{Clock, Object};
 
 /// A message about a scan.

@@ -14,8 +14,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Token;
 use crate::model::id::PartitionId;
+use crate::model::message::Token;
 use crate::model::version::{Clock, Object};
 
 /// A message of anti-entropy.

@@ -1,0 +1,165 @@
+//! The messages with which nodes found, join and change a cluster.
+//!
+//! ```text
+//! newcomer ─── Join ─────▶ member ─── JoinRefused | Adopt ─▶ newcomer
+//! listed node ─ Found ────▶ listed node ─ Promised ─▶ back; Released cancels the promise
+//! member ───── Propose ──▶ leader ─── Adopt ──────▶ all members
+//! ```
+//!
+//! A listed node is one of those that are configured to found a cluster together. The founding messages are
+//! only for nodes that belong to no cluster. From another cluster, a node accepts only `Join`, `JoinRefused`
+//! and `Invite`, and `Adopt` if that cluster has taken it in.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use super::Hello;
+use crate::model::auth::AuthChange;
+use crate::model::id::{Epoch, Incarnation, NodeId, ShardId};
+use crate::model::ring::Placement;
+use crate::model::ring::layout::Layout;
+use crate::model::ring::sharding::ShardingChange;
+
+/// A message about the members and the layout of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClusterMessage {
+    /// Newcomer to a member: take me in. Repeated until the newcomer is a member.
+    Join {
+        /// The newcomer.
+        who: Hello,
+        /// What the newcomer's own cluster would bring or lose.
+        size: ClusterSize,
+    },
+    /// Member to newcomer: the request was refused.
+    JoinRefused {
+        /// Whether a later attempt may succeed.
+        later: bool,
+        /// Why, and what the operator can do about it.
+        reason: String,
+    },
+    /// Member to a node that should join: ask me to take you in.
+    Invite {
+        /// What the sender's cluster contains.
+        size: ClusterSize,
+    },
+    /// Listed node to listed node, while both belong to no cluster: promise to let me found it.
+    Found {
+        /// The sender's number for this attempt, never used again.
+        round: u64,
+        /// A digest of the sender's list of founding nodes.
+        list: u64,
+    },
+    /// Listed node to the one that asked: only you may found the cluster. Repeated until there is a
+    /// cluster.
+    Promised {
+        /// The round of the question.
+        round: u64,
+    },
+    /// To a node that has promised: I founded nothing, and your promise for this round is void.
+    Released {
+        /// The round of the promise.
+        round: u64,
+    },
+    /// Member to the leader of the metadata group: change the cluster. Repeated until a layout shows the
+    /// change.
+    Propose {
+        /// The sender's epoch. The leader drops the proposal if its layout is later. A delayed proposal
+        /// could otherwise undo a newer change.
+        epoch: Epoch,
+        /// The change.
+        command: ClusterCommand,
+    },
+    /// To a node with an older layout: this is the current one.
+    Adopt(Box<Layout>),
+}
+
+/// What two clusters compare before one joins the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSize {
+    /// The number of members. 0 if the sender belongs to no cluster.
+    pub members: u64,
+    /// The number of partitions of the `eventual` keyspace.
+    pub partitions: u16,
+    /// Whether the cluster holds keys that it would lose by joining another one.
+    pub holds_keys: bool,
+    /// Whether it has users that it would lose by joining another one.
+    pub has_users: bool,
+}
+
+/// A change of the cluster. The metadata group puts these commands in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClusterCommand {
+    /// Add a node. It replaces a member with the same name and another incarnation, whose data folder is
+    /// lost.
+    AddMember {
+        /// The name of the node.
+        name: String,
+        /// The incarnation of its data folder.
+        incarnation: Incarnation,
+        /// The address at which other nodes reach it.
+        address: String,
+        /// Its weight and its zone.
+        placement: Placement,
+    },
+    /// Change what a member has stated at its start.
+    UpdateMember {
+        /// The member.
+        node: NodeId,
+        /// The address at which other nodes reach it now.
+        address: String,
+        /// Its weight and its zone now. If they differ, partitions move.
+        placement: Placement,
+    },
+    /// Remove a member.
+    RemoveMember {
+        /// The member.
+        node: NodeId,
+        /// Whether to remove it at once and lose what only it holds. Otherwise it hands over its data
+        /// first.
+        force: bool,
+    },
+    /// Finish the removal of a member that no longer holds anything the cluster needs.
+    MemberDrained {
+        /// The member.
+        node: NodeId,
+    },
+    /// Change N, the number of replicas of each key.
+    SetReplicas(u64),
+    /// Change users and roles.
+    ChangeAuth(AuthChange),
+    /// Report that a member has done its part in the current stage of a move.
+    MoveDone {
+        /// The member.
+        node: NodeId,
+        /// The epoch in which the stage began.
+        since: Epoch,
+    },
+    /// Report that a shard's voters are exactly the members that the layout assigns it to.
+    ShardSettled {
+        /// The shard.
+        shard: ShardId,
+        /// The epoch in which the shard was assigned to them.
+        since: Epoch,
+    },
+    /// Change the sharding of the `causal` keyspace.
+    Sharding(ShardingChange),
+}
+
+impl ClusterMessage {
+    /// The kind of message, for metrics and the page.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Join { .. } => "join",
+            Self::JoinRefused { .. } => "join_refused",
+            Self::Invite { .. } => "invite",
+            Self::Found { .. } => "found",
+            Self::Promised { .. } => "promised",
+            Self::Released { .. } => "released",
+            Self::Propose { .. } => "propose",
+            Self::Adopt(_) => "adopt",
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! The messages of the `eventual` keyspace.
+//!
+//! ```text
+//! coordinator ── Store ──▶ replica ── Stored ──▶ coordinator        write, read repair
+//! coordinator ── Fetch ──▶ replica ── Fetched ─▶ coordinator        read
+//! any member ── Forward ─▶ owner ──── Forwarded ─▶ any member       write through an owner
+//! old owner ── HandOff ──▶ new owner ─ HandedOff ─▶ old owner       move of partitions
+//! owner ────── AntiEntropy ▶ owner                                  comparison of copies
+//! any member ── Scan ─────▶ replica ── Scanned ─▶ any member        page of many keys
+//! ```
+
+pub mod anti_entropy;
+pub mod scan;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Token;
+use crate::model::error::RequestError;
+use crate::model::id::Epoch;
+use crate::model::request::eventual::{EventualReply, EventualRequest};
+use crate::model::time::Micros;
+use crate::model::version::{Clock, Object};
+
+/// A message about the `eventual` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventualMessage {
+    /// Coordinator to replica: merge this object with yours and store the result.
+    Store {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch. A replica with a later one refuses.
+        epoch: Epoch,
+        /// The key.
+        key: Bytes,
+        /// The whole object.
+        object: Object,
+    },
+    /// Coordinator to replica: like [`Self::Store`], for several keys of one partition. Store all or none.
+    StoreBatch {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch. A replica with a later one refuses.
+        epoch: Epoch,
+        /// The keys with their whole objects.
+        objects: Vec<(Bytes, Object)>,
+    },
+    /// Replica to coordinator: the object is durable, or was refused.
+    Stored {
+        /// The token of the question.
+        token: Token,
+        /// Why nothing was stored. `None` if the object is durable.
+        refused: Option<Refusal>,
+    },
+    /// Coordinator to replica: return the object under this key.
+    Fetch {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch. A replica with a later one refuses.
+        epoch: Epoch,
+        /// The key.
+        key: Bytes,
+    },
+    /// Replica to coordinator: the object under the key. Everything in it is durable.
+    Fetched {
+        /// The token of the question.
+        token: Token,
+        /// The object, `None` if there is none, or why the replica refused.
+        object: Result<Option<Object>, Refusal>,
+        /// What the replica has seen of the partition: it knows that older writes which are not in the object
+        /// were replaced. Empty if the object alone says enough.
+        seen: Clock,
+    },
+    /// Member to owner: carry out this request for my client. It is sent once and never forwarded again.
+    Forward {
+        /// Returned in the answer.
+        token: Token,
+        /// The sender's epoch.
+        epoch: Epoch,
+        /// A write or a watch.
+        request: Box<EventualRequest>,
+        /// How much longer the client waits.
+        timeout: Micros,
+    },
+    /// Owner to member: the result of a forwarded request.
+    Forwarded {
+        /// The token of the question.
+        token: Token,
+        /// The result to give to the client.
+        result: Result<Box<EventualReply>, RequestError>,
+    },
+    /// Member to new owner: objects from partitions that you now own.
+    HandOff {
+        /// Returned in the answer.
+        token: Token,
+        /// The epoch in which the copying began.
+        epoch: Epoch,
+        /// The keys with their objects.
+        objects: Vec<(Bytes, Object)>,
+    },
+    /// Member to new owner, after all objects: what my partition clock covers and this list lacks was deleted.
+    HandOffClock {
+        /// The epoch in which the copying began.
+        epoch: Epoch,
+        /// The clock, and what the sender holds in a range of the partition.
+        versions: anti_entropy::Versions,
+    },
+    /// New owner to member: what you have handed over is durable.
+    HandedOff {
+        /// The token of the question.
+        token: Token,
+    },
+    /// Owner to owner: find out where our copies of a partition differ.
+    AntiEntropy(anti_entropy::AntiEntropy),
+    /// Member to member: questions and answers for scans of the `eventual` keyspace.
+    Scanning(scan::Scanning),
+}
+
+/// Why a replica refused a coordinator's question. Nothing changed on the replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Refusal {
+    /// The replica has a later layout. The coordinator will receive it.
+    StaleEpoch,
+    /// The replica's disk is full.
+    Full,
+    /// The replica has too many unsynced bytes.
+    Busy,
+    /// The replica cannot read its copy of the key.
+    Unreadable,
+}
+
+impl EventualMessage {
+    /// The kind of message, for metrics and the page.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Store { .. } | Self::StoreBatch { .. } => "store",
+            Self::Stored { .. } => "stored",
+            Self::Fetch { .. } => "fetch",
+            Self::Fetched { .. } => "fetched",
+            Self::Forward { .. } => "forward",
+            Self::Forwarded { .. } => "forwarded",
+            Self::HandOff { .. } | Self::HandOffClock { .. } => "hand_off",
+            Self::HandedOff { .. } => "handed_off",
+            Self::AntiEntropy(message) => message.name(),
+            Self::Scanning(scan::Scanning::Scan { .. }) => "scan",
+            Self::Scanning(scan::Scanning::Scanned { .. }) => "scanned",
+        }
+    }
+
+    /// Whether later messages may overtake this one at no cost, because none of them builds on it.
+    #[must_use]
+    pub fn is_independent(&self) -> bool {
+        matches!(
+            self,
+            Self::Store { .. }
+                | Self::StoreBatch { .. }
+                | Self::Fetched { .. }
+                | Self::HandOff { .. }
+                | Self::Scanning(_)
+        )
+    }
+}

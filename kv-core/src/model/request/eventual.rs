@@ -1,0 +1,200 @@
+//! The requests and replies of the `eventual` keyspace.
+
+pub mod watch;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::id::{Epoch, NodeId};
+use crate::model::time::{Micros, Stamp};
+use crate::model::version::{Context, Dot};
+use watch::{ChangedKeys, WatchRequest};
+
+/// A request for the `eventual` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventualRequest {
+    /// Reads a key.
+    Get {
+        /// The key.
+        key: Bytes,
+        /// Quorums and timeout.
+        options: QuorumOptions,
+    },
+    /// Writes a key.
+    Put {
+        /// The key.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+        /// The earlier writes that this one replaces.
+        basis: Basis,
+        /// Quorums and timeout.
+        options: QuorumOptions,
+    },
+    /// Deletes a key.
+    Delete {
+        /// The key.
+        key: Bytes,
+        /// The earlier writes that this delete replaces.
+        basis: Basis,
+        /// Quorums and timeout.
+        options: QuorumOptions,
+    },
+    /// Writes and deletes several keys of one partition, all or none.
+    Batch {
+        /// The writes, each for a different key.
+        writes: Vec<KeyWrite>,
+        /// Quorums and timeout.
+        options: QuorumOptions,
+    },
+    /// Waits for changes to the copies of one member in the `eventual` keyspace.
+    Watch(WatchRequest),
+    /// Lists keys of the `eventual` keyspace with their values.
+    Scan(ScanRequest),
+}
+
+/// A put or a delete in the `eventual` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyWrite {
+    /// The key.
+    pub key: Bytes,
+    /// The new value, or `None` for a delete.
+    pub value: Option<Bytes>,
+    /// The earlier writes that this one replaces.
+    pub basis: Basis,
+    /// How long the value lives. It does not expire if this is `None`.
+    pub ttl: Option<Micros>,
+}
+
+/// Options of one read or write. The settings apply where an option is `None`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumOptions {
+    /// N for this request: how many owners count, the preferred ones first.
+    pub replicas: Option<u32>,
+    /// R for this request.
+    pub read_quorum: Option<u32>,
+    /// W for this request.
+    pub write_quorum: Option<u32>,
+    /// PR: how many owners must answer a read themselves, whoever stands in for the others. No such limit
+    /// applies if this is `None`.
+    pub owner_reads: Option<u32>,
+    /// PW: how many owners must confirm a write themselves. No such limit applies if this is `None`.
+    pub owner_writes: Option<u32>,
+    /// How long to wait for the quorum.
+    pub timeout: Option<Micros>,
+    /// Whether other nodes may stand in for owners that are down.
+    pub sloppy: Option<bool>,
+    /// How long the written value lives. It does not expire if this is `None`.
+    pub ttl: Option<Micros>,
+    /// A lower limit than the setting for the siblings that a write may leave on its coordinator.
+    pub siblings_max: Option<u32>,
+}
+
+/// Asks for a page of the keys in the `eventual` keyspace, ordered by partition and then by key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanRequest {
+    /// Only keys with this prefix are listed.
+    pub prefix: Bytes,
+    /// The last key of the previous page.
+    pub after: Option<Bytes>,
+    /// The maximum number of records. A page may have fewer.
+    pub limit: u32,
+    /// Whether the values are wanted. Otherwise, they are empty.
+    pub values: bool,
+    /// Whether to list only what the node itself stores, whoever owns it.
+    pub local: bool,
+    /// R for this request. If `None`, the setting applies.
+    pub read_quorum: Option<u32>,
+    /// How long to wait. If `None`, the setting applies.
+    pub timeout: Option<Micros>,
+}
+
+/// Which earlier writes a new one replaces.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Basis {
+    /// Those in the context that an earlier read or write returned. Concurrent writes remain as siblings.
+    Context(Context),
+    /// Those that a read quorum holds now. The coordinator reads them first.
+    ReadFirst,
+}
+
+/// The answer to a request that was carried out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventualReply {
+    /// Answers a get.
+    Read {
+        /// The values that no other write has replaced, newest first. Empty if the key is absent.
+        values: Vec<ReadValue>,
+        /// The context for the client's next write of this key.
+        context: Context,
+        /// How the answer was obtained.
+        receipt: Box<Receipt>,
+    },
+    /// Answers a put, a delete or a batch, which is now durable on a write quorum. All keys of a batch share the
+    /// dot; the context and the siblings are those of its first key.
+    Written {
+        /// The dot of the write.
+        dot: Dot,
+        /// The context for the client's next write of this key.
+        context: Context,
+        /// How many values the key has now.
+        siblings: u32,
+        /// How the answer was obtained.
+        receipt: Box<Receipt>,
+    },
+    /// Answers a watch.
+    Changed(ChangedKeys),
+    /// Answers a scan.
+    Page {
+        /// The live keys that were found.
+        records: Vec<Record>,
+        /// The last of these keys, with which the next page can be requested. `None` if there are no more.
+        next: Option<Bytes>,
+    },
+}
+
+/// A key with its values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The key.
+    pub key: Bytes,
+    /// The values that no other write has replaced, newest first. There is at least one.
+    pub values: Vec<ReadValue>,
+}
+
+/// One value of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadValue {
+    /// How much longer the value lives. `None` if it does not expire.
+    pub ttl: Option<Micros>,
+    /// The dot of the write that stored it.
+    pub dot: Dot,
+    /// When it was written.
+    pub stamp: Stamp,
+    /// The value itself.
+    pub value: Bytes,
+}
+
+/// How an answer was obtained.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// The node that coordinated the request.
+    pub coordinator: NodeId,
+    /// The replicas that were asked.
+    pub asked: Vec<NodeId>,
+    /// The replicas that answered in time. For a write, those on which it is durable.
+    pub acknowledged: Vec<NodeId>,
+    /// How many answers the quorum needed.
+    pub needed: u64,
+    /// The nodes that were asked in place of owners that are down.
+    pub stand_ins: Vec<NodeId>,
+    /// The stale replicas to which read repair sent the missing writes.
+    pub repaired: Vec<NodeId>,
+    /// The epoch of the layout that was used.
+    pub epoch: Epoch,
+    /// The latest stamp in the settings that were used.
+    pub settings: Stamp,
+}
