@@ -18,7 +18,6 @@ mod joining;
 pub mod preview;
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -27,7 +26,7 @@ pub use founding::Promise;
 use crate::collections::{self, Map, Set};
 use crate::io::Boot;
 use crate::model::auth::AuthChange;
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{
     Epoch, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
 };
@@ -222,8 +221,7 @@ impl Cluster {
                 out.reply(id, self.layout_at, Ok(Reply::InProgress));
                 continue;
             }
-            let message = String::from("the cluster did not confirm the change in time");
-            out.reply(id, LogPosition::START, Err(RequestError::Unknown(message)));
+            out.reply(id, LogPosition::START, Err(Unknown::ChangeTimeout.into()));
         }
         let adoption = match self.membership() {
             None => self.seek_membership(now, entropy, replicas, out),
@@ -262,11 +260,7 @@ impl Cluster {
             .leader
             .filter(|leader| *leader == self.me.node || self.linked.contains_key(leader));
         let Some(leader) = leader else {
-            return Err(RequestError::Unavailable(String::from(
-                "the leader of the metadata group cannot be reached, and only it can change the \
-                 cluster; nothing was changed. Try again shortly, and make sure that most of the \
-                 group's voters are running",
-            )));
+            return Err(Unavailable::NoMetadataLeader.into());
         };
         Ok((leader, layout.epoch))
     }
@@ -661,7 +655,5 @@ impl Cluster {
 }
 
 fn not_a_member() -> RequestError {
-    RequestError::Unavailable(String::from(
-        "this node is not a member of a cluster yet; nothing was changed. Try again shortly",
-    ))
+    Unavailable::NotMember.into()
 }

@@ -42,14 +42,13 @@ mod throttle;
 mod write;
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::eventual::EventualMessage;
@@ -252,8 +251,7 @@ impl Eventual {
             .map(|(&token, _)| token)
             .collect();
         for token in forwarded {
-            let message = "the link to the coordinator of the request was lost";
-            self.finish(env, token, Err(RequestError::Unknown(String::from(message))));
+            self.finish(env, token, Err(Unknown::LinkLost.into()));
         }
     }
 
@@ -461,9 +459,7 @@ impl Eventual {
     fn forward<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, request: EventualRequest) {
         let Some(operation) = self.operations.get(&token) else { return };
         if let Origin::Peer { .. } = operation.origin {
-            let message = "the node that received the request does not own the key; nothing was \
-                 changed. Try again";
-            return self.finish(env, token, Err(RequestError::Unavailable(String::from(message))));
+            return self.finish(env, token, Err(Unavailable::NotOwner.into()));
         }
         let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
             let stand_in = StandIns::choose(env, operation.partition).nodes().next();
@@ -471,9 +467,7 @@ impl Eventual {
         });
         let Some(operation) = self.operations.get_mut(&token) else { return };
         let Some(to) = target else {
-            let message =
-                "no owner of the key can be reached; nothing was changed. Try again later";
-            self.finish(env, token, Err(RequestError::Unavailable(String::from(message))));
+            self.finish(env, token, Err(Unavailable::NoOwner.into()));
             return;
         };
         operation.phase = Phase::Forward { to };

@@ -22,7 +22,6 @@ mod queues;
 mod route;
 mod view;
 
-use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -37,7 +36,7 @@ use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
 use crate::io::{Boot, Input, Output};
-use crate::model::error::RequestError;
+use crate::model::error::Unavailable;
 use crate::model::event::{Cause, DropReason, EventKind};
 use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
@@ -489,10 +488,8 @@ impl Node {
     /// A halted node refuses requests and ignores all other inputs.
     fn refuse(&mut self, input: Input) {
         if let Input::Request { id, .. } = input {
-            let reason = self.halted.as_deref().unwrap_or_default();
-            let message =
-                format!("this node has halted ({reason}); nothing was changed. Use another node");
-            self.out.reply(id, LogPosition::START, Err(RequestError::Unavailable(message)));
+            let reason = self.halted.as_deref().unwrap_or_default().into();
+            self.out.reply(id, LogPosition::START, Err(Unavailable::Halted { reason }.into()));
         }
     }
 

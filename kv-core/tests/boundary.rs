@@ -58,9 +58,10 @@ fn a_failed_sync_halts_the_node() {
     assert!(shell.node.halted().is_some());
     assert!(shell.events.iter().any(|kind| matches!(kind, EventKind::Halted { .. })));
     let read = shell.request(get("k"));
-    let Err(RequestError::Unavailable(message)) = &shell.replies(read)[0] else {
+    let Err(RequestError::Unavailable(cause)) = &shell.replies(read)[0] else {
         panic!("a halted node serves no requests");
     };
+    let message = cause.to_string();
     assert!(message.contains("halted") && message.contains("input/output error"), "{message}");
     assert_eq!(shell.node.next_deadline(), None);
 }
@@ -180,10 +181,10 @@ fn invalid_requests_are_refused_with_an_explanation() {
     ];
     for (request, expected) in cases {
         let id = shell.request(request);
-        let Err(RequestError::Invalid(message)) = &shell.replies(id)[0] else {
+        let Err(RequestError::Invalid(cause)) = &shell.replies(id)[0] else {
             panic!("expected an error that contains {expected}");
         };
-        assert!(message.contains(expected), "{message}");
+        assert!(cause.to_string().contains(expected), "{cause}");
     }
     assert!(shell.outputs.iter().all(|output| !matches!(output, Output::Sync { .. })));
 }

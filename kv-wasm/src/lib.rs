@@ -260,7 +260,7 @@ impl Sim {
         let changes = changes.into_iter().map(from_js).collect::<Result<Vec<_>, _>>()?;
         let changes = config::settings_to_core(&changes).map_err(refusal)?;
         Ok(match self.world().view(node) {
-            Some(view) => view.settings.with(&changes).err(),
+            Some(view) => view.settings.with(&changes).err().map(|error| error.to_string()),
             None => Some(format!("{} is down; choose another node", lines::name(node.into()))),
         })
     }

@@ -8,7 +8,6 @@ mod requests;
 pub(crate) mod sessions;
 pub(crate) mod workload;
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -185,11 +184,6 @@ impl Clients {
         }
         record.outcome = Some((now, outcome));
     }
-}
-
-/// The outcome of a request that was not answered, with the reason.
-pub(crate) fn unknown(reason: &str) -> Outcome {
-    Err(RequestError::Unknown(String::from(reason)))
 }
 
 /// Builds the request for an operation. Without a `quorum`, the settings of the cluster apply. A write in

@@ -70,7 +70,9 @@ impl SimConfig {
             ));
         }
         check_disk_delay(self.sync)?;
-        Settings::default().with(&self.settings).map_err(ActionRefused)?;
+        Settings::default()
+            .with(&self.settings)
+            .map_err(|error| ActionRefused(format!("{error}")))?;
         self.network.check()?;
         self.workload.check()
     }

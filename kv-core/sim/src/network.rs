@@ -335,6 +335,7 @@ fn place_of(from: u16, to: u16) -> usize {
 mod tests {
     use alloc::string::String;
 
+    use kv_core::model::error::Unavailable;
     use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
     use kv_core::model::message::Message;
     use kv_core::model::message::cluster::ClusterMessage;
@@ -363,10 +364,7 @@ mod tests {
             from: NodeId(0),
             incarnation: Incarnation(1),
             to: NodeId(1),
-            message: Message::Cluster(ClusterMessage::JoinRefused {
-                later: true,
-                reason: String::new(),
-            }),
+            message: Message::Cluster(ClusterMessage::Released { round: 0 }),
         })
     }
 
@@ -419,10 +417,8 @@ mod tests {
         let reason = "long".repeat(16 * 1_024);
         for sent in 0..2 * UNMEASURED as u64 {
             let mut envelope = envelope(sent);
-            envelope.message = Message::Cluster(ClusterMessage::JoinRefused {
-                later: true,
-                reason: reason.clone(),
-            });
+            let cause = Unavailable::Halted { reason: reason.as_str().into() };
+            envelope.message = ClusterMessage::JoinRefused(cause.into()).into();
             drop(network.send(Mono(sent), (0, 1), Lane::Bulk, envelope, sent));
         }
         let (under_way, room) = (network.in_flight().count(), BYTES_MAX / reason.len());

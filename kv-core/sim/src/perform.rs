@@ -181,7 +181,11 @@ impl World {
         let name = self.name(node)?;
         match self.node(node) {
             None => refuse(format!("{name} is down; change settings on a running node")),
-            Some(node) => node.settings().with(changes).map(drop).map_err(ActionRefused),
+            Some(node) => node
+                .settings()
+                .with(changes)
+                .map(drop)
+                .map_err(|error| ActionRefused(format!("{error}"))),
         }
     }
 

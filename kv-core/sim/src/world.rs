@@ -10,13 +10,14 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use kv_core::model::request::Reply;
 use kv_core::collections::{Map, Set};
 use kv_core::hash::{self, Rolling};
 use kv_core::io::{Input, Output};
+use kv_core::model::error::Unknown;
 use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
+use kv_core::model::request::Reply;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::time::{Micros, Mono, Wall};
@@ -454,7 +455,7 @@ impl World {
             self.hash.take(&machine.disk.written());
             if machine.node().is_some_and(|node| node.halted().is_some()) {
                 // A halted node's process ends, so its clients see their connections close.
-                self.lose_requests(index, "the node halted before it answered");
+                self.lose_requests(index, &Unknown::Halted);
             }
         }
         self.set_timer(index);
@@ -570,7 +571,7 @@ impl World {
         }
         self.queue.withdraw_all(|event| event.is_lost_in_crash(node));
         self.network.forget(node);
-        self.lose_requests(node, "the node crashed before it answered");
+        self.lose_requests(node, &Unknown::Crashed);
         self.connect(node);
     }
 

@@ -3,14 +3,11 @@
 //! Resharding is a single entry in the log of that group, and all else follows from the layout. So it needs no
 //! coordinator: it happens completely or not at all, and of two at once, the later entry counts.
 
-use alloc::string::String;
-
 use super::{CHANGES_MAX, Causal, Env};
 use crate::collections::Set;
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::request::Reply;
-use crate::model::request::causal::CausalFailure;
 use crate::model::ring::sharding::{Progress, SHARD_NODES_MIN, ShardingChange};
 use crate::model::time::{Micros, Mono};
 
@@ -39,14 +36,14 @@ impl Causal {
                 && shard.iter().any(|node| env.layout.members.contains_key(node))
         };
         let failure = if !(1..=nodes.len() / SHARD_NODES_MIN).contains(&(count as usize)) {
-            CausalFailure::TooFewNodes
+            Invalid::TooFewNodes.into()
         } else if sharding.shards.iter().any(is_down) {
-            CausalFailure::ShardDown
+            Unavailable::ShardDown.into()
         } else {
             let shards = sharding.divide(&nodes, count as usize);
             return self.request_change(env, id, ShardingChange::Assign(shards), timeout);
         };
-        env.out.reply(id, LogPosition::START, Err(failure.into()));
+        env.out.reply(id, LogPosition::START, Err(failure));
     }
 
     pub(super) fn request_change<D>(
@@ -117,5 +114,5 @@ impl Causal {
 }
 
 pub(super) fn unconfirmed() -> RequestError {
-    RequestError::Unknown(String::from("the cluster did not confirm the change in time"))
+    Unknown::ChangeTimeout.into()
 }

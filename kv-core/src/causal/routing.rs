@@ -4,18 +4,15 @@
 //! replica after all, but never repeats a write that may have taken effect.
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
 use crate::model::causality::{PARTITIONS, partition_of};
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::causal::CausalMessage;
-use crate::model::request::causal::{
-    Access, CausalFailure, CausalPage, CausalReply, CausalRequest, Cursor,
-};
+use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
@@ -126,7 +123,7 @@ impl Causal {
             (Origin::Client(_), Some(replica)) => operation.forward(env, replica, token),
             _ if is_replica => Awaited::Writes,
             (Origin::Client(_), None) => {
-                return origin.fail(env.out, CausalFailure::ShardDown.into());
+                return origin.fail(env.out, Unavailable::ShardDown.into());
             }
             (Origin::Member(node, token), _) => {
                 let answer = CausalMessage::Answer { token, result: None };
@@ -227,15 +224,10 @@ impl Operation {
 
     pub(super) fn give_up(self, out: &mut Outbox) {
         let error = match self.awaits {
-            Awaited::Shards => RequestError::Unavailable(String::from(
-                "the members have not agreed on the shards yet; nothing was changed. Make sure \
-                 that a majority is running, and try again",
-            )),
-            Awaited::Writes => CausalFailure::DependenciesMissing.into(),
-            Awaited::Answer(_) if self.is_write() => {
-                RequestError::Unknown(String::from("the replica of the key did not answer"))
-            }
-            Awaited::Answer(_) => CausalFailure::ShardDown.into(),
+            Awaited::Shards => Unavailable::NoShards.into(),
+            Awaited::Writes => Unavailable::DependenciesMissing.into(),
+            Awaited::Answer(_) if self.is_write() => Unknown::ReplicaTimeout.into(),
+            Awaited::Answer(_) => Unavailable::ShardDown.into(),
         };
         self.origin.fail(out, error);
     }

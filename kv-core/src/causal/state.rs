@@ -4,7 +4,6 @@
 //! longer knows what it has. It gives up all claims, rewrites what it can still read, and takes no further part
 //! in the generation. In the next one, it copies its partitions like a new replica.
 
-use alloc::format;
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -198,7 +197,7 @@ impl Causal {
             if !is_passing(&fault) {
                 self.on_damage(env);
             }
-            RequestError::Unavailable(format!("{fault}; nothing was changed. Use another node"))
+            fault.into()
         })
     }
 

@@ -4,13 +4,11 @@
 //! copying. Reports of the members then advance the move; [`crate::model::ring::layout`] explains why. While a
 //! move switches over, a change of members only alters the list of members, and another move follows.
 
-use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
 
 use crate::collections::{Map, Set};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::Ring;
@@ -62,7 +60,7 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
             if layout.is_member(node, *incarnation) {
                 return Ok(false);
             }
-            placement.check().map_err(RequestError::Invalid)?;
+            placement.check()?;
             check_newcomer(layout, node, name, address).map(|()| true)
         }
         ClusterCommand::UpdateMember { node, address, placement } => {
@@ -76,12 +74,10 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
             Ok(layout.is_settled() && layout.leaving().any(|leaving| leaving == *node))
         }
         ClusterCommand::SetReplicas(replicas) => {
-            Setting::Replicas.check(*replicas).map_err(RequestError::Invalid)?;
+            Setting::Replicas.check(*replicas).map_err(Invalid::Setting)?;
             let differs = layout.replicas != *replicas;
             if differs && stage(layout) == Some(Stage::Switch) {
-                return Err(RequestError::Unavailable(String::from(
-                    "a partition move is about to finish; nothing was changed. Try again shortly",
-                )));
+                return Err(Unavailable::MoveFinishing.into());
             }
             Ok(differs)
         }
@@ -183,15 +179,10 @@ fn check_newcomer(
     address: &str,
 ) -> Result<(), RequestError> {
     if !NAME_BYTES.contains(&name.len()) || address.len() > ADDRESS_BYTES_MAX {
-        return Err(RequestError::Invalid(String::from(
-            "the name or the address of the new node is too long; nothing was changed",
-        )));
+        return Err(Invalid::NodeName.into());
     }
     if layout.members.len() >= MEMBERS_MAX && !layout.members.contains_key(&node) {
-        return Err(RequestError::Conflict(format!(
-            "the cluster already has the maximum of {MEMBERS_MAX} members; nothing was changed. \
-             Remove one first"
-        )));
+        return Err(JoinConflict::TooManyMembers { max: MEMBERS_MAX as u64 }.into());
     }
     Ok(())
 }
@@ -199,14 +190,10 @@ fn check_newcomer(
 /// Whether a removal changes anything. Without force, the member only begins to leave.
 fn check_removal(layout: &Layout, node: NodeId, force: bool) -> Result<bool, RequestError> {
     let Some(member) = layout.members.get(&node) else {
-        return Err(RequestError::Invalid(String::from(
-            "there is no such member; nothing was changed",
-        )));
+        return Err(Invalid::UnknownMember.into());
     };
     if layout.staying().all(|staying| staying == node) {
-        return Err(RequestError::Conflict(String::from(
-            "no other member would remain; nothing was changed. Add one first",
-        )));
+        return Err(Conflict::LastMember.into());
     }
     Ok(force || !member.leaving)
 }
@@ -322,6 +309,8 @@ fn ring_fits_members(layout: &Layout) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::String;
+
     use alloc::string::ToString;
     use alloc::vec::Vec;
 

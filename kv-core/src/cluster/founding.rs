@@ -25,6 +25,7 @@ use crate::codec;
 use crate::collections::Set;
 use crate::hash;
 use crate::io::Founding;
+use crate::model::error::JoinConflict;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::cluster::ClusterMessage;
@@ -164,11 +165,7 @@ impl Cluster {
         }
         let ballot = &mut self.joining.ballot;
         if !ballot.nodes.is_empty() && ballot.digest() != list {
-            let reason = String::from(
-                "the two nodes were started with different lists of founding members, so no \
-                 cluster was founded: start all of them with the same --cluster list, in any order",
-            );
-            let refusal = ClusterMessage::JoinRefused { later: false, reason };
+            let refusal = ClusterMessage::JoinRefused(JoinConflict::DifferentFounders.into());
             out.send(from, None, LogPosition::START, refusal);
             return false;
         }

@@ -9,14 +9,12 @@
 //! was asked to add it: otherwise, anybody who starts a node could bypass the permissions of the users.
 
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
 
 use super::founding::Ballot;
 use super::{Adoption, CHANGE_TIMEOUT, Cluster, PendingChange, change};
 use crate::collections::Set;
 use crate::io::Founding;
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
 use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, RequestId};
 use crate::model::message::Hello;
@@ -38,7 +36,7 @@ pub(super) struct Joining {
     /// The node through which this cluster of one joins another, and until when it tries.
     merging: Option<(NodeId, Mono)>,
     /// The last refusal, so that a repeated one is recorded only once.
-    pub(super) refusal: Option<String>,
+    pub(super) refusal: Option<RequestError>,
 }
 
 impl Joining {
@@ -56,14 +54,6 @@ impl Joining {
         self.refusal = None;
     }
 }
-
-/// Why a cluster with users does not join another.
-const HAS_USERS: &str = "the node that would have to join has users, which would be lost: remove \
-     them, or start it with an empty data folder";
-
-/// Why a node with strong or causal keys does not join another cluster.
-const HOLDS_KEYS: &str = "the node that would have to join holds strong or causal keys, \
-     which it would lose: delete them, or start it with an empty data folder";
 
 impl Cluster {
     /// Takes the next step of a node without a cluster: founds one, or asks others to admit it.
@@ -114,16 +104,11 @@ impl Cluster {
         reachable: &Set<NodeId>,
         out: &mut Outbox,
     ) {
-        let refuse = |later: bool, reason: String, out: &mut Outbox| {
-            out.send(
-                who.node,
-                None,
-                LogPosition::START,
-                ClusterMessage::JoinRefused { later, reason },
-            );
+        let refuse = |reason: RequestError, out: &mut Outbox| {
+            out.send(who.node, None, LogPosition::START, ClusterMessage::JoinRefused(reason));
         };
         let Some(layout) = self.membership() else {
-            refuse(true, String::from("it is not yet in a cluster itself"), out);
+            refuse(Unavailable::NotMember.into(), out);
             return;
         };
         if layout.is_member(who.node, who.incarnation) {
@@ -132,11 +117,11 @@ impl Cluster {
             return;
         }
         if let Some(reason) = self.reason_to_refuse(who, size, reachable) {
-            refuse(false, reason, out);
+            refuse(reason.into(), out);
             return;
         }
         if self.joining.is_merging() {
-            refuse(true, String::from("it is joining another cluster itself"), out);
+            refuse(Unavailable::Merging.into(), out);
             return;
         }
         let command = ClusterCommand::AddMember {
@@ -146,7 +131,7 @@ impl Cluster {
             placement: who.placement.clone(),
         };
         if let Err(error) = self.propose(command, out) {
-            refuse(error.is_retryable(), format!("{error}"), out);
+            refuse(error, out);
         }
     }
 
@@ -156,45 +141,34 @@ impl Cluster {
         who: &Hello,
         size: ClusterSize,
         reachable: &Set<NodeId>,
-    ) -> Option<String> {
+    ) -> Option<JoinConflict> {
         let layout = self.membership()?;
         let has_namesake = layout.members.contains_key(&who.node);
         if has_namesake && reachable.contains(&who.node) && {
             let linked = self.linked.get(&who.node).map(|hello| hello.incarnation);
             linked != Some(who.incarnation)
         } {
-            return Some(format!(
-                "a member named {} is already running: start the new node with a different --name",
-                who.name
-            ));
+            return Some(JoinConflict::NameTaken { name: who.name.as_str().into() });
         }
         if size.members > 1 {
-            return Some(String::from(
-                "both nodes belong to clusters of several members, which cannot be merged: start \
-                 the new node with an empty data folder",
-            ));
+            return Some(JoinConflict::SeveralMembers);
         }
         if size.has_users && who.cluster != Some(layout.cluster) {
-            return Some(String::from(HAS_USERS));
+            return Some(JoinConflict::HasUsers);
         }
         if size.members > 0 && size.holds_keys {
-            return Some(String::from(HOLDS_KEYS));
+            return Some(JoinConflict::HoldsKeys);
         }
         let is_invited =
             self.pending.values().any(|(change, _)| *change == PendingChange::Merge(who.node));
         if size.members > 0 && layout.auth.enabled && !is_invited {
-            return Some(String::from(
-                "this cluster has users, so only an administrator can add a node that has keys of \
-                 its own: ask one to add it with kv members add, or start the node with an empty \
-                 data folder",
-            ));
+            return Some(JoinConflict::NotInvited);
         }
         if who.cluster.is_some() && size.partitions != self.partitions {
-            return Some(format!(
-                "its data has {} partitions, but this cluster has {}: start it with an empty data \
-                 folder",
-                size.partitions, self.partitions
-            ));
+            return Some(JoinConflict::Partitions {
+                newcomer: size.partitions,
+                cluster: self.partitions,
+            });
         }
         None
     }
@@ -204,14 +178,13 @@ impl Cluster {
         &mut self,
         from: NodeId,
         theirs: Option<ClusterId>,
-        later: bool,
-        reason: String,
+        reason: RequestError,
         out: &mut Outbox,
     ) {
         if theirs.is_some() {
             self.joining.known_member = Some(from);
         }
-        if later {
+        if reason.is_retryable() {
             return;
         }
         if self.joining.merging.is_some_and(|(via, _)| via == from) {
@@ -235,26 +208,27 @@ impl Cluster {
     ) {
         let mine = self.size();
         let refusal = match theirs.filter(|_| size.members > 0) {
-            None => Some("a node that is not in a cluster cannot invite others"),
-            Some(_) if self.layout.is_some() && mine.partitions != size.partitions => Some(
-                "the two nodes have different numbers of partitions: start one of them with an \
-                 empty data folder",
-            ),
-            Some(_) if mine.members > 1 && size.members > 1 => {
-                Some("both nodes belong to clusters of several members, which cannot be merged")
+            None => Some(JoinConflict::InviterWithoutCluster),
+            Some(_) if self.layout.is_some() && mine.partitions != size.partitions => {
+                Some(JoinConflict::Partitions {
+                    newcomer: mine.partitions,
+                    cluster: size.partitions,
+                })
             }
+            Some(_) if mine.members > 1 && size.members > 1 => Some(JoinConflict::SeveralMembers),
             Some(theirs) if self.yields_to(mine, theirs, size) => {
                 let has_users = mine.has_users && self.me.cluster != Some(theirs);
-                has_users.then_some(HAS_USERS).or_else(|| mine.holds_keys.then_some(HOLDS_KEYS))
+                has_users
+                    .then_some(JoinConflict::HasUsers)
+                    .or_else(|| mine.holds_keys.then_some(JoinConflict::HoldsKeys))
             }
             Some(_) => None,
         };
-        if let Some(reason) = refusal {
-            let message =
-                ClusterMessage::JoinRefused { later: false, reason: String::from(reason) };
+        if let Some(reason) = refusal.map(RequestError::from) {
+            let message = ClusterMessage::JoinRefused(reason.clone());
             out.send(from, None, LogPosition::START, message);
             // The client may have sent its request to either node.
-            self.refuse_merges(from, reason, out);
+            self.refuse_merges(from, &reason, out);
         } else if theirs.is_some_and(|theirs| self.yields_to(mine, theirs, size)) {
             self.joining.merging = Some((from, now.mono + CHANGE_TIMEOUT));
             self.ask_to_join(from, out);
@@ -265,11 +239,10 @@ impl Cluster {
     }
 
     /// Refuses the requests of clients to merge with the cluster of another node.
-    fn refuse_merges(&mut self, other: NodeId, reason: &str, out: &mut Outbox) {
+    fn refuse_merges(&mut self, other: NodeId, reason: &RequestError, out: &mut Outbox) {
         for (id, _) in self.pending.extract(|_, (change, _)| *change == PendingChange::Merge(other))
         {
-            let error = RequestError::Conflict(String::from(reason));
-            out.reply(id, LogPosition::START, Err(error));
+            out.reply(id, LogPosition::START, Err(reason.clone()));
         }
     }
 
@@ -299,13 +272,11 @@ impl Cluster {
             return;
         };
         let Some(hello) = self.linked.get(&peer) else {
-            let message = "the peer cannot be reached; nothing was changed. Check its address";
-            refuse(RequestError::Unavailable(String::from(message)), out);
+            refuse(Unavailable::PeerUnreachable.into(), out);
             return;
         };
         if layout.is_member(peer, hello.incarnation) {
-            let message = "the peer is already a member; nothing was changed";
-            refuse(RequestError::Conflict(String::from(message)), out);
+            refuse(Conflict::AlreadyMember.into(), out);
             return;
         }
         let invite = ClusterMessage::Invite { size: self.size() };

@@ -7,14 +7,13 @@
 //! Left out: isolation. Reads and repairs work key by key, so a client may see a part of a batch that has not been
 //! acknowledged.
 
-use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::operation::{Intent, Origin, Phase};
 use super::{Env, Eventual};
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, RequestError};
 use crate::model::message::Token;
 use crate::model::request::check_sizes;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
@@ -29,24 +28,18 @@ pub(super) fn check<'a, D>(
     writes: &'a [KeyWrite],
 ) -> Result<&'a Bytes, RequestError> {
     let Some(first) = writes.first().filter(|_| writes.len() <= KEYS_MAX) else {
-        return Err(RequestError::Invalid(format!(
-            "a batch must have 1 to {KEYS_MAX} operations, not {}; nothing was changed",
-            writes.len()
-        )));
+        return Err(
+            Invalid::BatchLength { operations: writes.len() as u64, max: KEYS_MAX as u64 }.into()
+        );
     };
     let ring = &env.layout.ring;
     for (number, write) in writes.iter().enumerate() {
         check_sizes(&write.key, 0, env.settings)?;
         if ring.partition_of(&write.key) != ring.partition_of(&first.key) {
-            return Err(RequestError::Invalid(format!(
-                "the keys of operations 0 and {number} are in different partitions; nothing was \
-                 changed. Begin all keys with the same tag in braces, as in {{cart7}}items"
-            )));
+            return Err(Invalid::SeveralPartitions { operation: number as u64 }.into());
         }
         if writes[..number].iter().any(|earlier| earlier.key == write.key) {
-            return Err(RequestError::Invalid(format!(
-                "operation {number} repeats a key; nothing was changed. Name each key only once"
-            )));
+            return Err(Invalid::RepeatedKey { operation: number as u64 }.into());
         }
     }
     Ok(&first.key)

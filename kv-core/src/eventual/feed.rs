@@ -5,7 +5,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -13,7 +12,7 @@ use bytes::Bytes;
 use super::operation::{Origin, deliver};
 use super::{Env, Eventual};
 use crate::hash;
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
 use crate::model::message::Token;
 use crate::model::message::eventual::EventualMessage;
@@ -197,5 +196,5 @@ impl Feed {
 }
 
 fn unreachable_member() -> RequestError {
-    RequestError::Unavailable(String::from("the member cannot be reached. Try again later"))
+    Unavailable::MemberUnreachable.into()
 }

@@ -1,8 +1,6 @@
 //! An operation in progress: who waits for it, what was pinned when it began, and how far it has come.
 
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -12,7 +10,7 @@ use super::{Env, batch};
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::eventual::EventualMessage;
@@ -82,10 +80,10 @@ impl Quorums {
         replicas: u64,
     ) -> Result<Self, RequestError> {
         let check = |nodes: u32, name, max| check_nodes(u64::from(nodes), name, max);
-        let of_all = options.replicas.map(|nodes| check(nodes, "n", replicas));
+        let of_all = options.replicas.map(|nodes| check(nodes, QuorumOption::Replicas, replicas));
         let replicas = of_all.transpose()?.unwrap_or(replicas);
-        let quorum = |option: Option<u32>, setting: Setting| match option {
-            Some(nodes) => check(nodes, setting.spec().name, replicas),
+        let quorum = |option: Option<u32>, name, setting: Setting| match option {
+            Some(nodes) => check(nodes, name, replicas),
             None => Ok(settings.get(setting).min(replicas)),
         };
         let owners = |option: Option<u32>, name| match option {
@@ -94,10 +92,10 @@ impl Quorums {
         };
         Ok(Self {
             replicas: options.replicas,
-            read: quorum(options.read_quorum, Setting::ReadQuorum)?,
-            write: quorum(options.write_quorum, Setting::WriteQuorum)?,
-            owner_reads: owners(options.owner_reads, "pr")?,
-            owner_writes: owners(options.owner_writes, "pw")?,
+            read: quorum(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?,
+            write: quorum(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?,
+            owner_reads: owners(options.owner_reads, QuorumOption::OwnerReads)?,
+            owner_writes: owners(options.owner_writes, QuorumOption::OwnerWrites)?,
         })
     }
 
@@ -304,9 +302,7 @@ impl Operation {
                 (batch::check(env, writes)?, options, Intent::Write(writes.clone()))
             }
             EventualRequest::Scan(_) | EventualRequest::Watch(_) => {
-                return Err(RequestError::Invalid(String::from(
-                    "this request does not belong to the eventual keyspace",
-                )));
+                return Err(Invalid::NotForwardable.into());
             }
         };
         let settings = env.settings;
@@ -400,57 +396,48 @@ impl Operation {
 
     /// The error for an operation that ends because this node is no longer a member.
     pub(super) fn removal_error(&self) -> RequestError {
-        let message = String::from("this node was removed from its cluster");
         match self.phase {
-            Phase::Read | Phase::Repair(_) | Phase::Contexts => {
-                RequestError::Unavailable(message + "; nothing was changed. Use another node")
-            }
-            Phase::Write(_) | Phase::Forward { .. } => RequestError::Unknown(message),
+            Phase::Read | Phase::Repair(_) | Phase::Contexts => Unavailable::Removed.into(),
+            Phase::Write(_) | Phase::Forward { .. } => Unknown::Removed.into(),
         }
     }
 
     /// The error for an operation that has timed out.
     pub(super) fn timeout_error(&self) -> RequestError {
         match &self.phase {
-            Phase::Read => RequestError::Unavailable(format!(
-                "only {} of {} required replicas answered in time; nothing was changed. Try again \
-                 or lower read_quorum",
-                self.answers.len(),
-                self.readers_needed
-            )),
-            Phase::Contexts => RequestError::Unavailable(String::from(
-                "too few replicas answered in time; nothing was changed. Try again",
-            )),
+            Phase::Read => Unavailable::ReadTimeout {
+                answered: self.answers.len() as u32,
+                needed: self.readers_needed as u32,
+            }
+            .into(),
+            Phase::Contexts => Unavailable::TooFewAnswers.into(),
             Phase::Repair(repair) => {
                 let (held, need) = repair.lacking().unwrap_or_default();
-                RequestError::Unavailable(format!(
-                    "only {held} of {need} required replicas have the value, and the others could \
-                     not be repaired in time; try again"
-                ))
+                Unavailable::RepairTimeout { held: held as u32, needed: need as u32 }.into()
             }
             Phase::Write(_) if is_injected(Bug::UnknownReportedAsFailed) => {
-                RequestError::Unavailable(String::from("too few replicas; nothing was changed"))
+                Unavailable::TooFewAnswers.into()
             }
-            Phase::Write(_) => RequestError::Unknown(format!(
-                "only {} of {} required replicas confirmed the write in time",
-                self.receipt.acknowledged.len(),
-                self.quorums.write
-            )),
-            Phase::Forward { .. } => {
-                RequestError::Unknown(String::from("the coordinator did not answer in time"))
+            Phase::Write(_) => Unknown::WriteTimeout {
+                confirmed: self.receipt.acknowledged.len() as u32,
+                needed: self.quorums.write as u32,
             }
+            .into(),
+            Phase::Forward { .. } => Unknown::CoordinatorTimeout.into(),
         }
     }
 }
 
 /// Checks a number of nodes that a request asks for.
-pub(super) fn check_nodes(nodes: u64, name: &str, replicas: u64) -> Result<u64, RequestError> {
+pub(super) fn check_nodes(
+    nodes: u64,
+    option: QuorumOption,
+    replicas: u64,
+) -> Result<u64, RequestError> {
     if (1..=replicas).contains(&nodes) {
         return Ok(nodes);
     }
-    Err(RequestError::Invalid(format!(
-        "{name} must be from 1 to replicas ({replicas}), not {nodes}; nothing was changed"
-    )))
+    Err(Invalid::Quorum { option, nodes, replicas }.into())
 }
 
 /// How long an operation may take, if its client asks for this timeout.

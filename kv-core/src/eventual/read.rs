@@ -9,7 +9,6 @@
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::vec::Vec;
 
 use super::operation::{Group, Intent, Operation, Phase, ReadRepair, Repair, StandIns};
@@ -18,7 +17,7 @@ use crate::collections::pairs::Pairs;
 use crate::collections::{self, Set};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::Token;
@@ -78,12 +77,12 @@ impl Eventual {
                 true => (owners, owners_needed),
                 false => (reachable, need),
             };
-            let error = RequestError::Unavailable(format!(
-                "only {reachable} of {} replicas can be reached, but the read needs {need}; \
-                 nothing was changed. Try again later or lower read_quorum",
-                operation.readers.len()
-            ));
-            return self.finish(env, token, Err(error));
+            let error = Unavailable::ReadQuorum {
+                reachable: reachable as u32,
+                replicas: operation.readers.len() as u32,
+                needed: need as u32,
+            };
+            return self.finish(env, token, Err(error.into()));
         }
         self.ask_readers(env, token);
     }

@@ -9,8 +9,6 @@
 //!
 //! Pages are read one after the other, so together they are not a snapshot. Left out: read repair.
 
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -21,7 +19,7 @@ use super::replica::refuses_epoch;
 use super::{Env, Eventual, object_key, parse_object_key, report_unreadable};
 use crate::codec;
 use crate::collections::{Map, Set};
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::Token;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
@@ -182,13 +180,11 @@ impl Eventual {
         }
         if !(1..=LIMIT_MAX).contains(&request.limit) {
             let limit = request.limit;
-            return Err(RequestError::Invalid(format!(
-                "limit must be from 1 to {LIMIT_MAX}, not {limit}"
-            )));
+            return Err(Invalid::PageLimit { limit, max: LIMIT_MAX }.into());
         }
         match request.read_quorum {
             None => Ok(env.settings.get(Setting::ReadQuorum)),
-            Some(nodes) => check_nodes(nodes.into(), "read_quorum", env.layout.replicas),
+            Some(nodes) => check_nodes(nodes.into(), QuorumOption::Read, env.layout.replicas),
         }
     }
 
@@ -202,12 +198,12 @@ impl Eventual {
             let (readers, need) = scan.readers(env.layout, self.me, partition);
             let reachable = readers.iter().filter(|node| env.reachable.contains(*node)).count();
             if reachable < need {
-                let message = format!(
-                    "only {reachable} of {} replicas of some keys can be reached, but the scan \
-                     needs {need}. Try again later or lower read_quorum",
-                    readers.len()
-                );
-                return end_early(env, scan, message);
+                let cause = Unavailable::ScanQuorum {
+                    reachable: reachable as u32,
+                    replicas: readers.len() as u32,
+                    needed: need as u32,
+                };
+                return end_early(env, scan, cause.into());
             }
             nodes.extend(readers);
         }
@@ -225,7 +221,7 @@ impl Eventual {
                 }
                 Err(fault) if scan.request.local => {
                     report_unreadable(env.out, &fault);
-                    return end_early(env, scan, format!("{fault}. Use another node"));
+                    return end_early(env, scan, fault.into());
                 }
                 Err(fault) => report_unreadable(env.out, &fault),
             }
@@ -364,8 +360,7 @@ impl Eventual {
             if scan.deadline > env.now.mono {
                 self.begin_round(env, scan);
             } else {
-                let message = "too few replicas answered the scan in time. Try again later";
-                end_early(env, scan, String::from(message));
+                end_early(env, scan, Unavailable::ScanTimeout.into());
             }
         }
     }
@@ -395,8 +390,7 @@ impl Eventual {
     /// Ends all scans, because this node is no longer a member.
     pub(super) fn end_scans(&mut self, out: &mut crate::outbox::Outbox) {
         for (_, scan) in core::mem::take(&mut self.scans) {
-            let message = String::from("this node was removed from its cluster. Use another node");
-            out.reply(scan.id, scan.after, Err(RequestError::Unavailable(message)));
+            out.reply(scan.id, scan.after, Err(Unavailable::Removed.into()));
         }
     }
 }
@@ -415,9 +409,9 @@ fn end_page<D>(env: &mut Env<'_, D>, scan: Scan) {
 }
 
 /// Answers a scan that cannot continue: with an incomplete page, or with an error if that would be empty.
-fn end_early<D>(env: &mut Env<'_, D>, scan: Scan, message: String) {
+fn end_early<D>(env: &mut Env<'_, D>, scan: Scan, error: RequestError) {
     if scan.records.is_empty() {
-        env.out.reply(scan.id, scan.after, Err(RequestError::Unavailable(message)));
+        env.out.reply(scan.id, scan.after, Err(error));
     } else {
         end_page(env, scan);
     }

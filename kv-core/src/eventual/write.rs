@@ -5,8 +5,6 @@
 //! too.
 
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -18,7 +16,7 @@ use super::{Env, Eventual, UNSYNCED_MAX, report_unreadable};
 use crate::collections::Set;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::Token;
@@ -187,7 +185,7 @@ impl Eventual {
         let at = self.apply(env, &changes).map_err(|error| match error {
             StoreError::Full => RequestError::Full,
             StoreError::Busy => RequestError::Busy,
-            StoreError::Failed(error) => RequestError::Unknown(format!("{error}")),
+            StoreError::Failed(error) => Unknown::Disk(error.into()).into(),
         })?;
         self.leases.confirm(partition, counter, at);
         for (key, _) in &objects {
@@ -215,10 +213,7 @@ impl Eventual {
         let actor = self.leases.actor(partition, self.actor);
         let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
         if !context.latest().all(is_used) || !context.is_of(&write.key) {
-            return Err(RequestError::Invalid(String::from(
-                "the context does not belong to this key in this cluster; nothing was changed. \
-                 Read the key again",
-            )));
+            return Err(Invalid::ForeignContext.into());
         }
         Ok(context)
     }
@@ -282,9 +277,7 @@ impl Eventual {
             .iter()
             .any(|group| group.count(|node| !writing.refused.contains(node)) < group.need)
         {
-            let message = "too many replicas refused the write, because they are busy, damaged or \
-                 out of disk space";
-            self.finish(env, token, Err(RequestError::Unknown(String::from(message))));
+            self.finish(env, token, Err(Unknown::ReplicasRefused.into()));
         }
     }
 }
@@ -298,11 +291,7 @@ fn add_value<D>(
     dot: Dot,
 ) -> Result<(), RequestError> {
     if object.knows(dot) {
-        return Err(RequestError::Conflict(String::from(
-            "an earlier write of this key used an invalid context, which claims to have seen \
-             writes that this node has not made yet; nothing was changed. Write through another \
-             node",
-        )));
+        return Err(Conflict::ContextAhead.into());
     }
     let stamp = env.clock.tick(env.now.wall);
     let expires = write.ttl.map(|ttl| Wall(env.now.wall.0.saturating_add(ttl.0)));
@@ -319,10 +308,7 @@ fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestEr
         .unwrap_or_default();
     let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
     if siblings > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
-        return Err(RequestError::Conflict(format!(
-            "the write would leave {siblings} concurrent values, which exceeds a limit; nothing was \
-             changed. Read the key and write with the context from the response"
-        )));
+        return Err(Conflict::TooManySiblings { siblings }.into());
     }
     Ok(())
 }
@@ -353,12 +339,12 @@ fn check_reachable<D>(env: &Env<'_, D>, groups: &[Group]) -> Result<(), RequestE
     for group in groups {
         let reachable = group.count(|node| env.reachable.contains(node));
         if reachable < group.need {
-            return Err(RequestError::Unavailable(format!(
-                "only {reachable} of {} replicas can be reached, but the write needs {}; nothing \
-                 was changed. Try again later or lower write_quorum",
-                group.nodes.len(),
-                group.need
-            )));
+            return Err(Unavailable::WriteQuorum {
+                reachable: reachable as u32,
+                replicas: group.nodes.len() as u32,
+                needed: group.need as u32,
+            }
+            .into());
         }
     }
     Ok(())
@@ -367,5 +353,5 @@ fn check_reachable<D>(env: &Env<'_, D>, groups: &[Group]) -> Result<(), RequestE
 /// The error for a write whose key cannot be read on this node.
 fn unreadable<D>(env: &mut Env<'_, D>, fault: &Unreadable) -> RequestError {
     report_unreadable(env.out, fault);
-    RequestError::Unavailable(format!("{fault}; nothing was changed. Write through another node"))
+    fault.clone().into()
 }

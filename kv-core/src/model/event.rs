@@ -139,7 +139,7 @@ pub enum EventKind {
         /// The member that refused.
         by: NodeId,
         /// Why, and what the operator can do about it.
-        reason: String,
+        reason: RequestError,
     },
     /// This node belongs to no cluster yet, and waits.
     Waiting {

@@ -9,11 +9,9 @@ pub mod eventual;
 mod permission;
 pub mod strong;
 
-use alloc::format;
-
 use serde::{Deserialize, Serialize};
 
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, RequestError};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::Micros;
 use admin::AdminRequest;
@@ -77,19 +75,13 @@ impl From<AdminRequest> for Request {
 /// Checks the sizes of a key and of the values that a request writes.
 pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
     if !KEY_BYTES.contains(&key.len()) {
-        return Err(RequestError::Invalid(format!(
-            "a key must be {} to {} bytes long, not {}; nothing was changed",
-            KEY_BYTES.start(),
-            KEY_BYTES.end(),
-            key.len()
-        )));
+        return Err(
+            Invalid::KeySize { bytes: key.len() as u64, max: *KEY_BYTES.end() as u64 }.into()
+        );
     }
     let max = settings.get(Setting::ValueBytesMax);
     if bytes > max {
-        return Err(RequestError::Invalid(format!(
-            "the value is {bytes} bytes, but the limit is {max}; nothing was changed. Split the \
-             value or raise value_bytes_max"
-        )));
+        return Err(Invalid::ValueSize { bytes, max }.into());
     }
     Ok(())
 }

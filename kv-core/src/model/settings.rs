@@ -9,8 +9,8 @@
 //! `replicas` is in the table but not in the document. It decides ownership, so only a command of the
 //! cluster changes it. Left out: settings of a single keyspace or node.
 
-use alloc::format;
-use alloc::string::String;
+mod error;
+
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,7 @@ use crate::collections::Map;
 use crate::hash;
 use crate::model::id::NodeId;
 use crate::model::time::{Micros, Stamp};
+pub use error::SettingError;
 
 /// A live setting. Its discriminant is its index in [`TABLE`] and its encoding on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -345,28 +346,15 @@ impl Setting {
     }
 
     /// Checks that the setting accepts a value. The error says which values it accepts.
-    pub fn check(self, value: u64) -> Result<(), String> {
-        let spec = self.spec();
-        match spec.kind {
-            Kind::Number { min, max } if (min..=max).contains(&value) => Ok(()),
-            Kind::Number { min, max } => Err(format!(
-                "{} must be a whole number from {min} to {max}, not {value}; nothing was changed",
-                spec.name
-            )),
-            Kind::PowerOfTwo { min, max }
-                if value.is_power_of_two() && (min..=max).contains(&value) =>
-            {
-                Ok(())
+    pub fn check(self, value: u64) -> Result<(), SettingError> {
+        let is_valid = match self.spec().kind {
+            Kind::Number { min, max } => (min..=max).contains(&value),
+            Kind::PowerOfTwo { min, max } => {
+                value.is_power_of_two() && (min..=max).contains(&value)
             }
-            Kind::PowerOfTwo { min, max } => Err(format!(
-                "{} must be a power of two from {min} to {max}, not {value}; nothing was changed",
-                spec.name
-            )),
-            Kind::Switch if value <= 1 => Ok(()),
-            Kind::Switch => {
-                Err(format!("{} must be true or false; nothing was changed", spec.name))
-            }
-        }
+            Kind::Switch => value <= 1,
+        };
+        if is_valid { Ok(()) } else { Err(SettingError::OutOfRange { setting: self, value }) }
     }
 }
 
@@ -401,7 +389,7 @@ impl Settings {
 
     /// Returns these values with some of them changed, if the whole set is then valid. The error says
     /// what is wrong; there is no partial change.
-    pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Self, String> {
+    pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Self, SettingError> {
         let mut changed = self.clone();
         for &(setting, value) in changes {
             setting.check(value)?;
@@ -412,35 +400,23 @@ impl Settings {
     }
 
     /// Checks the rules that involve more than one setting.
-    fn check_combination(&self) -> Result<(), String> {
+    fn check_combination(&self) -> Result<(), SettingError> {
         let replicas = self.get(Setting::Replicas);
         for quorum in [Setting::ReadQuorum, Setting::WriteQuorum] {
-            if self.get(quorum) > replicas {
-                return Err(format!(
-                    "{} ({}) cannot exceed replicas ({replicas}); nothing was changed. Lower it or \
-                     raise replicas in the same change",
-                    quorum.spec().name,
-                    self.get(quorum)
-                ));
+            let value = self.get(quorum);
+            if value > replicas {
+                let replicas = replicas as u32;
+                return Err(SettingError::QuorumAboveReplicas { quorum, value, replicas });
             }
         }
         if self.get(Setting::ClockThreshold) < replicas + 2 {
-            return Err(format!(
-                "clock_threshold must be at least replicas + 2 = {}; nothing was changed",
-                replicas + 2
-            ));
+            return Err(SettingError::ClockThreshold { min: replicas + 2 });
         }
         if self.get(Setting::ElectionTimeoutMs) < 5 * self.get(Setting::RaftHeartbeatMs) {
-            return Err(String::from(
-                "election_timeout_ms must be at least five times raft_heartbeat_ms, or one lost \
-                 message could depose a leader; nothing was changed",
-            ));
+            return Err(SettingError::ElectionTimeout);
         }
         if self.get(Setting::GossipAllowedMs) < 2 * self.get(Setting::GossipIntervalMs) {
-            return Err(String::from(
-                "gossip_allowed_ms must be at least twice gossip_interval_ms, or healthy nodes \
-                 would be suspected; nothing was changed",
-            ));
+            return Err(SettingError::GossipAllowed);
         }
         Ok(())
     }
@@ -539,6 +515,8 @@ impl SettingsDocument {
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString;
+
     use super::*;
 
     #[test]
@@ -554,9 +532,9 @@ mod tests {
     #[test]
     fn invalid_values_are_rejected_with_a_reason() {
         let settings = Settings::default();
-        let error = settings.with(&[(Setting::ReadQuorum, 4)]).unwrap_err();
+        let error = settings.with(&[(Setting::ReadQuorum, 4)]).unwrap_err().to_string();
         assert!(error.contains("read_quorum (4) cannot exceed replicas (3)"), "{error}");
-        let error = settings.with(&[(Setting::GossipIntervalMs, 5)]).unwrap_err();
+        let error = settings.with(&[(Setting::GossipIntervalMs, 5)]).unwrap_err().to_string();
         assert!(error.contains("from 20 to 60000"), "{error}");
         let both = [(Setting::ReadQuorum, 4), (Setting::Replicas, 5)];
         assert!(settings.with(&both).is_ok());

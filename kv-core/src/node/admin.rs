@@ -1,13 +1,10 @@
 //! Requests that change the cluster or its settings.
 
-use alloc::format;
-use alloc::string::String;
-
 use super::Node;
 use crate::causal;
 use crate::cluster::{PendingChange, change};
 use crate::codec;
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, RequestError, Unavailable};
 use crate::model::event::{EventKind, Operation};
 use crate::model::id::{LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
@@ -45,8 +42,8 @@ impl Node {
 
     /// Changes settings, all or none. N is changed by a command of the cluster.
     fn set(&mut self, now: Now, id: RequestId, changes: &[(Setting, u64)], disk: &mut impl Disk) {
-        if let Err(message) = self.settings.with(changes) {
-            self.out.reply(id, LogPosition::START, Err(RequestError::Invalid(message)));
+        if let Err(error) = self.settings.with(changes) {
+            self.out.reply(id, LogPosition::START, Err(Invalid::Setting(error).into()));
             return;
         }
         let current = self.settings.get(Setting::Replicas);
@@ -89,24 +86,16 @@ impl Node {
         }
     }
 
-    fn reason_against_removal(&self, node: NodeId) -> Option<String> {
+    fn reason_against_removal(&self, node: NodeId) -> Option<Conflict> {
         let member = self.cluster.membership()?.members.get(&node)?;
         if member.leaving {
             return None; // The removal has already begun. A repeated request waits for its end.
         }
         if !self.gossip.reachable().contains(&node) {
-            return Some(format!(
-                "{} cannot be reached, so it cannot hand over its keys; nothing was changed. Start \
-                 it and try again, or force the removal if the machine is permanently lost",
-                member.name
-            ));
+            return Some(Conflict::CannotHandOver { member: member.name.as_str().into() });
         }
         let shard = self.stuck_without(node)?;
-        Some(format!(
-            "without {1}, shard {0} of the strong keyspace would have no majority of reachable \
-             replicas; nothing was changed. Start other replicas first, or force the removal",
-            shard.0, member.name
-        ))
+        Some(Conflict::NeededForMajority { member: member.name.as_str().into(), shard })
     }
 
     /// A shard that cannot be moved off a member that is to be removed, or that would have no majority of
@@ -191,16 +180,10 @@ impl Node {
 
     /// The error for requests to a node that is not a member yet, or not any more.
     pub(super) fn not_serving(&self) -> RequestError {
-        RequestError::Unavailable(match self.cluster.layout() {
-            None => format!(
-                "this node is not a member of a cluster yet, so nothing was changed; {}",
-                self.cluster.waits_for()
-            ),
-            Some(_) => String::from(
-                "this node was removed from its cluster; nothing was changed. Use another node, or \
-                 start this one with an empty data folder to join again",
-            ),
-        })
+        match self.cluster.layout() {
+            None => Unavailable::Joining { waits_for: self.cluster.waits_for().into() }.into(),
+            Some(_) => Unavailable::Removed.into(),
+        }
     }
 }
 

@@ -226,7 +226,7 @@ fn check(boot: &Boot) -> Result<(), OpenError> {
             boot.shards
         )));
     }
-    boot.placement.check().map_err(OpenError::Invalid)
+    boot.placement.check().map_err(|error| OpenError::Invalid(format!("{error}")))
 }
 
 /// The identity found in the folder, with its boot count increased, or a new one.

@@ -86,8 +86,8 @@ impl Node {
                     self.gossip.send_settings(from, false, &mut self.out);
                 }
             }
-            ClusterMessage::JoinRefused { later, reason } => {
-                self.cluster.on_join_refused(from, cluster, later, reason, &mut self.out);
+            ClusterMessage::JoinRefused(reason) => {
+                self.cluster.on_join_refused(from, cluster, reason, &mut self.out);
             }
             ClusterMessage::Invite { size } => {
                 self.update_holds_keys(&*disk);

@@ -11,12 +11,9 @@
 
 pub mod memory;
 
-use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
-use serde::{Deserialize, Serialize};
-
+pub use crate::model::error::DiskError;
 use crate::model::id::FileId;
 
 /// The files of one node.
@@ -58,40 +55,3 @@ pub trait JobDisk: Disk {
     /// of the file is unknown, and a second attempt would prove nothing even if it succeeded.
     fn sync(&mut self, file: FileId) -> Result<(), DiskError>;
 }
-
-/// Why an operation of the disk failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DiskError {
-    /// There is no space left. Reads still work, and writes may succeed later.
-    Full,
-    /// The file does not exist.
-    NotFound,
-    /// The file exists already.
-    Exists,
-    /// The file is too short for the read.
-    OutOfBounds,
-    /// The device or the operating system failed, with its message.
-    Io(String),
-    /// The process or the machine has run out of file descriptors or memory, with the message of the
-    /// operating system. Nothing was done, and it may succeed later.
-    Exhausted(String),
-}
-
-impl fmt::Display for DiskError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Full => f.write_str("the disk is full"),
-            Self::NotFound => f.write_str("the file does not exist"),
-            Self::Exists => f.write_str("the file already exists"),
-            Self::OutOfBounds => f.write_str("the file is shorter than expected"),
-            Self::Io(message) => write!(f, "the disk failed: {message}"),
-            Self::Exhausted(message) => write!(
-                f,
-                "no more files can be opened: {message}; raise the open-file limit (ulimit -n) or \
-                 stop other programs, then try again"
-            ),
-        }
-    }
-}
-
-impl core::error::Error for DiskError {}

@@ -4,10 +4,9 @@
 //! after which it wants changes. If these are no longer kept, the client must read the whole range again.
 
 use alloc::collections::VecDeque;
-use alloc::format;
 use alloc::vec::Vec;
 
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, RequestError};
 use crate::model::id::Index;
 use crate::model::request::strong::KeyChange;
 
@@ -57,11 +56,7 @@ impl Feed {
         (limit, bytes_max): (u32, u64),
     ) -> Result<(Vec<KeyChange>, bool), RequestError> {
         if after < self.floor {
-            return Err(RequestError::Conflict(format!(
-                "the changes after revision {1} are no longer available, only those after {0}; \
-                 read the current values, then watch from the revision of that response",
-                self.floor.0, after.0
-            )));
+            return Err(Conflict::Compacted { after, oldest: self.floor }.into());
         }
         let first = self.changes.partition_point(|change| change.revision <= after);
         let (mut found, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);

@@ -1,12 +1,9 @@
 //! An open request: where it came from, when it times out, and what it waits for.
 
-use alloc::format;
-use alloc::string::String;
-
 use super::Env;
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, RequestId, ShardId};
 use crate::model::message::Token;
 use crate::model::request::KEY_BYTES;
@@ -145,9 +142,7 @@ impl Operation {
         if self.may_take_effect() {
             return unknown_outcome();
         }
-        RequestError::Unavailable(String::from(
-            "this node was removed from its cluster; nothing was changed. Use another node",
-        ))
+        Unavailable::Removed.into()
     }
 
     /// The error for a request that was not answered in time.
@@ -155,11 +150,7 @@ impl Operation {
         if self.may_take_effect() {
             return unknown_outcome();
         }
-        RequestError::Unavailable(format!(
-            "no majority of the replicas of shard {} could be reached in time; nothing was \
-             changed. Try again, and see /v1/shards for their state",
-            self.shard.0
-        ))
+        Unavailable::NoMajority { shard: self.shard }.into()
     }
 }
 
@@ -175,7 +166,7 @@ pub(super) fn bytes_of(request: &StrongRequest) -> u64 {
 
 /// The error for a write whose outcome is unknown.
 pub(super) fn unknown_outcome() -> RequestError {
-    RequestError::Unknown(String::from("the shard did not answer in time"))
+    Unknown::ShardTimeout.into()
 }
 
 /// The maximum timeout that a client may request.
@@ -188,10 +179,7 @@ fn shard_of<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<ShardId, Req
             let mut shards = operations.iter().map(|one| env.layout.shard_of(&one.key));
             let first = shards.next().flatten();
             if shards.any(|shard| shard != first) {
-                return Err(RequestError::Invalid(String::from(
-                    "the keys of this batch belong to different shards, but a batch can change \
-                     only one shard; nothing was changed. Send one batch per shard",
-                )));
+                return Err(Invalid::SeveralShards.into());
             }
             first
         }
@@ -202,12 +190,7 @@ fn shard_of<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<ShardId, Req
             Some(*shard).filter(|shard| (shard.0 as usize) < env.layout.shards.len())
         }
     };
-    shard.ok_or_else(|| {
-        RequestError::Invalid(format!(
-            "there is no such shard; this cluster has {} shards, numbered from 0",
-            env.layout.shards.len()
-        ))
-    })
+    shard.ok_or_else(|| Invalid::UnknownShard { shards: env.layout.shards.len() as u64 }.into())
 }
 
 /// Rejects a request that is invalid whatever the shard contains.
@@ -216,26 +199,23 @@ fn check<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<(), RequestErro
         StrongRequest::Get { key, .. } => check_key(key),
         StrongRequest::Write { operations, session } => {
             if !(1..=OPERATIONS_MAX).contains(&operations.len()) {
-                return Err(RequestError::Invalid(format!(
-                    "a batch must have 1 to {OPERATIONS_MAX} operations, not {}; nothing was \
-                     changed",
-                    operations.len()
-                )));
+                return Err(Invalid::BatchLength {
+                    operations: operations.len() as u64,
+                    max: OPERATIONS_MAX as u64,
+                }
+                .into());
             }
             let sessions = session.as_ref().map(|name| name.session.0.len());
             if sessions.is_some_and(|sessions| sessions != env.layout.shards.len()) {
-                return Err(RequestError::Conflict(String::from(
-                    "the session belongs to another cluster; nothing was changed. Open a new \
-                     session",
-                )));
+                return Err(Conflict::ForeignSession.into());
             }
             check_operations(env, operations)
         }
         StrongRequest::Scan { limit, .. } if (1..=PAGE_MAX).contains(limit) => Ok(()),
         StrongRequest::Watch { limit, .. } if *limit <= PAGE_MAX => Ok(()),
-        StrongRequest::Scan { limit, .. } | StrongRequest::Watch { limit, .. } => Err(
-            RequestError::Invalid(format!("the limit must be from 1 to {PAGE_MAX}, not {limit}")),
-        ),
+        StrongRequest::Scan { limit, .. } | StrongRequest::Watch { limit, .. } => {
+            Err(Invalid::PageLimit { limit: *limit, max: PAGE_MAX }.into())
+        }
         StrongRequest::OpenSession { .. } | StrongRequest::Leader { .. } => Ok(()),
     }
 }
@@ -252,30 +232,22 @@ fn check_operations<D>(
         let Action::Put { value, ttl } = &operation.action else { continue };
         bytes += value.len() as u64;
         if ttl.is_some_and(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
-            return Err(RequestError::Invalid(String::from(
-                "the time to live must be from 1 ms to a hundred years; nothing was changed",
-            )));
+            return Err(Invalid::Ttl.into());
         }
         if max < value.len() as u64 {
-            return Err(RequestError::Invalid(format!(
-                "the value is {} bytes, but the limit is {max}; nothing was changed. Split the \
-                 value or raise value_bytes_max",
-                value.len()
-            )));
+            return Err(Invalid::ValueSize { bytes: value.len() as u64, max }.into());
         }
     }
     if max + BATCH_EXTRA < bytes {
-        return Err(RequestError::Invalid(format!(
-            "the batch is {bytes} bytes, but the limit is {}; nothing was changed. Split it",
-            max + BATCH_EXTRA
-        )));
+        return Err(Invalid::BatchSize { bytes, max: max + BATCH_EXTRA }.into());
     }
     let mut keys: alloc::vec::Vec<_> = operations.iter().map(|operation| &operation.key).collect();
     crate::collections::sort(&mut keys);
-    if keys.windows(2).any(|pair| matches!(pair, [one, other] if one == other)) {
-        return Err(RequestError::Invalid(String::from(
-            "a batch must not contain a key twice; nothing was changed",
-        )));
+    if let Some([key, _]) =
+        keys.windows(2).find(|pair| matches!(pair, [one, other] if one == other))
+    {
+        let last = operations.iter().rposition(|operation| operation.key == *key);
+        return Err(Invalid::RepeatedKey { operation: last.unwrap_or_default() as u64 }.into());
     }
     Ok(())
 }
@@ -287,10 +259,5 @@ fn check_key(key: &[u8]) -> Result<(), RequestError> {
     if KEY_BYTES.contains(&key.len()) {
         return Ok(());
     }
-    Err(RequestError::Invalid(format!(
-        "a key must be {} to {} bytes long, not {}; nothing was changed",
-        KEY_BYTES.start(),
-        KEY_BYTES.end(),
-        key.len()
-    )))
+    Err(Invalid::KeySize { bytes: key.len() as u64, max: *KEY_BYTES.end() as u64 }.into())
 }

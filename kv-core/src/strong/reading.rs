@@ -4,11 +4,10 @@
 //! arrived (Ongaro's dissertation, 6.4). A stale read is answered at once. Reads that arrive in the same
 //! turn share a round.
 
-use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Env, Strong};
-use crate::model::error::RequestError;
+use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::message::Token;
 use crate::model::message::strong::StrongRefusal;
@@ -78,9 +77,7 @@ impl Strong {
                     self.on_failed_attempt(env, token, false, None);
                     return;
                 }
-                let message =
-                    format!("{fault}, and no other node has the data; nothing was changed");
-                Err(StrongRefusal::Error(RequestError::Unavailable(message)))
+                Err(StrongRefusal::Error(Unavailable::OnlyCopyUnreadable(fault.into()).into()))
             }
         };
         self.finish(env, token, reply);

@@ -11,7 +11,7 @@ use super::operation::{self, Need, Operation, Origin, Phase, unknown_outcome};
 use super::shard::ShardReplica;
 use super::{BYTES_MAX, Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, RequestError};
 use crate::model::id::{Index, LogPosition, NodeId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{Message, Token};
@@ -270,9 +270,9 @@ impl Strong {
             Err(StrongRefusal::Error(RequestError::Unknown(_))) => {
                 self.on_failed_attempt(env, token, true, None);
             }
-            Err(StrongRefusal::Error(error @ RequestError::Conflict(_)))
-                if operation.is_some_and(|operation| operation.is_watch()) =>
-            {
+            Err(StrongRefusal::Error(
+                error @ RequestError::Conflict(Conflict::Compacted { .. }),
+            )) if operation.is_some_and(|operation| operation.is_watch()) => {
                 self.questions.remove(&question);
                 self.try_next_replica(env, token, from, error);
             }

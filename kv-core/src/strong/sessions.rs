@@ -9,8 +9,6 @@
 //!
 //! Left out: sessions across clusters.
 
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -18,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::command::WriteName;
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
 use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
 use crate::model::time::{LogTime, Micros};
@@ -70,11 +68,7 @@ impl Sessions {
     /// Decides what to do with a numbered write.
     pub(super) fn check_write(&self, name: WriteName) -> SessionCheck {
         let Some(session) = self.all.get(&name.session) else {
-            return SessionCheck::Refused(RequestError::Conflict(String::from(
-                "the session does not exist, or has expired; this attempt changed nothing, but an \
-                 earlier one with the same number may have taken effect. Read the key, then open a \
-                 new session",
-            )));
+            return SessionCheck::Refused(Conflict::SessionExpired.into());
         };
         if let Some(reply) = session.replies.get(&name.seq)
             && !is_injected(Bug::SessionForgotten)
@@ -83,18 +77,19 @@ impl Sessions {
         }
         let floor = session.floor.max(name.acknowledged.min(name.seq.saturating_sub(1)));
         if name.seq <= session.floor {
-            return SessionCheck::Refused(RequestError::Conflict(format!(
-                "the client has already acknowledged write {} of this session; nothing was \
-                 changed. Use a number greater than {floor}",
-                name.seq
-            )));
+            return SessionCheck::Refused(
+                Conflict::AlreadyAcknowledged { seq: name.seq, acknowledged: floor }.into(),
+            );
         }
         if SESSION_WINDOW < name.seq - floor {
-            return SessionCheck::Refused(RequestError::Invalid(format!(
-                "write {} is more than {SESSION_WINDOW} ahead of the last acknowledged one, \
-                 {floor}; nothing was changed. Acknowledge earlier answers first",
-                name.seq
-            )));
+            return SessionCheck::Refused(
+                Invalid::SessionWindow {
+                    seq: name.seq,
+                    acknowledged: floor,
+                    window: SESSION_WINDOW as u32,
+                }
+                .into(),
+            );
         }
         let mut session = session.clone();
         session.floor = floor;

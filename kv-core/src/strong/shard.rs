@@ -7,7 +7,6 @@
 //! ([`Groups`](crate::raft::groups::Groups)).
 
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -22,7 +21,7 @@ use super::watching::Watches;
 use super::{Env, Strong};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::RequestError;
+use crate::model::error::{Invalid, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{Index, NodeId, ShardId, Term};
 use crate::model::message::Token;
@@ -306,8 +305,7 @@ impl Strong {
                 }
             }
             Err(NotProposed::TooLarge) => {
-                let message = "the write is too large; nothing was changed. Split it";
-                let error = RequestError::Invalid(String::from(message));
+                let error = Invalid::EntrySize.into();
                 self.finish(env, token, Err(StrongRefusal::Error(error)));
             }
             Err(NotProposed::Full) => {

@@ -35,7 +35,7 @@ fn refusal(net: &mut Net, index: usize) -> String {
     let request = net.request(index, get("k"));
     net.run_until_answered(index, request);
     match net.answer(index, request) {
-        Some(Err(RequestError::Unavailable(message))) => message.clone(),
+        Some(Err(RequestError::Unavailable(cause))) => cause.to_string(),
         other => panic!("expected a refusal, got {other:?}"),
     }
 }

@@ -1,7 +1,7 @@
 //! Scans list every live key of the whole keyspace once, whichever node is asked.
 
 use bytes::Bytes;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::eventual::{
@@ -107,8 +107,10 @@ fn a_scan_without_a_quorum_fails() {
     net.crash(1);
     net.crash(2);
     let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(all_of(10))));
-    let Err(RequestError::Unavailable(message)) = &answer else { panic!("{answer:?}") };
-    assert!(message.contains("only 1 of 3 replicas"), "{message}");
+    assert_eq!(
+        answer,
+        Err(Unavailable::ScanQuorum { reachable: 1, replicas: 3, needed: 2 }.into())
+    );
     let one = ScanRequest { read_quorum: Some(1), ..all_of(10) };
     assert_eq!(keys(scan_all(&mut net, 0, &one)), ["k"]);
     for limit in [0, 10_001] {

@@ -1,7 +1,7 @@
 //! Watches of the `strong` keyspace report every change once and in order, even while nodes fail.
 
 use kv_core::io::Founding;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{Conflict, RequestError, Unavailable};
 use kv_core::model::id::{Index, RequestId, ShardId};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{StrongReply, StrongRequest};
@@ -101,7 +101,10 @@ fn a_watch_fails_if_no_replica_has_the_changes() {
     net.run(5_000);
     for node in 0..3 {
         let refused = net.ask(node, watch("k", begin));
-        assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
+        assert!(
+            matches!(refused, Err(RequestError::Conflict(Conflict::Compacted { .. }))),
+            "{refused:?}"
+        );
     }
 }
 
@@ -144,9 +147,7 @@ fn a_watch_fails_on_a_node_that_receives_no_changes() {
     );
     net.run(1_000);
     match net.answer(1, watching) {
-        Some(Err(RequestError::Unavailable(message))) => {
-            assert!(message.contains("removed"), "{message}")
-        }
+        Some(Err(error)) => assert_eq!(*error, Unavailable::Removed.into()),
         other => panic!("expected an error, got {other:?}"),
     }
 

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kv_core::io::{Input, Output};
-use kv_core::model::error::RequestError;
+use kv_core::model::error::Unavailable;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
@@ -284,8 +284,7 @@ impl Driver {
             return;
         }
         if self.stop_at.is_some() {
-            let message = "this node is stopping; nothing was changed. Ask another node";
-            let _ = client.answer.send(Err(RequestError::Unavailable(message.into())));
+            let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
         self.clients.insert(client.id, client.answer);

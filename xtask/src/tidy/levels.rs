@@ -28,8 +28,8 @@ const LEVELS: [Level; 8] = [
     Ordered(&[
         "time",
         "id",
-        "error",
         "settings",
+        "error",
         "version",
         "causality",
         "auth",

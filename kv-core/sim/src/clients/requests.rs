@@ -1,10 +1,9 @@
 //! How clients send requests to nodes, wait for answers, give up and continue.
 
 use alloc::boxed::Box;
-use alloc::format;
 
 use kv_core::io::Input;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{Unavailable, Unknown};
 use kv_core::model::id::RequestId;
 use kv_core::model::request::strong::{SessionSeq, StrongRequest};
 use kv_core::model::request::{Reply, Request};
@@ -45,8 +44,7 @@ impl World {
             self.ask(node, purpose, request);
         } else {
             let name = self.machines.get(usize::from(node)).map_or("the node", Machine::name);
-            let reason = format!("{name} is down; nothing was changed. Ask another node");
-            self.ended(purpose, Err(RequestError::Unavailable(reason)));
+            self.ended(purpose, Err(Unavailable::Down { node: name.into() }.into()));
         }
     }
 
@@ -92,7 +90,7 @@ impl World {
     /// A client has waited too long and gives up. Its request may still be carried out.
     pub(crate) fn give_up(&mut self, id: RequestId) {
         let Some(open) = self.clients.close(id) else { return };
-        self.ended(open.purpose, clients::unknown(NO_ANSWER));
+        self.ended(open.purpose, Err(Unknown::NoAnswer.into()));
         self.tell(open.node, Input::Cancel { id });
     }
 
@@ -107,12 +105,12 @@ impl World {
 
     /// Ends all requests of a node that has crashed or halted. Their clients cannot know whether they were
     /// carried out.
-    pub(crate) fn lose_requests(&mut self, node: u16, reason: &str) {
+    pub(crate) fn lose_requests(&mut self, node: u16, cause: &Unknown) {
         for open in self.clients.lose_node(node) {
             if let Some(ticket) = open.gives_up {
                 self.queue.withdraw(ticket);
             }
-            self.ended(open.purpose, clients::unknown(reason));
+            self.ended(open.purpose, Err(cause.clone().into()));
         }
     }
 
@@ -167,6 +165,3 @@ impl World {
         self.now() + timeout + timeout
     }
 }
-
-/// Why the outcome is unknown after a client has given up.
-const NO_ANSWER: &str = "the node did not answer within twice the request timeout";

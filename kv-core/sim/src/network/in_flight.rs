@@ -124,7 +124,6 @@ impl Flights {
 #[cfg(test)]
 mod tests {
     use alloc::collections::BTreeMap;
-    use alloc::string::String;
     use alloc::vec::Vec;
 
     use kv_core::model::id::{Incarnation, MessageId, NodeId};
@@ -152,10 +151,7 @@ mod tests {
             from: NodeId(0),
             incarnation: Incarnation(1),
             to: NodeId(1),
-            message: Message::Cluster(ClusterMessage::JoinRefused {
-                later: true,
-                reason: String::new(),
-            }),
+            message: Message::Cluster(ClusterMessage::Released { round: 0 }),
         };
         Flight { info, connection: None, envelope: Box::new(envelope), bytes, hash: number }
     }

@@ -1,6 +1,5 @@
 //! Changes of users and roles, as pure functions.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -9,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Auth, Grant, Hidden, ROOT, User, VIEW};
 use crate::codec;
 use crate::collections::Set;
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, Invalid, RequestError};
 
 /// The range for the length of the name of a user or role, in bytes.
 pub const NAME_BYTES: core::ops::RangeInclusive<usize> = 1..=64;
@@ -70,11 +69,9 @@ impl Auth {
         let mut after = self.clone();
         match change {
             AuthChange::User { name, password, key, roles, is_new } => {
-                check_name("user", name)?;
+                check_name(name, |max| Invalid::UserName { max })?;
                 if !is_new && !self.users.contains_key(name) {
-                    return Err(RequestError::Conflict(format!(
-                        "user {name} was removed in the meantime; nothing was changed"
-                    )));
+                    return Err(Conflict::UserRemoved { user: name.as_str().into() }.into());
                 }
                 self.check_roles(roles.iter().flatten())?;
                 let user = after.users.entry(name.clone()).or_insert_with(|| User {
@@ -91,11 +88,9 @@ impl Auth {
             }
             AuthChange::RemoveUser(name) => drop(after.users.remove(name)),
             AuthChange::Role { name, grants } => {
-                check_name("role", name)?;
+                check_name(name, |max| Invalid::RoleName { max })?;
                 if name == ROOT || name == VIEW {
-                    return Err(RequestError::Conflict(format!(
-                        "the role {name} is built in and cannot be changed; nothing was changed"
-                    )));
+                    return Err(Conflict::BuiltInRole { role: name.as_str().into() }.into());
                 }
                 match grants {
                     Some(grants) => drop(after.roles.insert(name.clone(), grants.clone())),
@@ -110,16 +105,10 @@ impl Auth {
             AuthChange::Enabled(enabled) => after.enabled = *enabled,
         }
         if after.enabled && !after.has_administrator() {
-            return Err(RequestError::Conflict(String::from(
-                "a user with a password and the role root must exist, or no one could administer \
-                 the cluster; nothing was changed",
-            )));
+            return Err(Conflict::NoAdministrator.into());
         }
         if codec::encode(&after).len() > BYTES_MAX && *change != AuthChange::Enabled(false) {
-            return Err(RequestError::Conflict(format!(
-                "all users and roles together may take at most {BYTES_MAX} bytes; nothing was \
-                 changed. Remove some first"
-            )));
+            return Err(Conflict::AuthSize { max: BYTES_MAX as u64 }.into());
         }
         Ok(after)
     }
@@ -132,9 +121,7 @@ impl Auth {
             |name: &&String| *name == ROOT || *name == VIEW || self.roles.contains_key(*name);
         match roles.find(|role| !is_role(role)) {
             None => Ok(()),
-            Some(role) => Err(RequestError::Invalid(format!(
-                "there is no role {role:?}; nothing was changed. Create it first"
-            ))),
+            Some(role) => Err(Invalid::UnknownRole { role: role.as_str().into() }.into()),
         }
     }
 
@@ -143,18 +130,13 @@ impl Auth {
     }
 }
 
-fn check_name(what: &str, name: &str) -> Result<(), RequestError> {
+fn check_name(name: &str, cause: fn(u64) -> Invalid) -> Result<(), RequestError> {
     if NAME_BYTES.contains(&name.len())
         && name.chars().all(|it| it.is_alphanumeric() || "-_.@+".contains(it))
     {
         return Ok(());
     }
-    Err(RequestError::Invalid(format!(
-        "the name of a {what} must be {} to {} bytes long and contain only letters, digits and \
-         -_.@+; nothing was changed",
-        NAME_BYTES.start(),
-        NAME_BYTES.end()
-    )))
+    Err(cause(*NAME_BYTES.end() as u64).into())
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Hello;
 use crate::model::auth::AuthChange;
+use crate::model::error::RequestError;
 use crate::model::id::{Epoch, Incarnation, NodeId, ShardId};
 use crate::model::ring::Placement;
 use crate::model::ring::layout::Layout;
@@ -32,13 +33,8 @@ pub enum ClusterMessage {
         /// What the newcomer's own cluster would bring or lose.
         size: ClusterSize,
     },
-    /// Member to newcomer: the request was refused.
-    JoinRefused {
-        /// Whether a later attempt may succeed.
-        later: bool,
-        /// Why, and what the operator can do about it.
-        reason: String,
-    },
+    /// Member to newcomer: the request was refused. A later one may succeed if the error is retryable.
+    JoinRefused(RequestError),
     /// Member to a node that should join: ask me to take you in.
     Invite {
         /// What the sender's cluster contains.
@@ -153,7 +149,7 @@ impl ClusterMessage {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Join { .. } => "join",
-            Self::JoinRefused { .. } => "join_refused",
+            Self::JoinRefused(_) => "join_refused",
             Self::Invite { .. } => "invite",
             Self::Found { .. } => "found",
             Self::Promised { .. } => "promised",

@@ -1,14 +1,12 @@
 //! The requests and replies of the `causal` keyspace.
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::causality::{CausalContext, Version};
-use crate::model::error::RequestError;
 use crate::model::id::NodeId;
 use crate::model::ring::sharding::ShardingChange;
 
@@ -112,32 +110,4 @@ pub struct CausalPage {
     pub records: Vec<(Bytes, Bytes)>,
     /// Where the next page begins. After the last page, its partition is beyond all others.
     pub next: Cursor,
-}
-
-/// The failures that interfaces tell apart from others of their kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CausalFailure {
-    /// The replica did not receive in time what the request depends on.
-    DependenciesMissing,
-    /// No replica of the shard can be reached.
-    ShardDown,
-    /// The view is too small for the number of shards.
-    TooFewNodes,
-}
-
-impl From<CausalFailure> for RequestError {
-    fn from(failure: CausalFailure) -> Self {
-        match failure {
-            CausalFailure::DependenciesMissing => Self::Unavailable(String::from(
-                "writes that the request depends on have not reached this replica; nothing was \
-                 changed. Try again later",
-            )),
-            CausalFailure::ShardDown => Self::Unavailable(String::from(
-                "no replica of a required shard can be reached; nothing was changed. Try again later",
-            )),
-            CausalFailure::TooFewNodes => Self::Invalid(String::from(
-                "there must be at least one shard, and two running nodes for each; nothing was changed",
-            )),
-        }
-    }
 }

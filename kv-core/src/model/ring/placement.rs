@@ -1,9 +1,10 @@
 //! The weight and the zone of a member.
 
-use alloc::format;
 use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
+
+use crate::model::error::Invalid;
 
 /// The greatest weight of a member.
 pub const WEIGHT_MAX: u8 = 16;
@@ -28,18 +29,15 @@ impl Default for Placement {
 
 impl Placement {
     /// Checks the weight, and the length of the zone's name. The error says what is allowed.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), Invalid> {
         if !(1..=WEIGHT_MAX).contains(&self.weight) {
-            return Err(format!(
-                "the weight of a node must be from 1 to {WEIGHT_MAX}, not {}",
-                self.weight
-            ));
+            return Err(Invalid::Weight { weight: self.weight, max: WEIGHT_MAX });
         }
         if self.zone.len() > ZONE_BYTES_MAX {
-            return Err(format!(
-                "the name of a zone must be at most {ZONE_BYTES_MAX} bytes long, not {}",
-                self.zone.len()
-            ));
+            return Err(Invalid::ZoneName {
+                bytes: self.zone.len() as u64,
+                max: ZONE_BYTES_MAX as u64,
+            });
         }
         Ok(())
     }

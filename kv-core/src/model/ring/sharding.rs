@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::collections::{self, Map, Set};
 use crate::model::auth::Hidden;
 use crate::model::causality::{Actor, PARTITIONS, Span};
-use crate::model::error::RequestError;
+use crate::model::error::{Conflict, RequestError, ShardingConflict};
 use crate::model::id::{Generation, NodeId};
 
 /// The fewest nodes that resharding gives a shard.
@@ -102,21 +102,21 @@ impl Sharding {
                 next.assign(shards.clone(), members)?;
             }
             ShardingChange::Assign(shards) => {
-                require(shards.iter().all(|shard| shard.is_subset(members)), NO_MEMBER)?;
+                require(
+                    shards.iter().all(|shard| shard.is_subset(members)),
+                    ShardingConflict::NotMember,
+                )?;
                 next.assign(shards.clone(), members)?;
             }
             &ShardingChange::AddReplica { shard, node } => {
-                require(members.contains(&node), NO_MEMBER)?;
-                require((shard as usize) < self.shards.len(), "there is no such shard")?;
+                require(members.contains(&node), ShardingConflict::NotMember)?;
+                require((shard as usize) < self.shards.len(), ShardingConflict::UnknownShard)?;
                 let mut shards = self.shards.clone();
                 for (number, replicas) in (0..).zip(&mut shards) {
                     if number == shard {
                         replicas.insert(node);
                     } else if replicas.remove(&node) {
-                        require(
-                            replicas.len() >= SHARD_NODES_MIN,
-                            "the node's shard would have too few members left",
-                        )?;
+                        require(replicas.len() >= SHARD_NODES_MIN, ShardingConflict::TooFewLeft)?;
                     }
                 }
                 next.assign(shards, members)?;
@@ -126,7 +126,7 @@ impl Sharding {
                 if !self.view.contains(&entry) {
                     next.view.retain(|(known, _)| known != address);
                     next.view.push(entry);
-                    require(next.view.len() <= VIEW_MAX, "the view has too many addresses")?;
+                    require(next.view.len() <= VIEW_MAX, ShardingConflict::ViewFull)?;
                 }
             }
             &ShardingChange::Report(node, generation, progress)
@@ -211,7 +211,7 @@ impl Sharding {
         let is_valid = (1..=usize::from(PARTITIONS)).contains(&shards.len())
             && shards.iter().all(|shard| !shard.is_empty())
             && shards.iter().flatten().count() == nodes.len();
-        require(is_valid, "each shard needs nodes of its own")?;
+        require(is_valid, ShardingConflict::SharedNodes)?;
         self.chosen = true;
         if self.shards != shards {
             self.shards = shards;
@@ -240,11 +240,8 @@ impl Sharding {
     }
 }
 
-const NO_MEMBER: &str = "a node is not a member, or is being removed";
-
-fn require(condition: bool, problem: &str) -> Result<(), RequestError> {
-    let message = || alloc::format!("{problem}; nothing was changed. Check the members and shards");
-    if condition { Ok(()) } else { Err(RequestError::Conflict(message())) }
+fn require(condition: bool, problem: ShardingConflict) -> Result<(), RequestError> {
+    if condition { Ok(()) } else { Err(Conflict::Sharding(problem).into()) }
 }
 
 #[cfg(test)]

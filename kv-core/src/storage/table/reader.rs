@@ -1,9 +1,6 @@
 //! An open table: its filter, index and removed ranges are in memory, its blocks are read from the disk.
 
-use core::fmt;
-
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::super::cache::Cache;
 use super::super::filter::Filter;
@@ -13,33 +10,9 @@ use super::index::{Index, Span};
 use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
 use crate::codec;
+pub use crate::model::error::Unreadable;
 use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
-
-/// A part of a table that cannot be read. Its keys must not be treated as absent: the reader has to ask
-/// another replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unreadable {
-    /// The file of the table.
-    pub file: FileId,
-    /// The offset that could not be read.
-    pub offset: u64,
-    /// The error of the disk, or `None` if the data was read but is damaged.
-    pub error: Option<DiskError>,
-}
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.error {
-            Some(error) => {
-                write!(f, "{} cannot be read at offset {}: {error}", self.file, self.offset)
-            }
-            None => write!(f, "{} is damaged at offset {}", self.file, self.offset),
-        }
-    }
-}
-
-impl core::error::Error for Unreadable {}
 
 /// A table of the store. An unreadable table stays in the list, so that reads of its keys fail instead of
 /// returning older values.

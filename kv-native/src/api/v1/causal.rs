@@ -100,7 +100,7 @@ async fn serve(
     let Options { timeout, receipt, .. } = Options::of(&uri, &["timeout_ms", "receipt"])?;
     refuse_headers(&headers)?;
     let text = headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
-    let context = context::decode(&app, text).map_err(failure)?;
+    let context = context::decode(&app, text)?;
     let access = match method {
         Method::PUT => Access::Put(body::value(&app, &headers, body).await?),
         Method::DELETE => Access::Delete,

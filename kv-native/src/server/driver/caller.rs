@@ -1,7 +1,7 @@
 //! The caller of a request, and what it may do.
 
 use kv_core::model::auth::{AuthChange, Rights};
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{Denied, RequestError};
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
@@ -57,9 +57,7 @@ impl Handle {
             {
                 Ok(())
             }
-            _ => Err(RequestError::Denied(
-                "only a user with the role root can create tokens for others; nothing was changed. Log in with kv auth login, and pass your token with --token-file".into(),
-            )),
+            _ => Err(Denied::TokenForOthers.into()),
         }
     }
 
@@ -79,20 +77,14 @@ impl Handle {
         let (name, rights) = match (auth, &self.caller) {
             (None, _) | (_, Caller::Node) => return Ok(()),
             (Some(auth), Caller::User(user)) if !user.is_valid(auth) => {
-                let message = format!(
-                    "the token for {} is no longer valid; log in again with kv auth login",
-                    user.name
-                );
-                return Err(RequestError::Denied(message));
+                return Err(Denied::TokenEnded { user: (*user.name).into() }.into());
             }
-            (Some(auth), Caller::User(user)) => (&*user.name, auth.rights_of(&user.name)),
-            (Some(_), Caller::Anonymous) => ("a client without a token", Rights::none()),
+            (Some(auth), Caller::User(user)) => (Some(&*user.name), auth.rights_of(&user.name)),
+            (Some(_), Caller::Anonymous) => (None, Rights::none()),
         };
         match suffice(&rights) {
             true => Ok(()),
-            false => Err(RequestError::Denied(format!(
-                "{name} has no role that allows this; nothing was changed. An administrator can assign one with kv auth user, or create one with kv auth role"
-            ))),
+            false => Err(Denied::NoRole { user: name.map(Box::from) }.into()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kv_core::io::Input;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
 use kv_core::model::request::causal::{Access, CausalRequest};
@@ -305,12 +305,12 @@ fn weight(request: &Request) -> u32 {
 
 /// The error if the node stopped before it received the request.
 fn stopped() -> RequestError {
-    RequestError::Unavailable("this node has stopped; nothing was changed. Ask another node".into())
+    Unavailable::Stopped.into()
 }
 
 /// The error if the node stopped after it received the request, so that the outcome is unknown.
 fn stopped_meanwhile() -> RequestError {
-    RequestError::Unknown("this node stopped before it could answer".into())
+    Unknown::Stopped.into()
 }
 
 /// An open request that is answered once. Dropping it before the answer cancels it.

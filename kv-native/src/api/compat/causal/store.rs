@@ -12,9 +12,9 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::causality::CausalContext;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{Code, Unavailable};
 use kv_core::model::request::Request;
-use kv_core::model::request::causal::{Access, CausalFailure, CausalRequest, KeyReply};
+use kv_core::model::request::causal::{Access, CausalRequest, KeyReply};
 use kv_core::model::time::Micros;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -77,8 +77,8 @@ async fn carry_out(
     };
     let metadata = fields.get("causal-metadata").map_or("null", |text| text.get());
     let metadata: Option<String> =
-        serde_json::from_str(metadata).map_err(|_| failure(context::invalid("is not a string")))?;
-    let context = context::decode(app, metadata.unwrap_or_default().as_bytes()).map_err(failure)?;
+        serde_json::from_str(metadata).map_err(|_| context::invalid("is not a string"))?;
+    let context = context::decode(app, metadata.unwrap_or_default().as_bytes())?;
     if method == Method::PUT {
         let value = fields.get("value").ok_or_else(|| bad_request("Value is missing"))?;
         if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
@@ -143,7 +143,7 @@ async fn ask(
     let request = CausalRequest::Key { key, access, context };
     let mut result =
         app.handle.request(Request::Causal { request: request.clone(), timeout: None }).await;
-    if result.as_ref().is_err_and(|error| *error == CausalFailure::DependenciesMissing.into()) {
+    if result.as_ref().is_err_and(|error| *error == Unavailable::DependenciesMissing.into()) {
         let timeout = Some(Micros(WAIT.0.saturating_sub(start.elapsed().as_micros() as u64)));
         result = app.handle.request_once(Request::Causal { request, timeout }).await;
     }
@@ -164,12 +164,12 @@ fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, boo
 /// Gives a failure the form and the words of this API.
 pub(crate) fn worded(method: &Method, answer: Result<Response, Failure>) -> Response {
     answer.unwrap_or_else(|failure| {
-        let is = |known: CausalFailure| failure.message() == RequestError::from(known).to_string();
-        let body = if is(CausalFailure::DependenciesMissing) {
+        let is = |code| failure.code() == code;
+        let body = if is(Code::DependenciesMissing) {
             json!({ "error": "Causal dependencies not satisfied; try again later" })
-        } else if is(CausalFailure::TooFewNodes) {
+        } else if is(Code::TooFewNodes) {
             json!({ "message": "Not enough nodes to provide fault-tolerance with the given shard count!" })
-        } else if is(CausalFailure::ShardDown) {
+        } else if is(Code::NoQuorum) {
             error("Main instance is down", method)
         } else {
             error(failure.message(), method)

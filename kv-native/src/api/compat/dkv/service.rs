@@ -116,17 +116,19 @@ fn unexpected(reply: &dyn std::fmt::Debug) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::error::{Unavailable, Unknown};
+
     use tonic::Code;
 
     use super::*;
 
     #[test]
     fn an_unknown_outcome_is_never_reported_as_unchanged() {
-        let unknown = refusal(&RequestError::Unknown("timed out".into()));
+        let unknown = refusal(&Unknown::ShardTimeout.into());
         assert_eq!(unknown.code(), Code::DeadlineExceeded);
         assert!(unknown.message().contains("may still have taken effect"));
         assert_eq!(unexpected(&()).code(), Code::Unknown);
-        for unchanged in [RequestError::Busy, RequestError::Unavailable(String::new())] {
+        for unchanged in [RequestError::Busy, Unavailable::NotMember.into()] {
             assert!(unchanged.is_retryable());
             assert!(matches!(
                 refusal(&unchanged).code(),

@@ -5,17 +5,18 @@
 //! derived from the cluster secret, so it changes with the secret. A cluster without one uses the random key in its
 //! layout.
 
+use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::codec;
 use kv_core::model::causality::CausalContext;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::Unavailable;
 use kv_core::model::id::ClusterId;
 use kv_core::model::ring::layout::Layout;
 use ring::digest::SHA256_OUTPUT_LEN;
 use ring::hmac::{self, HMAC_SHA256, Key};
 
-use crate::api::App;
+use crate::api::{App, Failure, Style};
 
 /// The longest text of a context: enough for the largest cluster in ten generations that have not settled.
 pub(crate) const TEXT_BYTES_MAX: usize = 32 << 10;
@@ -31,7 +32,7 @@ pub(crate) fn encode(app: &App, context: &CausalContext) -> String {
 }
 
 /// The context of a text. An empty text depends on nothing.
-pub(crate) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, RequestError> {
+pub(crate) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, Failure> {
     if text.is_empty() {
         return Ok(CausalContext::default());
     }
@@ -40,8 +41,7 @@ pub(crate) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, RequestErr
     }
     let status = app.handle.status();
     let Some(layout) = &status.layout else {
-        let problem = "this node is not in a cluster yet; nothing was changed. Ask another node";
-        return Err(RequestError::Unavailable(problem.into()));
+        return Err(super::failure(Unavailable::NotMember.into()));
     };
     match with_keys(app, layout, |keys| parse(text, keys)) {
         Some((cluster, ..)) if cluster != layout.cluster => Err(invalid("is from another cluster")),
@@ -50,10 +50,14 @@ pub(crate) fn decode(app: &App, text: &[u8]) -> Result<CausalContext, RequestErr
     }
 }
 
-pub(crate) fn invalid(problem: &str) -> RequestError {
-    RequestError::Invalid(format!(
-        "the causal context {problem}; nothing was changed. Send it exactly as this cluster returned it, or start over without one"
-    ))
+pub(crate) fn invalid(problem: &str) -> Failure {
+    Failure::new(
+        Style::Error,
+        StatusCode::BAD_REQUEST,
+        format!(
+            "the causal context {problem}; nothing was changed. Send it exactly as this cluster returned it, or start over without one"
+        ),
+    )
 }
 
 /// The cluster that a text names, its context, and whether it was signed with one of these keys.

@@ -116,9 +116,7 @@ async fn start(app: &App, options: &Options, given: Option<&str>) -> Result<Vec<
             Ok(Reply::Strong(StrongReply::Changes { upto, .. })) => Ok(after.unwrap_or(upto)),
             Ok(Reply::Strong(other)) => Err(unexpected(other)),
             Ok(other) => Err(Failure::unexpected(Style::Error, &other)),
-            Err(RequestError::Conflict(message)) => {
-                Err(Failure::new(Style::Error, StatusCode::GONE, message))
-            }
+
             Err(RequestError::Busy) => {
                 Err(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, TOO_MANY))
             }
@@ -224,9 +222,8 @@ impl Watch {
             }
             Err(RequestError::Busy) => self.end(TOO_MANY),
             // The core has already retried for long, so the client should try another node.
-            Err(RequestError::Unavailable(message) | RequestError::Unknown(message)) => {
-                self.end_here(&message);
-            }
+            Err(RequestError::Unavailable(cause)) => self.end_here(&cause.to_string()),
+            Err(RequestError::Unknown(cause)) => self.end_here(&cause.to_string()),
             Err(error @ RequestError::Full) => self.end_here(&error.to_string()),
         }
     }

@@ -1,0 +1,160 @@
+//! The ways in which a request can contradict the current state.
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::Code;
+use crate::model::id::{Index, ShardId};
+
+/// What stands in the way of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum Conflict {
+    #[error(
+        "the write would leave {siblings} concurrent values, which exceeds a limit; nothing was \
+         changed. Read the key and write with the context from the response"
+    )]
+    TooManySiblings { siblings: u64 },
+    #[error(
+        "an earlier write of this key used an invalid context, which claims to have seen writes \
+         that this node has not made yet; nothing was changed. Write through another node"
+    )]
+    ContextAhead,
+    #[error(
+        "the changes after revision {} are no longer available, only those after {}; read the \
+         current values, then watch from the revision of that response",
+        after.0,
+        oldest.0
+    )]
+    Compacted { after: Index, oldest: Index },
+    #[error(
+        "the session does not exist, or has expired; this attempt changed nothing, but an earlier \
+         one with the same number may have taken effect. Read the key, then open a new session"
+    )]
+    SessionExpired,
+    #[error("the session belongs to another cluster; nothing was changed. Open a new session")]
+    ForeignSession,
+    #[error(
+        "the client has already acknowledged write {seq} of this session; nothing was changed. \
+         Use a number greater than {acknowledged}"
+    )]
+    AlreadyAcknowledged { seq: u64, acknowledged: u64 },
+    #[error("the peer is already a member; nothing was changed")]
+    AlreadyMember,
+    #[error(transparent)]
+    Join(JoinConflict),
+    #[error("no other member would remain; nothing was changed. Add one first")]
+    LastMember,
+    #[error(
+        "{member} cannot be reached, so it cannot hand over its keys; nothing was changed. Start \
+         it and try again, or force the removal if the machine is permanently lost"
+    )]
+    CannotHandOver { member: Box<str> },
+    #[error(
+        "without {member}, shard {} of the strong keyspace would have no majority of reachable \
+         replicas; nothing was changed. Start other replicas first, or force the removal",
+        shard.0
+    )]
+    NeededForMajority { member: Box<str>, shard: ShardId },
+    #[error("{0}; nothing was changed. Check the members and shards")]
+    Sharding(ShardingConflict),
+    #[error("user {user} was removed in the meantime; nothing was changed")]
+    UserRemoved { user: Box<str> },
+    #[error("the role {role} is built in and cannot be changed; nothing was changed")]
+    BuiltInRole { role: Box<str> },
+    #[error(
+        "a user with a password and the role root must exist, or no one could administer the \
+         cluster; nothing was changed"
+    )]
+    NoAdministrator,
+    #[error(
+        "all users and roles together may take at most {max} bytes; nothing was changed. Remove \
+         some first"
+    )]
+    AuthSize { max: u64 },
+}
+
+impl Conflict {
+    pub(super) fn code(&self) -> Code {
+        match self {
+            Self::TooManySiblings { .. } => Code::TooManySiblings,
+            Self::ContextAhead => Code::ContextAhead,
+            Self::Compacted { .. } => Code::Compacted,
+            Self::SessionExpired | Self::ForeignSession => Code::SessionExpired,
+            Self::AlreadyAcknowledged { .. } => Code::AlreadyAcknowledged,
+            Self::AlreadyMember => Code::AlreadyMember,
+            Self::Join(_) => Code::JoinRefused,
+            Self::LastMember | Self::CannotHandOver { .. } | Self::NeededForMajority { .. } => {
+                Code::RemovalRefused
+            }
+            Self::Sharding(_) => Code::ShardingRefused,
+            Self::UserRemoved { .. }
+            | Self::BuiltInRole { .. }
+            | Self::NoAdministrator
+            | Self::AuthSize { .. } => Code::AuthConflict,
+        }
+    }
+}
+
+/// Why a node cannot join a cluster as it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum JoinConflict {
+    #[error(
+        "the cluster already has the maximum of {max} members; nothing was changed. Remove one \
+         first"
+    )]
+    TooManyMembers { max: u64 },
+    #[error("a member named {name} is already running: start the new node with a different --name")]
+    NameTaken { name: Box<str> },
+    #[error(
+        "both nodes belong to clusters of several members, which cannot be merged: start the new \
+         node with an empty data folder"
+    )]
+    SeveralMembers,
+    #[error(
+        "the node that would have to join has users, which would be lost: remove them, or start \
+         it with an empty data folder"
+    )]
+    HasUsers,
+    #[error(
+        "the node that would have to join holds strong or causal keys, which it would lose: \
+         delete them, or start it with an empty data folder"
+    )]
+    HoldsKeys,
+    #[error(
+        "this cluster has users, so only an administrator can add a node that has keys of its \
+         own: ask one to add it with kv members add, or start the node with an empty data folder"
+    )]
+    NotInvited,
+    #[error(
+        "the two nodes have different numbers of partitions, {newcomer} and {cluster}: start the \
+         new one with an empty data folder"
+    )]
+    Partitions { newcomer: u16, cluster: u16 },
+    #[error("a node that is not in a cluster cannot invite others")]
+    InviterWithoutCluster,
+    #[error(
+        "the two nodes were started with different lists of founding members, so no cluster was \
+         founded: start all of them with the same --cluster list, in any order"
+    )]
+    DifferentFounders,
+}
+
+/// Why the shards of the `causal` keyspace cannot be changed in this way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum ShardingConflict {
+    #[error("a node is not a member, or is being removed")]
+    NotMember,
+    #[error("there is no such shard")]
+    UnknownShard,
+    #[error("the node's shard would have too few members left")]
+    TooFewLeft,
+    #[error("the view has too many addresses")]
+    ViewFull,
+    #[error("each shard needs nodes of its own")]
+    SharedNodes,
+}

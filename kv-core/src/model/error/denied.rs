@@ -1,0 +1,36 @@
+//! The reasons why a caller may not make a request.
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::Code;
+
+/// Which right a caller lacks. A shell checks this before it passes a request to the node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum Denied {
+    #[error(
+        "{} has no role that allows this; nothing was changed. An administrator can assign one \
+         with kv auth user, or create one with kv auth role",
+        user.as_deref().unwrap_or("a client without a token")
+    )]
+    NoRole { user: Option<Box<str>> },
+    #[error(
+        "only a user with the role root can create tokens for others; nothing was changed. Log in \
+         with kv auth login, and pass your token with --token-file"
+    )]
+    TokenForOthers,
+    #[error("the token for {user} is no longer valid; log in again with kv auth login")]
+    TokenEnded { user: Box<str> },
+}
+
+impl Denied {
+    pub(super) fn code(&self) -> Code {
+        match self {
+            Self::NoRole { .. } | Self::TokenForOthers => Code::PermissionDenied,
+            Self::TokenEnded { .. } => Code::TokenEnded,
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The reasons why a correct request cannot be carried out here and now.
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::{Code, Unreadable};
+use crate::model::id::ShardId;
+
+/// What a request needs and cannot have at the moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum Unavailable {
+    #[error(
+        "only {reachable} of {replicas} replicas can be reached, but the read needs {needed}; \
+         nothing was changed. Try again later or lower read_quorum"
+    )]
+    ReadQuorum { reachable: u32, replicas: u32, needed: u32 },
+    #[error(
+        "only {reachable} of {replicas} replicas can be reached, but the write needs {needed}; \
+         nothing was changed. Try again later or lower write_quorum"
+    )]
+    WriteQuorum { reachable: u32, replicas: u32, needed: u32 },
+    #[error(
+        "only {reachable} of {replicas} replicas of some keys can be reached, but the scan needs \
+         {needed}. Try again later or lower read_quorum"
+    )]
+    ScanQuorum { reachable: u32, replicas: u32, needed: u32 },
+    #[error(
+        "only {answered} of {needed} required replicas answered in time; nothing was changed. Try \
+         again or lower read_quorum"
+    )]
+    ReadTimeout { answered: u32, needed: u32 },
+    #[error(
+        "only {held} of {needed} required replicas have the value, and the others could not be \
+         repaired in time; try again"
+    )]
+    RepairTimeout { held: u32, needed: u32 },
+    #[error("too few replicas answered in time; nothing was changed. Try again")]
+    TooFewAnswers,
+    #[error("too few replicas answered the scan in time. Try again later")]
+    ScanTimeout,
+    #[error("no owner of the key can be reached; nothing was changed. Try again later")]
+    NoOwner,
+    #[error(
+        "no majority of the replicas of shard {} could be reached in time; nothing was changed. \
+         Try again, and see /v1/shards for their state",
+        shard.0
+    )]
+    NoMajority { shard: ShardId },
+    #[error("no replica of a required shard can be reached; nothing was changed. Try again later")]
+    ShardDown,
+    #[error(
+        "writes that the request depends on have not reached this replica; nothing was changed. \
+         Try again later"
+    )]
+    DependenciesMissing,
+    #[error(
+        "the members have not agreed on the shards yet; nothing was changed. Make sure that a \
+         majority is running, and try again"
+    )]
+    NoShards,
+    #[error(
+        "the leader of the metadata group cannot be reached, and only it can change the cluster; \
+         nothing was changed. Try again shortly, and make sure that most of the group's voters \
+         are running"
+    )]
+    NoMetadataLeader,
+    #[error(
+        "the node that received the request does not own the key; nothing was changed. Try again"
+    )]
+    NotOwner,
+    #[error("a partition move is about to finish; nothing was changed. Try again shortly")]
+    MoveFinishing,
+    #[error("the member cannot be reached. Try again later")]
+    MemberUnreachable,
+    #[error("the peer cannot be reached; nothing was changed. Check its address")]
+    PeerUnreachable,
+    #[error("{0}; nothing was changed. Use another node")]
+    Unreadable(Box<Unreadable>),
+    #[error("{0}, and no other node has the data; nothing was changed")]
+    OnlyCopyUnreadable(Box<Unreadable>),
+    #[error("this node is not a member of a cluster yet; nothing was changed. Try again shortly")]
+    NotMember,
+    #[error("this node is not a member of a cluster yet, so nothing was changed; {waits_for}")]
+    Joining { waits_for: Box<str> },
+    #[error("this node is joining another cluster; nothing was changed. Try again shortly")]
+    Merging,
+    #[error(
+        "this node was removed from its cluster; nothing was changed. Use another node, or start \
+         this one with an empty data folder to join again"
+    )]
+    Removed,
+    #[error("this node has halted ({reason}); nothing was changed. Use another node")]
+    Halted { reason: Box<str> },
+    #[error("this node is stopping; nothing was changed. Ask another node")]
+    Stopping,
+    #[error("this node has stopped; nothing was changed. Ask another node")]
+    Stopped,
+    #[error("{node} is down; nothing was changed. Ask another node")]
+    Down { node: Box<str> },
+}
+
+impl Unavailable {
+    pub(super) fn code(&self) -> Code {
+        match self {
+            Self::ReadQuorum { .. }
+            | Self::WriteQuorum { .. }
+            | Self::ScanQuorum { .. }
+            | Self::ReadTimeout { .. }
+            | Self::RepairTimeout { .. }
+            | Self::TooFewAnswers
+            | Self::ScanTimeout
+            | Self::NoOwner
+            | Self::NoMajority { .. }
+            | Self::ShardDown => Code::NoQuorum,
+            Self::DependenciesMissing => Code::DependenciesMissing,
+            Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
+            Self::NotOwner | Self::MoveFinishing => Code::Moving,
+            Self::MemberUnreachable | Self::PeerUnreachable => Code::NodeUnreachable,
+            Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) => Code::DataUnreadable,
+            Self::NotMember | Self::Joining { .. } | Self::Merging | Self::Removed => {
+                Code::NotMember
+            }
+            Self::Halted { .. } | Self::Stopping | Self::Stopped | Self::Down { .. } => {
+                Code::NodeStopped
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The reasons why nobody can say whether a request took effect.
+
+use alloc::boxed::Box;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::{Code, DiskError};
+
+/// What happened after a request had begun.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum Unknown {
+    #[error("only {confirmed} of {needed} required replicas confirmed the write in time")]
+    WriteTimeout { confirmed: u32, needed: u32 },
+    #[error("the coordinator did not answer in time")]
+    CoordinatorTimeout,
+    #[error("the shard did not answer in time")]
+    ShardTimeout,
+    #[error("the replica of the key did not answer")]
+    ReplicaTimeout,
+    #[error("the cluster did not confirm the change in time")]
+    ChangeTimeout,
+    #[error(
+        "too many replicas refused the write, because they are busy, damaged or out of disk space"
+    )]
+    ReplicasRefused,
+    #[error("the link to the coordinator of the request was lost")]
+    LinkLost,
+    #[error(transparent)]
+    Disk(Box<DiskError>),
+    #[error("this node was removed from its cluster")]
+    Removed,
+    #[error("this node stopped before it could answer")]
+    Stopped,
+    #[error("the node halted before it answered")]
+    Halted,
+    #[error("the node crashed before it answered")]
+    Crashed,
+    #[error("the node did not answer within twice the request timeout")]
+    NoAnswer,
+}
+
+impl Unknown {
+    pub(super) fn code(&self) -> Code {
+        match self {
+            Self::WriteTimeout { .. }
+            | Self::CoordinatorTimeout
+            | Self::ShardTimeout
+            | Self::ReplicaTimeout
+            | Self::ChangeTimeout
+            | Self::NoAnswer => Code::Timeout,
+            Self::ReplicasRefused
+            | Self::LinkLost
+            | Self::Disk(_)
+            | Self::Removed
+            | Self::Stopped
+            | Self::Halted
+            | Self::Crashed => Code::Interrupted,
+        }
+    }
+}
