@@ -1,6 +1,6 @@
 //! Plays a lesson for the page.
 
-use kv_sim::lesson::{self, Lesson, Tape};
+use kv_sim::lesson::{self, Lesson, LessonError, Tape};
 use kv_sim::share_link;
 use wasm_bindgen::prelude::*;
 
@@ -14,13 +14,13 @@ pub struct LessonTape(Tape);
 impl LessonTape {
     /// Opens the text of a lesson at its first step.
     #[wasm_bindgen(constructor)]
-    pub fn new(text: &str) -> Result<Self, JsError> {
-        Lesson::parse(text).and_then(Tape::new).map(Self).map_err(refusal)
+    pub fn new(text: &str) -> Result<Self, JsValue> {
+        Lesson::parse(text).and_then(Tape::new).map(Self).map_err(mistake)
     }
 
     /// Goes to the beginning of a step, counted from 0.
-    pub fn open(&mut self, step: u32) -> Result<(), JsError> {
-        self.0.open(step as usize).map_err(refusal)
+    pub fn open(&mut self, step: u32) -> Result<(), JsValue> {
+        self.0.open(step as usize).map_err(mistake)
     }
 
     /// Presses the button of the step.
@@ -34,13 +34,13 @@ impl LessonTape {
     }
 
     /// Plays at most this many frames.
-    pub fn play(&mut self, frames: u32) -> Result<(), JsError> {
-        self.0.play(frames).map_err(refusal)
+    pub fn play(&mut self, frames: u32) -> Result<(), JsValue> {
+        self.0.play(frames).map_err(mistake)
     }
 
     /// Goes to a frame that was played before.
-    pub fn seek(&mut self, frame: u32) -> Result<(), JsError> {
-        self.0.seek(frame).map_err(refusal)
+    pub fn seek(&mut self, frame: u32) -> Result<(), JsValue> {
+        self.0.seek(frame).map_err(mistake)
     }
 
     /// The last frame that was played.
@@ -73,4 +73,11 @@ impl LessonTape {
 #[wasm_bindgen]
 pub fn draft_lesson(link: &str) -> Result<String, JsError> {
     lesson::draft(&share_link::decode(link)?.run).map_err(refusal)
+}
+
+/// An `Error` whose `cause` is the number of the line to correct, if there is one.
+fn mistake(error: LessonError) -> JsValue {
+    let thrown = js_sys::Error::new(&error.to_string());
+    thrown.set_cause(&error.line.into());
+    thrown.into()
 }

@@ -24,6 +24,8 @@ pub struct WhyObject {
     pub steps: Vec<(u64, String)>,
     /// The nodes that took part.
     pub nodes: Vec<u16>,
+    /// The clients that took part.
+    pub clients: Vec<u16>,
     /// The links that took part. The smaller node comes first.
     pub links: Vec<(u16, u16)>,
 }
@@ -69,6 +71,7 @@ impl WhyObject {
             key: explanation.key.map(|(keyspace, name)| Key::new(keyspace, name)),
             steps: explanation.steps.into_iter().map(|step| (step.at.0, step.text)).collect(),
             nodes: explanation.nodes.iter().copied().collect(),
+            clients: explanation.clients.iter().copied().collect(),
             links: explanation.links.iter().copied().collect(),
         }
     }

@@ -18,10 +18,9 @@ mod story;
 mod tape;
 mod words;
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::mem;
+use core::{fmt, mem};
 
 pub use self::draft::draft;
 pub use self::player::Player;
@@ -67,9 +66,18 @@ struct Line {
     text: String,
 }
 
+/// A mistake in the text of a lesson.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LessonError {
+    /// The line to correct, counted from 1. `None` if something is missing.
+    pub line: Option<u32>,
+    /// What is wrong.
+    pub reason: String,
+}
+
 impl Lesson {
     /// Reads the text of a lesson. The error names the line to correct.
-    pub fn parse(text: &str) -> Result<Self, ActionRefused> {
+    pub fn parse(text: &str) -> Result<Self, LessonError> {
         let (mut lesson, mut step) = (Self::default(), Step::default());
         let mut is_complete = false;
         for (number, text) in (1..).zip(text.lines().map(str::trim)) {
@@ -89,8 +97,8 @@ impl Lesson {
             }
         }
         match (lesson.title.is_empty(), is_complete) {
-            (true, _) => refuse("the lesson has no title; add a line that begins with `title`"),
-            (_, false) => refuse("the last step has no end; add a line that begins with `take`"),
+            (true, _) => refuse("the lesson has no title; add a line that begins with `title`")?,
+            (_, false) => refuse("the last step has no end; add a line that begins with `take`")?,
             _ => Ok(lesson),
         }
     }
@@ -148,10 +156,27 @@ impl Choice {
 
 impl Line {
     /// Adds the number of this line to an error.
-    fn blame(&self, error: &ActionRefused) -> ActionRefused {
-        ActionRefused(format!("line {}: {error}", self.number))
+    fn blame(&self, error: &ActionRefused) -> LessonError {
+        LessonError { line: Some(self.number), reason: error.0.clone() }
     }
 }
+
+impl From<ActionRefused> for LessonError {
+    fn from(error: ActionRefused) -> Self {
+        Self { line: None, reason: error.0 }
+    }
+}
+
+impl fmt::Display for LessonError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "line {line}: {}", self.reason),
+            None => f.write_str(&self.reason),
+        }
+    }
+}
+
+impl core::error::Error for LessonError {}
 
 /// Splits a text into its first word and the rest.
 fn first_word(text: &str) -> (&str, &str) {

@@ -49,6 +49,8 @@ pub struct Explanation {
     pub steps: Vec<Step>,
     /// The nodes that took part.
     pub nodes: Set<u16>,
+    /// The clients whose requests or answers are among the steps.
+    pub clients: Set<u16>,
     /// The links that carried a message of the chain, or failed to. The smaller node comes first.
     pub links: Set<(u16, u16)>,
 }

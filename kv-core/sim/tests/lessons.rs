@@ -7,8 +7,8 @@ use std::path::Path;
 
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
-use kv_sim::lesson::{Lesson, Player, Tape, draft};
-use kv_sim::{Action, ActionRefused, SimConfig, World};
+use kv_sim::lesson::{Lesson, LessonError, Player, Tape, draft};
+use kv_sim::{Action, SimConfig, World};
 
 const SMALL: &str = "title Test
 cluster
@@ -140,7 +140,7 @@ fn mistakes_are_reported_with_their_line() {
         ("take Done.", "", "the last step has no end"),
         ("title Test", "", "the lesson has no title"),
     ] {
-        let error = play(&SMALL.replace(right, wrong)).unwrap_err().0;
+        let error = play(&SMALL.replace(right, wrong)).unwrap_err().to_string();
         assert!(error.starts_with(message), "{error}");
     }
 }
@@ -220,7 +220,7 @@ fn lessons() -> Vec<(String, String)> {
 }
 
 /// Plays all steps of a lesson, and returns what happened in them and why. Each mark must have a reason.
-fn play(text: &str) -> Result<String, ActionRefused> {
+fn play(text: &str) -> Result<String, LessonError> {
     let lesson = Lesson::parse(text)?;
     let steps = lesson.steps();
     let mut player = Player::new(lesson)?;

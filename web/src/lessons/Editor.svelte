@@ -46,7 +46,8 @@
       runner.navigate(`#own=${packed}/1`);
     } catch (thrown) {
       error = messageOf(thrown);
-      const lines = source.split('\n').slice(0, Number(/^Line (\d+)/.exec(error)?.[1] ?? 0));
+      const line = thrown instanceof Error && typeof thrown.cause === 'number' ? thrown.cause : 0;
+      const lines = source.split('\n').slice(0, line);
       const end = lines.join('\n').length;
       field?.setSelectionRange(end - (lines.at(-1)?.length ?? 0), end);
       field?.focus();

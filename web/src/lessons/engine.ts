@@ -28,7 +28,7 @@ export class Engine {
     if (this.worker === null) this.early.push([name, parameters]);
     else this.worker.postMessage([name, parameters]);
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
-    if ('error' in answer) throw new Error(answer.error);
+    if ('error' in answer) throw new Error(answer.error, { cause: answer.cause });
     return answer.value as ReturnType<Calls[Name]>;
   }
 

@@ -10,7 +10,8 @@ export interface View {
 }
 
 export type Calls = typeof calls;
-export type Answer = { value: unknown } | { error: string };
+/** The `cause` of a mistake in a lesson is the number of its line. */
+export type Answer = { value: unknown } | { error: string; cause?: unknown };
 
 const loaded = init({ module_or_path: wasm });
 let opened: { source: string; tape: LessonTape } | null = null;
@@ -56,6 +57,7 @@ self.onmessage = async ({ data: [name, parameters] }: MessageEvent<[keyof Calls,
     await loaded;
     self.postMessage({ value: Reflect.apply(calls[name], null, parameters) } satisfies Answer);
   } catch (error) {
-    self.postMessage({ error: error instanceof Error ? error.message : String(error) } satisfies Answer);
+    const { message, cause } = error instanceof Error ? error : new Error(String(error));
+    self.postMessage({ error: message, cause } satisfies Answer);
   }
 };

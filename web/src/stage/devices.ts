@@ -26,7 +26,7 @@ export class Devices {
     set(this.root, { viewBox: `0 0 ${plan.width} ${plan.height}` });
     devices.forEach((device, index) => {
       const disc = (this.discs[index] ??= new Disc(this.root, device.name, index === 0 ? 1 : -1, this.handlers));
-      disc.show(plan, nodes, device, why?.steps.some(([, text]) => text.startsWith(`the ${device.name} `)) ?? false);
+      disc.show(plan, nodes, device, why?.clients.includes(device.client) ?? false);
     });
   }
 }

@@ -113,7 +113,8 @@ export class Nodes {
     const isRunning = state !== 'down' && state !== 'halted';
     const copy = isRunning ? owners[rank]?.copy : undefined;
     const value = isRunning ? valueOf(selected.key, node) : null;
-    const note = noteOf(frame, node, state);
+    const remark = remarkOf(frame, node, state);
+    const note = remark ?? count(frame.nodes.keys[node]!, 'key');
     const isUp = (flags & NodeFlag.up) !== 0;
     const classes = ['node', state];
     if (leads) classes.push('leader');
@@ -139,7 +140,7 @@ export class Nodes {
     set(parts.rank, { visibility: rank >= 0 && !(value && this.plan?.labelled) ? 'visible' : 'hidden' });
     write(parts.rankText, String(rank + 1));
     // The chip takes the place of the note. A note that matters moves below the disc.
-    const moved = hasChip && !/keys?$/.test(note) ? [note] : [];
+    const moved = hasChip && remark !== null ? [remark] : [];
     const term = labelled && inElection ? [`term ${frame.nodes.term[node]}`] : [];
     write(parts.term, [...moved, ...term].join(', '));
     const hasRoom = this.plan?.labelled && frame.nodes.count <= LINKS_UP_TO;
@@ -170,8 +171,8 @@ function sideOf(sides: readonly number[] | null, node: number, { side }: Selecte
   return sides?.[node] ?? 0;
 }
 
-/** The small text in a disc. */
-function noteOf(frame: Frame, node: number, state: NodeState): string {
+/** What a disc says in place of its number of keys, if anything. */
+function remarkOf(frame: Frame, node: number, state: NodeState): string | null {
   if (state === 'paused') return 'suspended';
   if ((frame.nodes.flags[node]! & NodeFlag.damaged) !== 0) return 'damaged';
   if (state === 'down' || state === 'halted') return state;
@@ -180,7 +181,7 @@ function noteOf(frame: Frame, node: number, state: NodeState): string {
   // "pre-candidate" would be wider than the disc.
   if (isInElection(frame, node)) return frame.nodes.role[node] === Role.candidate ? 'candidate' : 'pre-vote';
   if ((frame.nodes.flags[node]! & NodeFlag.leader) !== 0) return 'leader';
-  return count(frame.nodes.keys[node]!, 'key');
+  return null;
 }
 
 /** Whether a running node is a candidate or a pre-candidate. */

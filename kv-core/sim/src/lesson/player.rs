@@ -13,7 +13,7 @@ use kv_core::model::time::Mono;
 use super::attack::Attack;
 use super::scene::{Phase, Scene, Text};
 use super::stage::Stage;
-use super::{Lesson, Line, Step, first_word};
+use super::{Lesson, LessonError, Line, Step, first_word};
 use crate::action::command::node_of;
 use crate::config::{ActionRefused, refuse};
 use crate::world::World;
@@ -59,12 +59,12 @@ pub(super) enum Progress {
 
 impl Player {
     /// Prepares the first step of a lesson.
-    pub fn new(lesson: Lesson) -> Result<Self, ActionRefused> {
+    pub fn new(lesson: Lesson) -> Result<Self, LessonError> {
         let first = lesson.steps.first().and_then(|step| step.preparation.first());
         let Some((line, ("cluster" | "begin", pairs))) =
             first.map(|line| (line, first_word(&line.text)))
         else {
-            return refuse("the first command must create the cluster, as in `cluster nodes=3`");
+            return refuse("the first command must create the cluster, as in `cluster nodes=3`")?;
         };
         let mut player = Self {
             stage: Stage::new(pairs).map_err(|error| line.blame(&error))?,
@@ -91,7 +91,7 @@ impl Player {
     }
 
     /// Plays one frame, or a part of an attack. Fails if the lesson does not go as its text says.
-    pub fn advance(&mut self) -> Result<(), ActionRefused> {
+    pub fn advance(&mut self) -> Result<(), LessonError> {
         if self.phase != Phase::Playing {
             self.stage.repeat_requests();
             self.stage.advance(None);
@@ -104,7 +104,7 @@ impl Player {
     }
 
     /// Plays the step to its end.
-    pub fn finish(&mut self) -> Result<(), ActionRefused> {
+    pub fn finish(&mut self) -> Result<(), LessonError> {
         self.go();
         while self.is_playing() {
             self.advance()?;
@@ -113,9 +113,9 @@ impl Player {
     }
 
     /// Finishes this step and prepares the next one.
-    pub fn next_step(&mut self) -> Result<(), ActionRefused> {
+    pub fn next_step(&mut self) -> Result<(), LessonError> {
         if self.step + 1 >= self.lesson.steps() {
-            return refuse(format!("the lesson ends with step {}", self.step + 1));
+            return refuse(format!("the lesson ends with step {}", self.step + 1))?;
         }
         self.finish()?;
         self.step += 1;
@@ -182,7 +182,7 @@ impl Player {
         &self.lesson.steps[self.step]
     }
 
-    fn prepare(&mut self) -> Result<(), ActionRefused> {
+    fn prepare(&mut self) -> Result<(), LessonError> {
         self.queue = self.current().preparation.clone().into();
         while !self.follow_commands()? {}
         (self.phase, self.happened, self.changed_at) = (Phase::Asking, None, None);
@@ -191,7 +191,7 @@ impl Player {
     }
 
     /// Carries out commands until one has to wait, and then plays a frame. Returns whether all are done.
-    fn follow_commands(&mut self) -> Result<bool, ActionRefused> {
+    fn follow_commands(&mut self) -> Result<bool, LessonError> {
         let mut limit = None;
         while !self.stage.is_held() {
             let Some(line) = self.queue.front().cloned() else { return Ok(true) };
@@ -231,7 +231,7 @@ impl Player {
         }
     }
 
-    fn true_choice(&self) -> Result<Option<usize>, ActionRefused> {
+    fn true_choice(&self) -> Result<Option<usize>, LessonError> {
         let mut happened = None;
         for (index, choice) in self.current().choices.iter().enumerate() {
             let Some(line) = &choice.condition else { continue };

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Lesson, Player};
+use super::{Lesson, LessonError, Player};
 use crate::config::ActionRefused;
 
 /// A lesson with the frames that were played of its current step.
@@ -22,7 +22,7 @@ pub struct Tape {
 
 impl Tape {
     /// Opens a lesson at its first step.
-    pub fn new(lesson: Lesson) -> Result<Self, ActionRefused> {
+    pub fn new(lesson: Lesson) -> Result<Self, LessonError> {
         let player = Player::new(lesson)?;
         let first = Vec::from([player.clone()]);
         Ok(Self { player, beginnings: first.clone(), checkpoints: first, length: 0 })
@@ -41,7 +41,7 @@ impl Tape {
     }
 
     /// Goes to the beginning of a step, counted from 0.
-    pub fn open(&mut self, step: usize) -> Result<(), ActionRefused> {
+    pub fn open(&mut self, step: usize) -> Result<(), LessonError> {
         for known in self.beginnings.len()..=step {
             let mut next = self.beginnings[known - 1].clone();
             next.next_step()?;
@@ -66,7 +66,7 @@ impl Tape {
     }
 
     /// Plays at most this many frames. Returns early when the step ends, and after each trial of an attack.
-    pub fn play(&mut self, frames: u32) -> Result<(), ActionRefused> {
+    pub fn play(&mut self, frames: u32) -> Result<(), LessonError> {
         for _ in 0..frames {
             if !self.player.is_moving() {
                 break;
@@ -93,7 +93,7 @@ impl Tape {
     }
 
     /// Goes to a frame that was played before.
-    pub fn seek(&mut self, frame: u32) -> Result<(), ActionRefused> {
+    pub fn seek(&mut self, frame: u32) -> Result<(), LessonError> {
         let frame = frame.min(self.length);
         if let Some(checkpoint) = self.checkpoints.iter().rfind(|it| it.stage.frame <= frame) {
             self.player = checkpoint.clone();

@@ -162,10 +162,12 @@ impl Why<'_> {
         };
         let client = (self.client_name)(record.client);
         chain.nodes.insert(record.node);
+        chain.clients.extend(record.client);
         chain.add(record.called, format!("{client} asked {} {request}", name(record.node)));
     }
 
     fn add_answer(&self, chain: &mut Explanation, record: &OperationRecord) {
+        chain.clients.extend(record.client);
         let mut text = self.outcome(record);
         if let Some(receipt) = receipt(record) {
             let coordinator = self.index(receipt.coordinator).unwrap_or(record.node);
