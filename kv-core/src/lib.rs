@@ -12,6 +12,9 @@
 #![forbid(unsafe_code)]
 
 extern crate alloc;
+// Only the code that this feature derives uses it.
+#[cfg(feature = "openapi")]
+extern crate std;
 
 pub mod codec;
 pub mod collections;

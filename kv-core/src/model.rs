@@ -11,5 +11,6 @@ pub mod message;
 pub mod request;
 pub mod ring;
 pub mod settings;
+pub mod status;
 pub mod time;
 pub mod version;

@@ -20,6 +20,7 @@ pub mod metadata;
 mod opening;
 mod queues;
 mod route;
+mod status;
 mod view;
 
 use alloc::string::{String, ToString};

@@ -62,7 +62,7 @@ use self::follower::Follower;
 use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
-pub use self::view::{GroupView, PeerView, RoleView};
+pub use self::view::{GroupView, PeerView};
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
@@ -70,6 +70,7 @@ use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{
     Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
 };
+pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
 

@@ -18,3 +18,4 @@ pub mod server;
 
 mod api;
 mod proxy;
+mod service;

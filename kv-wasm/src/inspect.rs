@@ -3,11 +3,12 @@
 //! These are plain objects, made from [`kv_core::node::NodeView`] and stored objects. Ids appear as names.
 //! 64-bit numbers that are not counts appear as text.
 
-use kv_core::collections::{self, Set};
+use kv_core::collections::Set;
 use kv_core::model::auth::Keyspace;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Kind, TABLE};
+use kv_core::model::status::NodeStatus;
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::NodeView;
 use kv_core::node::metadata::METADATA;
@@ -20,9 +21,8 @@ use kv_sim::{Action, World};
 use serde::Serialize;
 use tsify::Tsify;
 
+use crate::comparisons::{ComparisonObject, comparisons};
 use crate::lines::Names;
-use crate::repairs::RepairObject;
-use crate::storage::StorageObject;
 
 /// The most keys of a node that are shown.
 const KEYS_SHOWN: usize = 200;
@@ -61,41 +61,19 @@ pub struct SettingState {
     pub nodes: Vec<Option<u64>>,
 }
 
-/// A running node at the current moment.
+/// A running node at the current moment: its status, and what the simulator reads from its disk.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct NodeObject {
-    /// The name of the node.
-    pub name: String,
-    /// The id of the node, which is the hash of its name.
-    pub id: String,
-    /// The incarnation, which identifies its data folder.
-    pub incarnation: String,
-    /// How often this data folder was opened.
-    pub boot: u64,
-    /// The layout that the node knows; `None` until it is a member.
-    pub layout: Option<LayoutObject>,
-    /// The leader of the metadata group, as far as the node knows.
-    pub metadata_leader: Option<String>,
-    /// How the node sees the others.
-    pub peers: Vec<PeerObject>,
-    /// The node's storage engine.
-    pub storage: StorageObject,
-    /// What the node has yet to repair.
-    pub repairs: RepairObject,
+    /// The status, as a real node reports it.
+    pub status: NodeStatus,
+    /// The first comparisons that have found a difference which still exists.
+    pub comparisons: Vec<ComparisonObject>,
     /// The number of keys with a live value.
     pub keys_live: u64,
-    /// The number of open client requests.
-    pub requests_open: u64,
-    /// The number of outputs waiting for a sync.
-    pub outputs_held: u64,
     /// The first keys that the node stores, in order.
     pub keys: Vec<KeyCopy>,
     /// How many more keys the node stores.
     pub keys_more: u64,
-    /// How often each kind of event has happened.
-    pub counters: Vec<(String, u64)>,
-    /// Why the node has halted, if it has.
-    pub halted: Option<String>,
 }
 
 /// The machine of a node, whether the node is running or not.
@@ -126,34 +104,6 @@ pub struct FileObject {
     pub table: bool,
     /// The size in bytes. For the log, without the preallocated space at the end.
     pub bytes: u64,
-}
-
-/// The layout that a node knows.
-#[derive(Clone, Debug, Serialize, Tsify)]
-pub struct LayoutObject {
-    /// The version of the layout.
-    pub epoch: u64,
-    /// The names of the members.
-    pub members: Vec<String>,
-    /// The number of replicas of each key.
-    pub replicas: u64,
-    /// Whether partitions are moving.
-    pub moving: bool,
-    /// How many partitions this node has claimed.
-    pub partitions: u64,
-}
-
-/// A node as another node sees it.
-#[derive(Clone, Debug, Serialize, Tsify)]
-pub struct PeerObject {
-    /// The name of the node.
-    pub name: String,
-    /// Whether the link to it is up.
-    pub linked: bool,
-    /// Whether it is considered alive.
-    pub alive: bool,
-    /// How long ago its heartbeat last increased, in milliseconds.
-    pub silent_ms: Option<u64>,
 }
 
 /// What one node stores under one key.
@@ -253,26 +203,8 @@ pub fn node(world: &World, index: u16, names: &Names) -> Option<NodeObject> {
     let keys_live = copies.iter().filter(|copy| copy.is_live()).count() as u64;
     let keys_more = copies.len().saturating_sub(KEYS_SHOWN) as u64;
     copies.truncate(KEYS_SHOWN);
-    Some(NodeObject {
-        name: view.name.clone(),
-        id: view.node.to_string(),
-        incarnation: view.incarnation.to_string(),
-        boot: view.boot.0,
-        layout: layout(&view),
-        metadata_leader: metadata(&view)
-            .and_then(|group| group.leader)
-            .map(|leader| names.name(leader.node)),
-        peers: peers(&view, names),
-        storage: StorageObject::of(&view.storage),
-        repairs: RepairObject::of(world, &view, &keys, names),
-        keys_live,
-        requests_open: view.requests_open,
-        outputs_held: view.outputs_held,
-        keys: copies,
-        keys_more,
-        counters: view.counters.iter().map(|(name, count)| ((*name).into(), *count)).collect(),
-        halted: view.halted.clone(),
-    })
+    let comparisons = comparisons(world, &view, &keys, names);
+    Some(NodeObject { status: view.status(), comparisons, keys_live, keys: copies, keys_more })
 }
 
 /// The machine of a node; `None` if there is no such node.
@@ -399,38 +331,10 @@ pub(crate) fn copy(key: &[u8], object: &Object, names: &Names) -> KeyCopy {
     }
 }
 
-fn layout(view: &NodeView) -> Option<LayoutObject> {
-    let layout = view.layout.as_ref()?;
-    let claimed = (0..layout.ring.partitions()).filter(|index| {
-        layout.ring.claimant(kv_core::model::id::PartitionId(*index)) == Some(view.node)
-    });
-    Some(LayoutObject {
-        epoch: layout.epoch.0,
-        members: layout.members.values().map(|member| member.name.clone()).collect(),
-        replicas: layout.replicas,
-        moving: layout.moving.is_some(),
-        partitions: claimed.count() as u64,
-    })
-}
-
 /// A node's replica of the metadata group, which puts changes of the cluster in order.
 #[must_use]
 pub fn metadata(view: &NodeView) -> Option<&GroupView> {
     view.groups.iter().find(|group| group.group == METADATA)
-}
-
-fn peers(view: &NodeView, names: &Names) -> Vec<PeerObject> {
-    let mut peers: Vec<_> = view.peers.iter().collect();
-    collections::sort_by_key(&mut peers, |peer| names.index(peer.node));
-    peers
-        .into_iter()
-        .map(|peer| PeerObject {
-            name: names.name(peer.node),
-            linked: peer.linked,
-            alive: peer.alive,
-            silent_ms: peer.silent.map(|silent| silent.as_millis()),
-        })
-        .collect()
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use tsify::{Ts, Tsify};
 use wasm_bindgen::prelude::*;
 use web_sys::WorkerGlobalScope;
 
+pub mod comparisons;
 pub mod config;
 pub mod devices;
 mod elections;
@@ -26,10 +27,8 @@ pub mod key;
 pub mod lesson;
 pub mod lines;
 pub mod owners;
-pub mod repairs;
 pub mod search;
 mod status;
-pub mod storage;
 pub mod travel;
 pub mod twin;
 pub mod why;

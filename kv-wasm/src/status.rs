@@ -8,7 +8,7 @@ use kv_core::model::message::Lane;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
-use kv_core::raft::{GroupView, RoleView};
+use kv_core::raft::{GroupView, RaftRole};
 use kv_sim::clock::Clocks;
 use kv_sim::{ClientOperation, OperationRecord, StrongOperation, World};
 
@@ -157,18 +157,18 @@ fn nodes(
 
 /// The term in which a node leads the metadata group, if it does.
 fn led_term(view: &NodeView) -> Option<Term> {
-    let group = inspect::metadata(view).filter(|group| group.role == RoleView::Leader);
+    let group = inspect::metadata(view).filter(|group| group.role == RaftRole::Leader);
     group.map(|group| group.term)
 }
 
 fn replica(group: &GroupView, clocks: Option<&Clocks>) -> RaftColumn {
     RaftColumn {
         role: match group.role {
-            RoleView::Follower => 1,
-            RoleView::Learner => 2,
-            RoleView::PreCandidate => 3,
-            RoleView::Candidate => 4,
-            RoleView::Leader => 5,
+            RaftRole::Follower => 1,
+            RaftRole::Learner => 2,
+            RaftRole::PreCandidate => 3,
+            RaftRole::Candidate => 4,
+            RaftRole::Leader => 5,
         },
         term: cap(group.term.0),
         base: cap(group.base.index.0),

@@ -39,8 +39,9 @@ fn secured() -> (Cluster, TempDir) {
 /// The ids of the secrets that a node's links use, and of those that it accepts.
 fn keys(node: &NodeProcess) -> (Vec<Value>, Vec<Value>) {
     let status = node.get("/v1/status").is(200).unwrap().json();
-    let links = status["peers"].as_array().unwrap().iter().map(|peer| peer["key"].clone());
-    (links.collect(), status["node"]["keys"].as_array().unwrap().clone())
+    let key = |peer: &Value| status["server"]["link_keys"][peer["name"].as_str().unwrap()].clone();
+    let links = status["peers"].as_array().unwrap().iter().map(key);
+    (links.collect(), status["server"]["keys"].as_array().unwrap().clone())
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use kv_core::model::id::ShardId;
 use kv_core::model::time::Micros;
-use kv_core::raft::RoleView;
+use kv_core::raft::RaftRole;
 use kv_core::rng::Ratio;
 use kv_sim::{Action, SimConfig, Workload, World};
 
@@ -78,7 +78,7 @@ fn time_until(world: &mut World, action: Action, holds: impl Fn(&World) -> bool)
 
 fn leads(world: &World, node: u16) -> bool {
     let mut groups = world.view(node).into_iter().flat_map(|view| view.groups);
-    groups.any(|group| group.group == ShardId(0).group() && group.role == RoleView::Leader)
+    groups.any(|group| group.group == ShardId(0).group() && group.role == RaftRole::Leader)
 }
 
 fn pass(world: &mut World, millis: u64) {

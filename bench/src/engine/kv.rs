@@ -289,12 +289,10 @@ impl Engine for Kv {
 
     fn own_numbers(&mut self) -> Vec<(&'static str, f64)> {
         let view = self.store.view();
-        let (filtered, false_positives, _) = view.filter;
-        let (_, hits, misses) = view.cache;
         let share = |part: u64, rest: u64| part as f64 / (part + rest).max(1) as f64;
         vec![
-            ("false positives", share(false_positives, filtered)),
-            ("cache hits", share(hits, misses)),
+            ("false positives", share(view.filter.false_positives, view.filter.spared)),
+            ("cache hits", share(view.cache.hits, view.cache.misses)),
             ("busy s", self.times.busy.as_secs_f64()),
             ("job s", self.times.jobs.as_secs_f64()),
             ("longest job us", self.times.longest_job.as_secs_f64() * 1e6),

@@ -22,7 +22,7 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::NodeView;
-use kv_core::raft::{GroupView, RoleView};
+use kv_core::raft::{GroupView, RaftRole};
 use kv_core::rng::{Ratio, Rng};
 use kv_core::storage::disk::Disk;
 
@@ -521,7 +521,7 @@ fn survives_loss(world: &World, layout: &Layout, shard: ShardId, node: u16) -> b
             && group.membership_at <= group.commit
             && group.membership.voters == layout.replicas_of(shard)
     };
-    let mut leaders = groups.filter(|group| group.role == RoleView::Leader);
+    let mut leaders = groups.filter(|group| group.role == RaftRole::Leader);
     let holds = layout.holders(shard).any(|holder| holder == world.node_id(node));
     leaders.any(|leader| settled(&leader)) && (!holds || layout.holders(shard).count() > 2)
 }

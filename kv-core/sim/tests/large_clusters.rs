@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kv_core::model::time::Micros;
-use kv_core::raft::RoleView;
+use kv_core::raft::RaftRole;
 use kv_sim::{Action, InFlight, SimConfig, World};
 
 const NODES: u16 = 20;
@@ -38,7 +38,7 @@ fn gossip(world: &mut World) -> BTreeSet<(u16, u16)> {
 fn leaders(world: &World) -> Vec<(u16, u64)> {
     let led_by = |node| {
         let groups = world.view(node).into_iter().flat_map(|view| view.groups);
-        groups.filter(|group| group.role == RoleView::Leader).map(move |group| (node, group.term.0))
+        groups.filter(|group| group.role == RaftRole::Leader).map(move |group| (node, group.term.0))
     };
     (0..NODES).flat_map(led_by).collect()
 }

@@ -4,6 +4,8 @@
 //! [`Incarnation`] is created when its data folder is formatted, and is the actor of its dots. Its
 //! [`BootCount`] says how often that folder has been opened.
 
+use alloc::format;
+use alloc::string::String;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -150,6 +152,19 @@ impl FileId {
     #[must_use]
     pub fn number(self) -> u64 {
         self.0 % Self::NUMBERS
+    }
+
+    /// The name of the file in a data folder.
+    #[must_use]
+    pub fn name(self) -> String {
+        let number = self.number();
+        match self.kind() {
+            Some(FileKind::Log) => format!("{number:016}.log"),
+            Some(FileKind::Table) => format!("{number:016}.sst"),
+            Some(FileKind::Root) => format!("{number}.root"),
+            Some(FileKind::Reserve) => "reserve".into(),
+            None => format!("{}.file", self.0),
+        }
     }
 
     const fn of(kind: u64, number: u64) -> Self {

@@ -1,11 +1,10 @@
 //! What a node shows of itself: plain, read-only data, made on demand.
 //!
-//! Status displays, the page's inspector and the checkers all read this and nothing else.
+//! Shells and checkers read a view. It contains the layout with the secrets of users, so it is not
+//! serializable: what leaves the process is [`NodeView::status`].
 
 use alloc::string::String;
 use alloc::vec::Vec;
-
-use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::causal;
@@ -62,7 +61,7 @@ pub struct NodeView {
 }
 
 /// Another member, as this node sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerView {
     /// The member's id.
     pub node: NodeId,

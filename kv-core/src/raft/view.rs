@@ -7,6 +7,7 @@ use super::{Group, Role};
 use crate::collections::Set;
 use crate::model::id::{GroupId, Index, Replica, Term};
 use crate::model::message::raft::{EntryId, Membership};
+use crate::model::status::RaftRole;
 use crate::model::time::Mono;
 
 /// One replica of a Raft group at one moment.
@@ -17,7 +18,7 @@ pub struct GroupView {
     /// The replica itself.
     pub me: Replica,
     /// Its role.
-    pub role: RoleView,
+    pub role: RaftRole,
     /// Its current term.
     pub term: Term,
     /// The replica it has voted for in this term.
@@ -49,21 +50,6 @@ pub struct GroupView {
     pub deadline: Option<Mono>,
 }
 
-/// The role of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoleView {
-    /// It follows a leader, or waits for one.
-    Follower,
-    /// It stores entries but has no vote.
-    Learner,
-    /// It asks whether it would win an election.
-    PreCandidate,
-    /// It asks for votes.
-    Candidate,
-    /// It leads the group.
-    Leader,
-}
-
 /// What a leader knows about another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerView {
@@ -75,20 +61,6 @@ pub struct PeerView {
     pub next: Index,
     /// How it gets entries: `probe`, `replicate` or `snapshot`.
     pub flow: &'static str,
-}
-
-impl RoleView {
-    /// The name of the role in the Raft literature.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Follower => "follower",
-            Self::Learner => "learner",
-            Self::PreCandidate => "pre-candidate",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-        }
-    }
 }
 
 impl Group {
@@ -118,17 +90,17 @@ impl Group {
         }
     }
 
-    fn role_view(&self) -> RoleView {
+    fn role_view(&self) -> RaftRole {
         match &self.role {
-            Role::Leader(_) => RoleView::Leader,
+            Role::Leader(_) => RaftRole::Leader,
             Role::Candidate(candidate) => match candidate.stage {
-                super::Stage::PreVote => RoleView::PreCandidate,
-                super::Stage::Election => RoleView::Candidate,
+                super::Stage::PreVote => RaftRole::PreCandidate,
+                super::Stage::Election => RaftRole::Candidate,
             },
             Role::Follower(_) if self.core.membership().learners.contains(&self.core.me) => {
-                RoleView::Learner
+                RaftRole::Learner
             }
-            Role::Follower(_) => RoleView::Follower,
+            Role::Follower(_) => RaftRole::Follower,
         }
     }
 

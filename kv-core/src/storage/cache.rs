@@ -10,6 +10,7 @@ use hashbrown::HashTable;
 
 use super::table::block::Block;
 use crate::model::id::FileId;
+use crate::model::status::{CacheStatus, Quotient};
 
 /// A cache of blocks.
 #[derive(Clone, Debug, Default)]
@@ -57,8 +58,9 @@ impl Cache {
     }
 
     /// The bytes in the cache, its hits, and its misses.
-    pub(super) fn counts(&self) -> (u64, u64, u64) {
-        (self.bytes, self.hits, self.misses)
+    pub(super) fn status(&self) -> CacheStatus {
+        let Self { bytes, hits, misses, .. } = *self;
+        CacheStatus { bytes, hits, misses, hit_rate: Quotient::of(hits, hits + misses) }
     }
 
     fn insert(&mut self, key: (FileId, u64), block: Block) {

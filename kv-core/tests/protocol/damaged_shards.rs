@@ -7,7 +7,7 @@ use kv_core::model::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
 use kv_core::model::request::{Reply, Request};
-use kv_core::raft::RoleView;
+use kv_core::raft::RaftRole;
 use kv_core::storage::disk::Disk;
 
 use super::net::Net;
@@ -56,7 +56,7 @@ fn leader(net: &Net) -> Option<usize> {
     let leads = |node: &usize| {
         let groups = net.view(*node).groups;
         let shard = groups.iter().find(|group| group.group == SHARD.group());
-        shard.is_some_and(|group| group.role == RoleView::Leader)
+        shard.is_some_and(|group| group.role == RaftRole::Leader)
     };
     (0..net.len()).filter(|node| net.is_up(*node)).find(leads)
 }

@@ -117,7 +117,7 @@ fn leadership_moves_once_to_the_first_node_of_the_list() {
     let leads = |net: &Net, index: usize| {
         let groups = net.view(index).groups;
         assert_eq!(groups.len(), 2, "the metadata group and one shard");
-        groups.iter().all(|group| group.role == kv_core::raft::RoleView::Leader)
+        groups.iter().all(|group| group.role == kv_core::raft::RaftRole::Leader)
     };
     let mut net = Net::new();
     for _ in 0..3 {

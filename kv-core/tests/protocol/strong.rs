@@ -83,7 +83,7 @@ fn leader(net: &Net) -> usize {
     let leads = |index: &usize| {
         let view = net.view(*index);
         view.groups.iter().any(|group| {
-            group.group == ShardId(0).group() && group.role == kv_core::raft::RoleView::Leader
+            group.group == ShardId(0).group() && group.role == kv_core::raft::RaftRole::Leader
         })
     };
     (0..net.len()).filter(|index| net.is_up(*index)).find(leads).expect("there is a leader")

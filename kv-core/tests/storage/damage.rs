@@ -36,7 +36,7 @@ fn closed_store(with_ranges: bool) -> (Image, Contents) {
     let levels = |history: &History| {
         history.store.view().levels.iter().filter(|level| !level.tables.is_empty()).count()
     };
-    while levels(&history) < 3 || history.store.view().memtable.0 < 5 {
+    while levels(&history) < 3 || history.store.view().memtable.versions < 5 {
         let number = history.batches();
         let wide = Change::Put(format!("k{:03}", number % 400).into(), vec![number as u8; 30]);
         let mut changes = [any_changes(&mut rng, 'k'), vec![wide]].concat();

@@ -237,12 +237,12 @@ fn a_large_recovered_memtable_is_flushed() {
     history.reopen();
     history.settle();
     let view = history.store.view();
-    assert_eq!((view.levels[0].tables.len(), view.memtable.0), (1, 0));
+    assert_eq!((view.levels[0].tables.len(), view.memtable.versions), (1, 0));
     history.put("b", "1");
     history.reopen();
     history.settle();
     let view = history.store.view();
-    assert_eq!((view.levels[0].tables.len(), view.memtable.0), (1, 1));
+    assert_eq!((view.levels[0].tables.len(), view.memtable.versions), (1, 1));
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn a_write_goes_to_the_log_then_to_memory_and_later_to_a_table() {
     history.put("a", "first");
     history.put("z", "last");
     history.sync();
-    assert_eq!((history.store.view().memtable.0, tables(&history)), (2, 0));
+    assert_eq!((history.store.view().memtable.versions, tables(&history)), (2, 0));
 
     // After a restart, memory is filled from the log.
     history.reopen();
@@ -21,13 +21,14 @@ fn a_write_goes_to_the_log_then_to_memory_and_later_to_a_table() {
 
     history.step(&Step::Flush).unwrap();
     history.settle();
-    assert_eq!((history.store.view().memtable.0, tables(&history)), (0, 1));
+    assert_eq!((history.store.view().memtable.versions, tables(&history)), (0, 1));
     assert_eq!(history.get(b"z"), Ok(Some(b"last".to_vec())));
 
     // The Bloom filter of the table knows that other keys are not there, so they need no read.
     for number in 0..100 {
         assert_eq!(history.get(format!("k{number}").as_bytes()), Ok(None));
     }
-    let (avoided, _, found) = history.store.view().filter;
+    let filter = history.store.view().filter;
+    let (avoided, found) = (filter.spared, filter.found);
     assert!(found == 1 && 95 <= avoided, "{avoided} of 100 reads were avoided");
 }

@@ -7,7 +7,6 @@ pub(crate) mod bodies;
 pub(crate) mod causal;
 pub(crate) mod docs;
 pub(crate) mod eventual;
-pub(crate) mod groups;
 pub(crate) mod members;
 pub(crate) mod metrics;
 pub(crate) mod moves;

@@ -10,6 +10,7 @@ mod members;
 pub(crate) mod node;
 mod retry;
 mod scan;
+mod status;
 mod watch;
 
 pub(crate) use auth::auth;
@@ -24,11 +25,12 @@ use std::io::{self, IsTerminal, Read};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::StatusCode;
 
 use self::node::{Answer, Node};
-use super::table::{Table, format_bytes};
+use super::table::Table;
 use super::{AtArgs, Exit, KeyArgs, PutArgs, output, say};
 
 /// Runs `kv get`.
@@ -213,211 +215,24 @@ fn text(value: &Value) -> String {
 /// Runs `kv status`.
 pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
     let node = Node::from_args(at)?;
-    let answers = [node.url("/v1/status"), node.url("/v1/members")]
-        .map(|url| node.call("GET", &url, None, &[]));
-    let [status, members] = answers;
-    let (status, members) = (status?, members?);
-    for answer in [&status, &members] {
-        if answer.status != StatusCode::OK {
-            return Err(answer.failure());
-        }
-    }
-    output(status_text(&status.json(), &members.json()).as_bytes())
+    let (status, members) = (fetch(&node, "/v1/status")?, fetch(&node, "/v1/members")?);
+    output(status::status_text(&status, &members).as_bytes())
 }
 
-fn status_text(status: &Value, members: &Value) -> String {
-    let (node, storage) = (&status["node"], &status["storage"]);
-    let mut summary = format!(
-        "node     {} at {}, boot {}, version {}\n",
-        text(&node["name"]),
-        text(&node["address"]),
-        node["boot"],
-        text(&node["version"])
-    );
-    match &status["cluster"] {
-        Value::Null => summary.push_str("cluster  not a member yet\n"),
-        cluster => {
-            let moving = match &cluster["progress"] {
-                Value::Null => String::new(),
-                progress => format!("moving   {}\n", text(progress)),
-            };
-            summary.push_str(&format!(
-                "cluster  {} of {} members, epoch {}\n{moving}",
-                text(&cluster["id"]),
-                cluster["members"],
-                cluster["epoch"],
-            ));
-        }
+/// Gets the JSON body at a path.
+fn fetch<T: DeserializeOwned>(node: &Node, path: &str) -> Result<T, Exit> {
+    let answer = node.call("GET", &node.url(path), None, &[])?;
+    if answer.status != StatusCode::OK {
+        return Err(answer.failure());
     }
-    let (version, digest) = (&status["settings"]["version"], text(&status["settings"]["digest"]));
-    summary.push_str(&format!("settings version {version}, digest {digest}\n"));
-    summary.push_str(&keys_text(status));
-    for group in status["groups"].as_array().map(Vec::as_slice).unwrap_or_default() {
-        summary.push_str(&group_text(group));
-    }
-    summary.push_str(&causal_text(&status["causal"]));
-    summary.push_str(&repairs_text(&status["repairs"]));
-    summary.push_str(&storage_text(storage));
-    summary.push('\n');
-    summary + &members_text(members)
-}
-
-/// A line for each shard of the causal keyspace.
-fn causal_text(causal: &Value) -> String {
-    let note = if causal["settled"] == true { "" } else { "; not settled yet" };
-    let line = |(number, replicas): (usize, &Value)| {
-        let names: Vec<_> = replicas.as_array().into_iter().flatten().map(text).collect();
-        format!("causal   shard {number} on {}{note}\n", names.join(", "))
-    };
-    causal["shards"].as_array().into_iter().flatten().enumerate().map(line).collect()
-}
-
-/// The members and their state, as seen by the node that was asked, and a warning if there is one.
-fn members_text(members: &Value) -> String {
-    format!("{}{}", members_table(members), paragraph(&members["warning"]))
+    serde_json::from_slice(&answer.body).map_err(|_| {
+        Exit::failed("the node's answer cannot be read; use the same version of kv as the node")
+    })
 }
 
 /// A text after an empty line, or nothing for null.
 fn paragraph(value: &Value) -> String {
     if value.is_null() { String::new() } else { format!("\n{}\n", text(value)) }
-}
-
-/// Weights and zones are shown only if a member has stated one.
-fn members_table(members: &Value) -> Table {
-    let members = members["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let has_placements = members.iter().any(|member| member["weight"] != 1 || member["zone"] != "");
-    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST CONTACT"];
-    if has_placements {
-        heading.extend(["WEIGHT", "ZONE"]);
-    }
-    let mut table = Table::new(&heading);
-    for member in members {
-        let state = match (member["alive"] == true, member["linked"] == true) {
-            _ if member["this_node"] == true => "this node",
-            (true, true) => "up",
-            (true, false) => "no link",
-            (false, _) => "suspected",
-        };
-        let leaving = if member["leaving"] == true { ", being removed" } else { "" };
-        let last_contact = match member["silent_ms"].as_u64() {
-            Some(silent) => format!("{silent} ms ago"),
-            None if member["this_node"] == true => String::new(),
-            None => "never".into(),
-        };
-        let mut cells = vec![
-            text(&member["name"]),
-            text(&member["address"]),
-            format!("{state}{leaving}"),
-            last_contact,
-        ];
-        if has_placements {
-            cells.extend([text(&member["weight"]), text(&member["zone"])]);
-        }
-        table.row(cells);
-    }
-    table
-}
-
-/// The keys of the cluster secrets, and the links that do not use the first one yet.
-fn keys_text(status: &Value) -> String {
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let keys = list(&status["node"]["keys"]);
-    let Some(first) = keys.first() else { return String::new() };
-    let names: Vec<String> = keys.iter().map(text).collect();
-    let old: Vec<String> = list(&status["peers"])
-        .iter()
-        .filter(|peer| peer["key"].is_string() && peer["key"] != *first)
-        .map(|peer| text(&peer["name"]))
-        .collect();
-    let links = match old.is_empty() {
-        true => "used by all links".to_owned(),
-        false => format!("not used yet by {}", old.join(", ")),
-    };
-    format!("secret   key {}; the first is {links}\n", names.join(", "))
-}
-
-/// One Raft group on one line: its leader, and how far this node has applied the log.
-fn group_text(group: &Value) -> String {
-    let names = |list: &Value| -> String {
-        let names = list.as_array().map(Vec::as_slice).unwrap_or_default();
-        names.iter().map(text).collect::<Vec<_>>().join(" ")
-    };
-    let leader = match &group["leader"] {
-        Value::Null => "leader unknown".into(),
-        leader => format!("led by {}", text(leader)),
-    };
-    let title = match &group["shard"] {
-        Value::Null => "metadata".into(),
-        shard => format!("shard {shard}"),
-    };
-    format!(
-        "{title:<8} {leader}, term {}, this node is {}, applied {} of {} committed; voters {}\n",
-        group["term"],
-        text(&group["role"]),
-        group["applied"],
-        group["commit"],
-        names(&group["voters"]),
-    )
-}
-
-/// What owners of keys in `eventual` still lack, and the traffic of repairs. Empty if there is nothing to say.
-fn repairs_text(repairs: &Value) -> String {
-    let number = |name: &str| repairs[name].as_u64().filter(|number| *number > 0);
-    let seconds = number("oldest_difference_ms").unwrap_or_default() / 1_000;
-    let writes = number("missed_writes");
-    let keys = number("unowned_keys");
-    let copies = number("differences");
-    let waiting = [
-        writes.map(|writes| format!("{writes} writes waiting for owners that missed them")),
-        keys.map(|keys| format!("{keys} keys waiting for their owners")),
-        copies.map(|copies| {
-            format!("{copies} copies on other nodes have differed for up to {seconds} s")
-        }),
-        number("under_replicated_keys")
-            .map(|keys| format!("{keys} keys have too few reachable copies")),
-        number("traffic_bytes").map(|bytes| format!("{} exchanged so far", format_bytes(bytes))),
-    ];
-    let waiting: Vec<String> = waiting.into_iter().flatten().collect();
-    if waiting.is_empty() { String::new() } else { format!("repairs  {}\n", waiting.join("; ")) }
-}
-
-fn storage_text(storage: &Value) -> String {
-    let full = if storage["full"] == true { ", DISK FULL" } else { "" };
-    let levels = storage["levels"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let count = |level: &Value| level["tables"].as_array().map_or(0, Vec::len);
-    let bytes = |value: &Value| format_bytes(value.as_u64().unwrap_or_default());
-    let mut summary = format!(
-        "storage  {} versions, {} in {} tables, {} in memtables, {} in the log{full}\n",
-        storage["entries"],
-        bytes(&storage["table_bytes"]),
-        levels.iter().map(count).sum::<usize>(),
-        bytes(&storage["memtable"]["bytes"]),
-        bytes(&storage["log_bytes"]),
-    );
-    let known = [
-        storage["write_amplification"]
-            .as_f64()
-            .map(|times| format!("write amplification {times:.1}")),
-        percent(&storage["cache"]["hit_rate"]).map(|share| format!("cache hit rate {share}")),
-        percent(&storage["filter"]["false_positive_rate"])
-            .map(|share| format!("filter false positives {share}")),
-    ];
-    let known: Vec<String> = known.into_iter().flatten().collect();
-    if !known.is_empty() {
-        summary.push_str(&format!("         {}\n", known.join(", ")));
-    }
-    let suspects = storage["suspects"].as_array().map_or(0, Vec::len);
-    if suspects > 0 {
-        summary.push_str(&format!(
-            "         {suspects} DAMAGED KEY RANGES; the node repairs them from other replicas. If they remain, stop it and run kv storage verify for details\n"
-        ));
-    }
-    summary
-}
-
-/// A share between 0 and 1 in percent, if it is known.
-fn percent(share: &Value) -> Option<String> {
-    share.as_f64().map(|share| format!("{:.1} %", share * 100.0))
 }
 
 fn print_receipt(args: &KeyArgs, answer: &Answer) {
@@ -438,40 +253,4 @@ fn siblings_of(answer: &Value) -> Result<Vec<Vec<u8>>, Exit> {
 /// Ends the line on a terminal. A pipe gets only the bytes of the value.
 fn end_line(printed: &[u8]) -> Result<(), Exit> {
     if io::stdout().is_terminal() && !printed.ends_with(b"\n") { output(b"\n") } else { Ok(()) }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn weights_and_zones_are_printed_if_a_member_has_stated_one() {
-        let members = |weight: u8, zone: &str| {
-            let row = json!({
-                "name": "a",
-                "address": "a:1",
-                "this_node": true,
-                "weight": weight,
-                "zone": zone,
-            });
-            members_text(&json!({ "members": [row], "warning": null }))
-        };
-        assert!(!members(1, "").contains("WEIGHT"));
-        assert!(members(1, "rack-1").ends_with("1       rack-1\n"));
-        assert!(members(2, "").ends_with("  2\n"));
-    }
-
-    #[test]
-    fn only_repairs_that_are_waiting_are_printed() {
-        let done = json!({ "missed_writes": 0, "tombstones": 7, "oldest_difference_ms": null });
-        assert_eq!(repairs_text(&done), "");
-        let waiting =
-            json!({ "missed_writes": 12, "differences": 2, "oldest_difference_ms": 4_200 });
-        assert_eq!(
-            repairs_text(&waiting),
-            "repairs  12 writes waiting for owners that missed them; 2 copies on other nodes have differed for up to 4 s\n"
-        );
-    }
 }

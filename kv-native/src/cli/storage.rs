@@ -12,7 +12,7 @@ use kv_core::storage::{Change, TableView, Unreadable};
 
 use super::table::{Table, format_bytes};
 use super::{Exit, output};
-use crate::server::disk::{FileDisk, file_name};
+use crate::server::disk::FileDisk;
 
 /// Runs `kv storage inspect`.
 pub(crate) fn inspect(folder: &Path) -> Result<(), Exit> {
@@ -45,7 +45,7 @@ pub(crate) fn dump(folder: &Path, table: Option<u64>) -> Result<(), Exit> {
         dumped.map(drop).map_err(|error| Exit::failed(error.to_string()))?;
     }
     for file in tables {
-        dump.heading(&file_name(file));
+        dump.heading(&file.name());
         if inspect::dump_table(file, &disk, &mut |entry| dump.entry("revision", entry)).is_break() {
             break;
         }
@@ -61,7 +61,7 @@ pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
     let first = first.map_err(|error| Exit::failed(error.to_string()))?;
     let mut table = Table::new(&["FILE", "SIZE", "RESULT"]);
     for report in &reports {
-        let name = file_name(report.file);
+        let name = report.file.name();
         table.row([name, format_bytes(report.bytes), describe(report)]);
     }
     output(table.to_string().as_bytes())?;
@@ -69,7 +69,7 @@ pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
         None => Ok(()),
         Some(flaw) => {
             let (file, offset) = flaw.place();
-            let file = file_name(file);
+            let file = file.name();
             Err(Exit::failed(format!("damage first occurs in {file} at offset {offset}: {flaw}")))
         }
     }
@@ -97,7 +97,7 @@ fn summary(inspection: &Inspection) -> String {
                 "log       up to batch {}, in tables up to batch {}; ends in {} at offset {}\n",
                 log.last_seq,
                 inspection.flushed_seq,
-                file_name(log.end.segment),
+                log.end.segment.name(),
                 log.end.offset,
             ));
             if let Some(cut) = log.cut {
@@ -123,13 +123,13 @@ fn summary(inspection: &Inspection) -> String {
             "suspect   keys from {} to {}: {} was damaged at offset {}\n",
             describe_key(&suspect.start),
             describe_last_key(&suspect.end),
-            file_name(suspect.file),
+            suspect.file.name(),
             suspect.offset
         ));
     }
     for (file, bytes) in &inspection.orphans {
         let bytes = format_bytes(*bytes);
-        let file = file_name(*file);
+        let file = file.name();
         text.push_str(&format!("orphan    {file}, {bytes}; will be removed on startup\n"));
     }
     text
@@ -140,7 +140,7 @@ fn segments(log: &LogView) -> String {
     for segment in &log.segments {
         let last = segment.first_seq + segment.batches.saturating_sub(1);
         table.row([
-            file_name(segment.file),
+            segment.file.name(),
             format_bytes(segment.bytes),
             format_bytes(segment.file_bytes),
             match segment.batches {
@@ -187,7 +187,7 @@ fn row(level: usize, table: &TableView) -> [String; 10] {
     };
     [
         level.to_string(),
-        file_name(table.file),
+        table.file.name(),
         format_bytes(table.bytes),
         format_bytes(table.raw_bytes),
         table.versions.to_string(),
@@ -209,7 +209,7 @@ fn describe(report: &FileReport) -> String {
         Checked::Torn(cut) => format!(
             "incomplete after offset {} of {}; the rest was never acknowledged and will be discarded on startup",
             cut.at.offset,
-            file_name(cut.at.segment)
+            cut.at.segment.name()
         ),
         Checked::Unwritten => "not written yet".into(),
         Checked::Orphan => "not checked: orphan file; will be removed on startup".into(),

@@ -10,9 +10,10 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::Proxy;
-use super::placement::{Placement, Ring};
+use super::placement::Placement;
 use super::server::Server;
 use crate::api::{Failure, Style};
+use crate::service::status::Ring;
 
 /// How long a server may take to answer.
 const WAIT: Duration = Duration::from_secs(1);

@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 use kv_core::hash;
 use kv_core::model::ring::partition_of;
-use serde::Deserialize;
 
 use super::server::Server;
 use crate::api::Failure;
+use crate::service::status::{PartitionOwners, Ring};
 
 /// Where the keys are.
 #[derive(Debug)]
@@ -38,25 +38,6 @@ pub(super) struct Cluster {
     pub(super) members: Vec<Arc<Server>>,
     /// The owners of each partition.
     owners: Vec<Vec<Arc<Server>>>,
-}
-
-/// What a node says about its cluster.
-#[derive(Debug, Deserialize)]
-pub(super) struct Ring {
-    /// The name of the node.
-    node: String,
-    /// The cluster that it is a member of, if any.
-    cluster: Option<String>,
-    epoch: Option<u64>,
-    /// The addresses of all members by name.
-    members: BTreeMap<String, String>,
-    partitions: Vec<Partition>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Partition {
-    /// The names of the owners.
-    owners: Vec<String>,
 }
 
 impl Placement {
@@ -152,7 +133,7 @@ impl Placement {
                 *member = Arc::clone(server);
             }
         }
-        let owners = |partition: &Partition| {
+        let owners = |partition: &PartitionOwners| {
             partition
                 .owners
                 .iter()
@@ -236,7 +217,7 @@ mod tests {
         let answers = [(Arc::clone(&listed[0]), ring(waiting))];
         assert!(unknown().after(&listed, &answers).is_none(), "it is not in a cluster yet");
 
-        let members = r#"{"node":"a","cluster":"c","epoch":2,"members":{"a":"a:1","b":"b:1"},"partitions":[{"owners":["b","a"]}]}"#;
+        let members = r#"{"node":"a","cluster":"c","epoch":2,"members":{"a":"a:1","b":"b:1"},"partitions":[{"partition":0,"owners":["b","a"]}]}"#;
         let answers = [(Arc::clone(&listed[0]), ring(members))];
         let placement = unknown().after(&listed, &answers).unwrap();
         let owners = placement.servers_of(b"k", 0);
@@ -245,7 +226,7 @@ mod tests {
         assert!(placement.after(&listed, &[]).is_none());
 
         // A member that is left alone is still the cluster.
-        let alone = r#"{"node":"a","cluster":"c","epoch":3,"members":{"a":"a:1"},"partitions":[{"owners":["a"]}]}"#;
+        let alone = r#"{"node":"a","cluster":"c","epoch":3,"members":{"a":"a:1"},"partitions":[{"partition":0,"owners":["a"]}]}"#;
         let answers = [(Arc::clone(&listed[0]), ring(alone))];
         assert!(matches!(placement.after(&listed, &answers), Some(Placement::Cluster(_))));
         assert!(matches!(unknown().after(&listed, &answers), Some(Placement::Separate(_))));

@@ -22,6 +22,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::task::AtomicWaker;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::secure::Channel;
 
@@ -88,8 +90,9 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct ActiveRequest(Arc<Connection>);
 
-/// The use of the limits at one moment, for metrics.
-pub(crate) struct Usage {
+/// The use of the limits at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct ConnectionUsage {
     /// The number of open connections.
     pub(crate) open: u64,
     /// The number of connections with an open request.
@@ -125,9 +128,9 @@ impl Connections {
     }
 
     /// How much of the limits is in use.
-    pub(crate) fn usage(&self) -> Usage {
+    pub(crate) fn usage(&self) -> ConnectionUsage {
         let table = lock(&self.table);
-        Usage {
+        ConnectionUsage {
             open: table.open,
             busy: table.busy,
             body_bytes: self.body_bytes.load(Ordering::Relaxed),
@@ -253,7 +256,7 @@ mod tests {
         assert_eq!(closed.iter().position(|closed| *closed), Some(2), "{closed:?}");
         assert_eq!(closed.iter().filter(|closed| **closed).count(), 1);
         drop((busy, open));
-        let Usage { open, busy, .. } = all.usage();
+        let ConnectionUsage { open, busy, .. } = all.usage();
         assert_eq!((open, busy, lock(&all.table).idle.len()), (1, 0, 1));
     }
 

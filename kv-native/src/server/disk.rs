@@ -65,12 +65,6 @@ impl FileDisk {
     }
 }
 
-/// The name of a file in its folder.
-#[must_use]
-pub fn file_name(file: FileId) -> String {
-    folder::name_of(file)
-}
-
 impl Disk for FileDisk {
     fn create(&mut self, file: FileId, room: u64) -> Result<(), DiskError> {
         self.folder.create(file, room)
@@ -235,7 +229,7 @@ mod tests {
     #[test]
     fn a_sync_covers_the_changed_files_and_the_folder_of_new_ones() {
         let (parent, path, mut disk) = disk();
-        let path_of = |file| path.join(file_name(file));
+        let path_of = |file: FileId| path.join(file.name());
         assert_waited_for(&[parent.path(), &parent.path().join("a")]);
         let mut sync = disk.log_sync();
         let (second, table, root) = (FileId::log(2), FileId::table(1), FileId::ROOTS[0]);

@@ -25,6 +25,7 @@ use std::fmt::Write as _;
 use goldenscript::{Command, Context, Runner};
 use kv_core::hash;
 use kv_core::model::id::{FileId, LogPosition};
+use kv_core::model::status::MemtableStatus;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, JobDisk};
 use kv_core::storage::{Batch, Direction, Outcome, Snapshot, Store, StoreOptions};
@@ -262,11 +263,10 @@ impl<M: Machine> StoreRunner<M> {
     fn view(&self) -> String {
         let view = self.store.view();
         let mut text = String::new();
-        let (versions, bytes) = view.memtable;
+        let MemtableStatus { versions, bytes, waiting, waiting_bytes, .. } = view.memtable;
         let _ = writeln!(text, "memtable: {versions} versions in {bytes} bytes");
-        if view.frozen.0 > 0 {
-            let _ =
-                writeln!(text, "frozen memtables: {} of {} bytes", view.frozen.0, view.frozen.1);
+        if waiting > 0 {
+            let _ = writeln!(text, "frozen memtables: {waiting} of {waiting_bytes} bytes");
         }
         // The sizes of tables are not shown, because they change whenever the table format does.
         for (number, level) in view.levels.iter().enumerate() {

@@ -1,6 +1,6 @@
 <script lang="ts">
   // The inspector: the state of one node, how it sees the others, its keys and its storage.
-  import type { KeyCopy, PeerObject } from 'kv-wasm';
+  import type { KeyCopy, PeerStatus } from 'kv-wasm';
   import type { Board } from '../board/board';
   import { NodeFlag } from '../sim/frame';
   import { envelopesOf } from '../stage/envelopes';
@@ -23,8 +23,10 @@
   const failure = $derived(details?.machine?.failure ?? null);
   const isSuspended = $derived(((frame?.nodes.flags[selected] ?? 0) & NodeFlag.paused) !== 0);
   /** The state of the node; null while it is down or not known yet. */
-  const node = $derived(details?.node?.name === name && !isDown ? details.node : null);
+  const node = $derived(details?.node?.status.node.name === name && !isDown ? details.node : null);
+  const peers = $derived([...(node?.status.peers ?? [])].sort((a, b) => nodeIndex(a.name) - nodeIndex(b.name)));
 
+  const METADATA_GROUP = 0;
   const CRASH = 'It loses power, perhaps during a write. Its disk may keep any part of the data that was not synced';
   const WIPE = 'It loses its disk and stays down. When it restarts, it is a new node with the same name';
 
@@ -36,7 +38,7 @@
     void board.act(`wipe ${name}`);
   }
 
-  function peerTitle({ linked, silent_ms }: PeerObject): string {
+  function peerTitle({ linked, silent_ms }: PeerStatus): string {
     const latest = silent_ms === undefined || silent_ms === null ? '' : `, last heard from ${silent_ms} ms ago`;
     return `${linked ? 'link up' : 'no link'}${latest}. Click to cut, reconnect or slow down the link to it`;
   }
@@ -96,32 +98,33 @@
   </p>
 {:else if node && frame}
   {@const raft = frame.nodes}
-  {#if node.halted}<p class="down">Halted: {node.halted}</p>{/if}
+  {@const { status } = node}
+  {#if status.halted}<p class="down">Halted: {status.halted}</p>{/if}
   {#if isSuspended}<p class="down">{name} is suspended: its process is stopped, and messages to it wait.</p>{/if}
   <dl class="stats">
     <div>
       <dt>Epoch</dt>
-      <dd class="number">{node.layout?.epoch ?? 'not a member'}</dd>
+      <dd class="number">{status.cluster?.epoch ?? 'not a member'}</dd>
     </div>
     <div>
       <dt>Partitions</dt>
-      <dd class="number">{node.layout?.partitions ?? 0}{node.layout?.moving ? ', moving' : ''}</dd>
+      <dd class="number">{status.cluster?.claimed_partitions ?? 0}{status.cluster?.moving ? ', moving' : ''}</dd>
     </div>
     <div>
       <dt>Boots</dt>
-      <dd class="number">{node.boot}</dd>
+      <dd class="number">{status.node.boot}</dd>
     </div>
     <div>
       <dt>Open requests</dt>
-      <dd class="number">{node.requests_open}</dd>
+      <dd class="number">{status.requests_open}</dd>
     </div>
     <div>
       <dt>Waiting for sync</dt>
-      <dd class="number">{node.outputs_held}</dd>
+      <dd class="number">{status.outputs_held}</dd>
     </div>
     <div>
       <dt>Metadata leader</dt>
-      <dd>{node.metadata_leader ?? '–'}</dd>
+      <dd>{status.groups.find(({ id }) => id === METADATA_GROUP)?.leader ?? '–'}</dd>
     </div>
     <div>
       <dt>Raft role</dt>
@@ -139,7 +142,7 @@
 
   <h3>Other nodes, as it sees them</h3>
   <ul class="peers">
-    {#each node.peers as peer (peer.name)}
+    {#each peers as peer (peer.name)}
       <li>
         <button
           class:suspected={!peer.alive}
@@ -182,21 +185,21 @@
   {/if}
 
   <h3>Storage</h3>
-  <StorageView storage={node.storage} />
+  <StorageView storage={status.storage} />
 
   <!-- Its height changes often, so no control is below it. -->
   <h3>Repair</h3>
-  <RepairView repairs={node.repairs} envelopes={envelopesOf(frame, selected)} />
+  <RepairView repairs={status.repairs} comparisons={node.comparisons} envelopes={envelopesOf(frame, selected)} />
 
   <h3>Identity</h3>
   <dl class="stats wide">
     <div>
       <dt>Node</dt>
-      <dd class="mono">{node.id}</dd>
+      <dd class="mono">{status.node.id}</dd>
     </div>
     <div>
       <dt>Data folder</dt>
-      <dd class="mono">{node.incarnation}</dd>
+      <dd class="mono">{status.node.incarnation}</dd>
     </div>
   </dl>
 {/if}

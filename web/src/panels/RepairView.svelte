@@ -1,22 +1,28 @@
 <script lang="ts">
   // What a node has yet to repair, and how far it is with comparing its copies with those of other owners.
-  import type { ComparisonObject, RepairObject } from 'kv-wasm';
+  import type { ComparisonObject, RepairStatus } from 'kv-wasm';
   import type { Envelope } from '../stage/envelopes';
   import { formatSpan } from '../state/format';
   import { comparisonText } from '../state/merkle';
   import MerkleTree from './MerkleTree.svelte';
 
-  const { repairs, envelopes }: { repairs: RepairObject; envelopes: readonly Envelope[] } = $props();
+  interface Props {
+    repairs: RepairStatus;
+    comparisons: readonly ComparisonObject[];
+    envelopes: readonly Envelope[];
+  }
+
+  const { repairs, comparisons, envelopes }: Props = $props();
 
   const rows = $derived.by(() => {
-    const { unowned_keys, tombstones, differences, oldest_difference_us } = repairs;
+    const { unowned_keys, tombstones, differences, oldest_difference_ms } = repairs;
     const all = [
       { label: 'Writes kept for owners that missed them', value: envelopes.map(({ text }) => text).join(', ') },
       { label: 'Keys stored for other nodes', value: unowned_keys },
       { label: 'Delete markers', value: tombstones },
       {
         label: 'Partitions whose copies differ',
-        value: differences && `${differences}, for ${formatSpan(oldest_difference_us ?? 0)}`,
+        value: differences && `${differences}, for ${formatSpan((oldest_difference_ms ?? 0) * 1_000)}`,
       },
     ];
     return all.filter(({ value }) => value);
@@ -25,7 +31,7 @@
   const idOf = ({ peer, partition }: ComparisonObject) => `${peer} ${partition}`;
   /** The id of the comparison whose tree the user has chosen. Without one, the first tree is shown. */
   let chosen = $state('');
-  const selected = $derived(repairs.comparisons.find((one) => idOf(one) === chosen) ?? repairs.comparisons[0]);
+  const selected = $derived(comparisons.find((one) => idOf(one) === chosen) ?? comparisons[0]);
 </script>
 
 {#if rows.length === 0}
@@ -42,7 +48,7 @@
 {/if}
 {#if selected}
   <ul aria-label="Comparisons with other owners">
-    {#each repairs.comparisons as comparison (idOf(comparison))}
+    {#each comparisons as comparison (idOf(comparison))}
       <li>
         <button aria-pressed={comparison === selected} onclick={() => (chosen = idOf(comparison))}>
           {comparisonText(comparison)}

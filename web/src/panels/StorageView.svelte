@@ -1,27 +1,30 @@
 <script lang="ts">
   // The storage engine of one node: its memtables, its levels of tables, and its log, as bars. All levels have the
   // same scale. The memtables and the log have their own, because their sizes differ.
-  import type { StorageObject, TableObject } from 'kv-wasm';
+  import type { LogOffset, StorageStatus, TableStatus } from 'kv-wasm';
   import { count, formatBytes, formatShare, formatTimes } from '../state/format';
 
-  const { storage }: { storage: StorageObject } = $props();
+  const { storage }: { storage: StorageStatus } = $props();
 
   /** The number of the selected table. */
   let selected = $state<number | null>(null);
 
-  const rows = $derived(storage.levels.map((level, depth) => ({ ...level, name: `Level ${depth}` })));
-  const log = $derived(storage.segments.reduce((sum, [, bytes]) => sum + bytes, 0));
-  const memory = $derived(storage.memtable + storage.waiting[1]);
+  const deepest = $derived(storage.levels.findLastIndex(({ tables }) => tables.length > 0));
+  const rows = $derived(storage.levels.slice(0, deepest + 1).map((level, depth) => ({ ...level, name: `Level ${depth}` })));
+  const log = $derived(storage.log_bytes);
+  const memtable = $derived(storage.memtable);
+  const memory = $derived(memtable.bytes + memtable.waiting_bytes);
   const largest = $derived(Math.max(...rows.map((row) => row.bytes)));
   const table = $derived(rows.flatMap((row) => row.tables).find((one) => one.number === selected) ?? null);
 
   const memtableTitle = $derived(
-    `Recent changes: ${formatBytes(storage.memtable)} of ${formatBytes(storage.memtable_limit)}. `
+    `Recent changes: ${formatBytes(memtable.bytes)} of ${formatBytes(memtable.limit_bytes)}. `
       + 'Once the memtable is full, it is written to a table',
   );
 
   const share = (bytes: number, whole: number) => `${(100 * bytes) / whole}%`;
-  const tableText = ({ fault, bytes, versions, first, last }: TableObject) =>
+  const offsetText = ({ segment, offset }: LogOffset) => `${segment}:${offset}`;
+  const tableText = ({ fault, bytes, versions, first, last }: TableStatus) =>
     fault ?? `${formatBytes(bytes)}, ${count(versions, 'version')}, ${first} to ${last}`;
 </script>
 
@@ -29,12 +32,12 @@
   <div class="row" role="listitem">
     <span class="name">Memtable</span>
     <span class="bar" title={memtableTitle}>
-      <span class="part memory" style:width={share(storage.memtable, Math.max(memory, storage.memtable_limit))}></span>
-      {#if storage.waiting[0] > 0}
+      <span class="part memory" style:width={share(memtable.bytes, Math.max(memory, memtable.limit_bytes))}></span>
+      {#if memtable.waiting > 0}
         <span
           class="part waiting"
-          style:width={share(storage.waiting[1], Math.max(memory, storage.memtable_limit))}
-          title="{count(storage.waiting[0], 'full memtable')} being written to tables"></span>
+          style:width={share(memtable.waiting_bytes, Math.max(memory, memtable.limit_bytes))}
+          title="{count(memtable.waiting, 'full memtable')} being written to tables"></span>
       {/if}
     </span>
     <span class="size number">{formatBytes(memory)}</span>
@@ -68,8 +71,8 @@
   <div class="row" role="listitem">
     <span class="name">Log</span>
     <span class="bar">
-      {#each storage.segments as [segment, bytes] (segment)}
-        <span class="part log" style:width={share(bytes, log)} title="Segment {segment}: {formatBytes(bytes)}"></span>
+      {#each storage.segments as { number, bytes } (number)}
+        <span class="part log" style:width={share(bytes, log)} title="Segment {number}: {formatBytes(bytes)}"></span>
       {/each}
     </span>
     <span class="size number">{formatBytes(log)}</span>
@@ -85,8 +88,8 @@
   {/if}
 </p>
 {#if storage.full}<p class="alarm">The disk is full. Writes are refused until there is room again.</p>{/if}
-{#each storage.suspects as suspect (suspect)}
-  <p class="alarm">Data was damaged. These keys may have lost changes: {suspect}</p>
+{#each storage.suspects as { first, last }, index (index)}
+  <p class="alarm">Data was damaged. These keys may have lost changes: {first} to {last}</p>
 {/each}
 
 <dl class="stats">
@@ -100,11 +103,11 @@
   </div>
   <div title="How often the filter of a table lets through a key that the table does not have">
     <dt>False positives</dt>
-    <dd class="number">{formatShare(storage.false_positives)}</dd>
+    <dd class="number">{formatShare(storage.filter.false_positive_rate)}</dd>
   </div>
   <div title="The share of block reads that the cache answered">
     <dt>Cache hits</dt>
-    <dd class="number">{formatShare(storage.cache_hits)}</dd>
+    <dd class="number">{formatShare(storage.cache.hit_rate)}</dd>
   </div>
   <div>
     <dt>Versions</dt>
@@ -116,11 +119,11 @@
   </div>
   <div>
     <dt>Log ends at</dt>
-    <dd class="number mono">{storage.end.join(':')}</dd>
+    <dd class="number mono">{offsetText(storage.log_end)}</dd>
   </div>
   <div>
     <dt>Durable to</dt>
-    <dd class="number mono">{storage.durable.join(':')}</dd>
+    <dd class="number mono">{offsetText(storage.log_durable)}</dd>
   </div>
 </dl>
 

@@ -26,6 +26,8 @@ const LEVELS: [Level; 8] = [
     Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
     // The modules in `model`.
     Ordered(&[
+        // First, so that it cannot include a type that holds secrets.
+        "status",
         "time",
         "id",
         "settings",

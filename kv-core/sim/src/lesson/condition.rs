@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use kv_core::model::settings::Setting;
-use kv_core::raft::RoleView;
+use kv_core::raft::RaftRole;
 
 use super::scene::Tone;
 use super::stage::Stage;
@@ -42,8 +42,8 @@ impl Stage {
                 copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
             }
             ["withholds", nodes] => self.any(nodes, |node| self.world.causal_held(node) > 0)?,
-            ["leads", nodes] => self.any(nodes, |node| has_role(node, RoleView::Leader))?,
-            ["stands", nodes] => self.any(nodes, |node| has_role(node, RoleView::Candidate))?,
+            ["leads", nodes] => self.any(nodes, |node| has_role(node, RaftRole::Leader))?,
+            ["stands", nodes] => self.any(nodes, |node| has_role(node, RaftRole::Candidate))?,
             ["suspected", nodes] => {
                 self.any(nodes, |node| self.opinions_of(node).any(|peer| !peer.alive))?
             }

@@ -13,7 +13,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, PeerView};
-use kv_core::raft::{GroupView, RoleView};
+use kv_core::raft::{GroupView, RaftRole};
 
 use super::scene::{Picture, Server, Sliders, Tone, Word};
 use super::stage::{Extra, Stage};
@@ -143,7 +143,7 @@ impl Stage {
             },
             chips: self.chips(node),
             note: view.and_then(|view| self.note(node, &view, group.as_ref())).unwrap_or_default(),
-            leads: group.is_some_and(|group| group.role == RoleView::Leader),
+            leads: group.is_some_and(|group| group.role == RaftRole::Leader),
             timer: timer.filter(|_| self.has(Extra::Elections)),
         }
     }
@@ -151,11 +151,11 @@ impl Stage {
     fn note(&self, node: u16, view: &NodeView, group: Option<&GroupView>) -> Option<String> {
         if let Some(GroupView { role, term, votes, .. }) = group {
             return match role {
-                RoleView::Leader if self.has(Extra::Elections) => {
+                RaftRole::Leader if self.has(Extra::Elections) => {
                     Some(format!("leader, term {}", term.0))
                 }
-                RoleView::Leader => Some("leader".into()),
-                RoleView::Candidate => {
+                RaftRole::Leader => Some("leader".into()),
+                RaftRole::Candidate => {
                     Some(format!("{}, term {}", count(votes.len() as u64, "vote"), term.0))
                 }
                 _ => None,

@@ -12,6 +12,7 @@
 //! Writes always reach the owners that reads count one epoch earlier or later, so nodes that are one epoch
 //! apart never miss each other's quorums. A replica refuses messages from an epoch before its own.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -332,6 +333,30 @@ impl Layout {
     pub fn name_of(&self, node: NodeId) -> String {
         use alloc::string::ToString;
         self.members.get(&node).map_or_else(|| node.to_string(), |member| member.name.clone())
+    }
+
+    /// Describes the moves and removals in progress; `None` if there are none.
+    #[must_use]
+    pub fn progress(&self) -> Option<String> {
+        let leaving: Vec<String> = self.leaving().map(|node| self.name_of(node)).collect();
+        let shards = self.shards.iter().filter(|shard| !shard.settled).count();
+        let mut parts = Vec::new();
+        if !leaving.is_empty() {
+            parts.push(format!("{} is being removed", leaving.join(", ")));
+        }
+        if let Some(moving) = &self.moving {
+            let (done, all) = (moving.done.len(), self.members.len());
+            parts.push(match moving.stage {
+                Stage::Copy => {
+                    format!("{done} of {all} members have copied their keys to new owners")
+                }
+                Stage::Switch => format!("{done} of {all} members are using the new owners"),
+            });
+        }
+        if shards > 0 {
+            parts.push(format!("{shards} of {} shards are moving", self.shards.len()));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 
     /// Whether the layout is consistent. A layout from another node is checked before it is used.

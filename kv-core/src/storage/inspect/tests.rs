@@ -96,7 +96,7 @@ fn an_inspection_agrees_with_the_opened_store() {
     let (store, recovery) = Store::open(StoreOptions::SIMULATED, &mut disk.clone()).unwrap();
     let view = store.view();
     assert_eq!(recovery.records, batches);
-    assert_eq!(view.memtable, log.memtable);
+    assert_eq!((view.memtable.versions, view.memtable.bytes), log.memtable);
     assert_eq!(view.end, log.end);
     let tables = |levels: &[Vec<TableView>]| levels.concat();
     let levels: Vec<_> = view.levels.into_iter().map(|level| level.tables).collect();

@@ -8,9 +8,10 @@ use super::super::root::Suspect;
 use super::super::table::reader::{Table, Unreadable};
 use super::Store;
 use crate::model::id::{FileId, LogPosition};
+use crate::model::status::{CacheStatus, FilterStatus, MemtableStatus, Quotient, WrittenBytes};
 
 /// Statistics of a store.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoreView {
     /// The number of versions of all keys, including removals and replaced versions.
     pub versions: u64,
@@ -26,24 +27,18 @@ pub struct StoreView {
     pub unsynced_bytes: u64,
     /// Whether writes are refused for lack of space.
     pub full: bool,
-    /// The number of versions in the active memtable, and its bytes.
-    pub memtable: (u64, u64),
-    /// The size in bytes at which a memtable is frozen.
-    pub memtable_limit: u64,
-    /// The number of frozen memtables, and their bytes.
-    pub frozen: (u64, u64),
+    /// The active memtable, and the frozen ones.
+    pub memtable: MemtableStatus,
     /// The levels of tables, starting with level 0.
     pub levels: Vec<LevelView>,
     /// The bytes in the block cache, its hits, and its misses.
-    pub cache: (u64, u64, u64),
+    pub cache: CacheStatus,
     /// The bytes of filters and indexes in memory.
     pub index_bytes: u64,
-    /// Lookups in tables that a filter avoided, that a filter let through although the key was absent, and
-    /// that found a version.
-    pub filter: (u64, u64, u64),
-    /// Bytes written since the store was opened: in batches, to the log, and to tables. The sum of the last
-    /// two, divided by the first, is the write amplification.
-    pub written: (u64, u64, u64),
+    /// Lookups in tables since the store was opened.
+    pub filter: FilterStatus,
+    /// Bytes written since the store was opened.
+    pub written: WrittenBytes,
     /// The number of running jobs.
     pub jobs: u64,
     /// The number of snapshots that are held.
@@ -63,30 +58,6 @@ impl StoreView {
     #[must_use]
     pub fn table_bytes(&self) -> u64 {
         self.levels.iter().map(LevelView::bytes).sum()
-    }
-
-    /// Bytes written to the log and to tables per 1,000 bytes of batches; `None` before the first batch.
-    #[must_use]
-    pub fn write_amplification(&self) -> Option<u64> {
-        let (user, log, tables) = self.written;
-        (log + tables).saturating_mul(1_000).checked_div(user)
-    }
-
-    /// Bytes of all tables per 1,000 bytes of the deepest level in use; `None` without tables. The deepest
-    /// level contains each key only once, so the rest is data that was replaced or is still on its way
-    /// down.
-    #[must_use]
-    pub fn space_amplification(&self) -> Option<u64> {
-        let deepest = self.levels.iter().map(LevelView::bytes).rfind(|bytes| *bytes > 0)?;
-        self.table_bytes().saturating_mul(1_000).checked_div(deepest)
-    }
-
-    /// False positives of the filters per million lookups for absent keys; `None` before the first such
-    /// lookup.
-    #[must_use]
-    pub fn false_positives_per_million(&self) -> Option<u64> {
-        let (avoided, false_positives, _) = self.filter;
-        false_positives.saturating_mul(1_000_000).checked_div(avoided + false_positives)
     }
 }
 
@@ -140,27 +111,42 @@ impl Store {
         let frozen = || self.frozen.iter().map(|frozen| frozen.memtable.as_ref());
         let levels: Vec<_> = (0..self.tables.levels.len()).map(|level| self.level(level)).collect();
         let tables = || levels.iter().flat_map(|level| &level.tables);
-        let memtable = (self.active.entries(), self.active.bytes());
-        let frozen_bytes: u64 = frozen().map(|memtable| memtable.bytes()).sum();
+        let memtable = MemtableStatus {
+            versions: self.active.entries(),
+            bytes: self.active.bytes(),
+            limit_bytes: self.options.memtable_bytes,
+            waiting: self.frozen.len() as u64,
+            waiting_bytes: frozen().map(|memtable| memtable.bytes()).sum(),
+        };
+        let (spared, false_positives) = (self.counts.filtered, self.counts.false_positives);
         let frozen_entries: u64 = frozen().map(|memtable| memtable.entries()).sum();
         let open = self.tables.levels.iter().flat_map(|level| level.iter());
         StoreView {
-            versions: memtable.0
+            versions: memtable.versions
                 + frozen_entries
                 + tables().map(|table| table.versions).sum::<u64>(),
-            bytes: memtable.1 + frozen_bytes + tables().map(|table| table.raw_bytes).sum::<u64>(),
+            bytes: memtable.bytes
+                + memtable.waiting_bytes
+                + tables().map(|table| table.raw_bytes).sum::<u64>(),
             segments: self.log.segments.iter().map(|(file, s)| (*file, s.bytes)).collect(),
             end: self.end(),
             durable: self.durable(),
             unsynced_bytes: self.unsynced_bytes(),
             full: self.is_full(),
             memtable,
-            memtable_limit: self.options.memtable_bytes,
-            frozen: (self.frozen.len() as u64, frozen_bytes),
-            cache: self.cache.counts(),
+            cache: self.cache.status(),
             index_bytes: open.map(|table| table.memory().1).sum(),
-            filter: (self.counts.filtered, self.counts.false_positives, self.counts.found),
-            written: (self.counts.user_bytes, self.log.appended_bytes, self.counts.table_bytes),
+            filter: FilterStatus {
+                spared,
+                false_positives,
+                found: self.counts.found,
+                false_positive_rate: Quotient::of(false_positives, spared + false_positives),
+            },
+            written: WrittenBytes {
+                user_bytes: self.counts.user_bytes,
+                log_bytes: self.log.appended_bytes,
+                table_bytes: self.counts.table_bytes,
+            },
             jobs: self.work.running(),
             snapshots: self.snapshots.len() as u64,
             suspects: self.tables.root.suspects.clone(),

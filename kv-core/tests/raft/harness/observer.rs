@@ -19,7 +19,7 @@ use kv_core::hash;
 use kv_core::model::id::{GroupId, Index, Replica, Term};
 use kv_core::model::message::raft::{EntryId, Membership};
 use kv_core::raft::log::Log;
-use kv_core::raft::{GroupView, Limits, RoleView};
+use kv_core::raft::{GroupView, Limits, RaftRole};
 
 use self::monotonic::LastTurn;
 use super::host::Host;
@@ -145,7 +145,7 @@ impl Observer {
         view: &GroupView,
         log: &Log,
     ) -> CheckResult {
-        if view.role != RoleView::Leader {
+        if view.role != RaftRole::Leader {
             return Ok(());
         }
         let (group, term) = (view.group, view.term);
@@ -180,7 +180,7 @@ impl Observer {
             .last_turns
             .get(&(number, group))
             .is_some_and(|last_turn| last_turn.led_in(view.term));
-        let leads = led || view.role == RoleView::Leader;
+        let leads = led || view.role == RaftRole::Leader;
         let known = self.committed(group);
         for entry in log.from(log.base().index.next()) {
             let index = entry.id.index;

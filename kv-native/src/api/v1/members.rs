@@ -1,7 +1,5 @@
 //! `/v1/members`: lists, adds and removes members of the cluster.
 
-use std::iter::repeat;
-
 use axum::Json;
 use axum::body::Body;
 use axum::extract::Path;
@@ -18,6 +16,7 @@ use crate::api::compat::items::peers;
 use crate::api::http::error::{Failure, Style};
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
+use crate::service::status::MemberList;
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {
@@ -70,43 +69,9 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 /// The members and their state, as this node sees them.
-pub(crate) async fn list(app: App) -> Result<Response, Failure> {
+pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
     let view = app.handle.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
-    let reachable = view.peers.iter().filter(|peer| peer.linked && peer.alive);
-    let reachable = reachable.map(|peer| peer.node).chain([view.node]).collect();
-    let members = view.layout.iter().flat_map(|layout| layout.members.iter().zip(repeat(layout)));
-    let rows: Vec<Value> = members
-        .map(|((node, member), layout)| {
-            let peer = view.peers.iter().find(|peer| peer.node == *node);
-            let own = *node == view.node;
-            let (partitions, shards) = layout.lost_without(*node, &reachable);
-            json!({
-                "name": member.name,
-                "id": node.to_string(),
-                "address": member.address,
-                "weight": member.placement.weight,
-                "zone": member.placement.zone,
-                "incarnation": member.incarnation.to_string(),
-                "since_epoch": member.since.0,
-                "this_node": own,
-                "linked": own || peer.is_some_and(|peer| peer.linked),
-                "alive": own || peer.is_some_and(|peer| peer.alive),
-                "silent_ms": peer.and_then(|peer| peer.silent).map(|silent| silent.as_millis()),
-                "leaving": member.leaving,
-                "sole_holder_of": { "partitions": partitions, "shards": shards },
-            })
-        })
-        .collect();
-    let moving = view.layout.as_ref().and_then(moves::description);
-    let warning = view.layout.as_ref().and_then(zone_warning);
-    Ok(Json(json!({ "members": rows, "moving": moving, "warning": warning })).into_response())
-}
-
-/// A warning if some replicas of a key are in the same zone.
-pub(crate) fn zone_warning(layout: &Layout) -> Option<&'static str> {
-    layout.ring.lacks_zones(layout.replicas).then_some(
-        "there are fewer zones than replicas, so some zones store several replicas of the same keys; add a member in another zone",
-    )
+    Ok(Json(MemberList::of(&view)))
 }
 
 /// The member with this name.

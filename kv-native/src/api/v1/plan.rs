@@ -14,6 +14,7 @@ use super::{eventual, members};
 use crate::api::http::error::{Failure, Style};
 use crate::api::http::query;
 use crate::api::{Api, App, Body, Operation};
+use crate::service::status::zone_warning;
 
 /// Stands for the name of the node to add, which is not known yet. No member can have this name.
 const NEW_NODE: &str = "(new node)";
@@ -74,7 +75,7 @@ async fn plan(app: App, uri: Uri) -> Result<Response, Failure> {
     let body = json!({
         "partitions": after.ring.partitions(),
         "members": members.collect::<Vec<Value>>(),
-        "warning": members::zone_warning(&after),
+        "warning": zone_warning(&after),
     });
     Ok(Json(body).into_response())
 }

@@ -9,9 +9,11 @@ use serde_json::{Value, json};
 use ureq::http::StatusCode;
 
 use super::node::{Answer, Node};
-use super::{members_text, paragraph, text};
+use super::status::members_text;
+use super::{fetch, paragraph, text};
 use crate::cli::table::Table;
 use crate::cli::{AtArgs, Exit, MembersCommand, output, say};
+use crate::service::status::MemberList;
 
 /// The pause between two checks of the members.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,9 +24,8 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
     let members = node.url("/v1/members");
     match command {
         None => {
-            let answer = check_ok(node.call("GET", &members, None, &[])?)?;
-            let answer = answer.json();
-            let moving = paragraph(&answer["moving"]);
+            let answer: MemberList = fetch(&node, "/v1/members")?;
+            let moving = answer.moving.as_ref().map_or_else(String::new, |it| format!("\n{it}\n"));
             output(format!("{}{moving}", members_text(&answer)).as_bytes())
         }
         Some(MembersCommand::Add { address, dry_run: true, weight, zone }) => preview(

@@ -78,7 +78,7 @@ fn join(home: &Home, host: &Address) -> Result<(), Exit> {
         Some(status) if status.cluster.is_none() => {
             return Err(Exit::failed(format!(
                 "{} at {host} is not a member of a cluster yet; nothing was changed. Try again shortly",
-                status.name
+                status.node.name
             )));
         }
         Some(_) => None,
@@ -179,13 +179,16 @@ fn seeds(home: &Home) -> Result<Vec<String>, Exit> {
     if statuses.iter().flatten().filter(|status| status.cluster.is_some()).count() == SEEDS {
         // There are enough seeds, and the members that they know need not be asked for their cluster.
         others.retain(|entry| {
-            !statuses.iter().flatten().any(|seed| seed.peers.contains(&entry.name))
+            !statuses
+                .iter()
+                .flatten()
+                .any(|seed| seed.peers.iter().any(|peer| peer.name == entry.name))
         });
     }
     statuses.extend(list::fetch_all(&others));
     for (entry, status) in first.iter().chain(&others).zip(statuses) {
         if let Some(cluster) = status.and_then(|status| status.cluster) {
-            clusters.insert(cluster.cluster);
+            clusters.insert(cluster.id);
             seeds.push(entry.address.reachable().to_string());
         }
     }
@@ -264,7 +267,7 @@ fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<
                 log_end(home, entry)
             ))));
         }
-        let status = status::fetch(&address).filter(|status| status.name == entry.name);
+        let status = status::fetch(&address).filter(|status| status.node.name == entry.name);
         if let Some(cluster) = status.and_then(|status| status.cluster) {
             return Ok(cluster.members);
         }
@@ -287,7 +290,7 @@ fn settled(through: &[String], members: u64) -> bool {
         if through
             .iter()
             .filter_map(|seed| status::fetch(seed))
-            .any(|status| status.settled(members))
+            .any(|status| status::settled(&status, members))
         {
             return true;
         }

@@ -114,7 +114,7 @@ impl Folder {
     /// Creates a file of zeros, and reserves their space on the device. After an error, the file does not
     /// exist.
     pub(super) fn create(&self, file: FileId, room: u64) -> Result<(), DiskError> {
-        let path = self.path.join(name_of(file));
+        let path = self.path.join(file.name());
         let created = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
         let created = created.map_err(disk_error)?;
         if let Err(error) = allocate(&created, room) {
@@ -131,7 +131,7 @@ impl Folder {
     /// Removes a file.
     pub(super) fn remove(&self, file: FileId) -> Result<(), DiskError> {
         // Done without the lock, because removing a large file takes long.
-        fs::remove_file(self.path.join(name_of(file))).map_err(disk_error)?;
+        fs::remove_file(self.path.join(file.name())).map_err(disk_error)?;
         let removed = self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&file);
         drop(removed);
         Ok(())
@@ -208,18 +208,6 @@ fn is_log(file: FileId) -> bool {
     file.kind() == Some(FileKind::Log)
 }
 
-/// The name of a file: `0000000000000001.log`, `0000000000000002.sst`, `0.root`, `reserve`.
-pub(super) fn name_of(file: FileId) -> String {
-    let number = file.number();
-    match file.kind() {
-        Some(FileKind::Log) => format!("{number:016}.log"),
-        Some(FileKind::Table) => format!("{number:016}.sst"),
-        Some(FileKind::Root) => format!("{number}.root"),
-        Some(FileKind::Reserve) => "reserve".to_owned(),
-        None => format!("{}.file", file.0),
-    }
-}
-
 /// The file with this name; `None` if no file of a node has it.
 fn id_of(name: &str) -> Option<FileId> {
     let (stem, ending) = name.split_once('.').unwrap_or((name, ""));
@@ -232,7 +220,7 @@ fn id_of(name: &str) -> Option<FileId> {
         (_, "sst") => FileId::table(number()?),
         _ => return None,
     };
-    (name_of(file) == name).then_some(file)
+    (file.name() == name).then_some(file)
 }
 
 /// Creates a folder and its parents. Each new one is durable when this returns.
@@ -348,7 +336,7 @@ mod tests {
             (FileId::RESERVE, "reserve"),
         ];
         for (file, name) in files {
-            assert_eq!((name_of(file).as_str(), id_of(name)), (name, Some(file)));
+            assert_eq!((file.name().as_str(), id_of(name)), (name, Some(file)));
         }
         let foreign =
             ["1.log", "+000000000000001.log", "0281474976710656.sst", "2.root", "reserve."];

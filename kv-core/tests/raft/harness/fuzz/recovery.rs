@@ -3,7 +3,7 @@
 use kv_core::collections::Set;
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::Membership;
-use kv_core::raft::RoleView;
+use kv_core::raft::RaftRole;
 
 use super::{Nemesis, RECOVERY_TIMEOUTS, TIMEOUT};
 
@@ -116,7 +116,7 @@ impl Nemesis {
     /// Why a group is not healthy yet, if it is not.
     fn problem(&self, group: GroupId) -> Option<String> {
         let views = self.cluster.numbers().filter_map(|n| self.cluster.view(n, group));
-        let leaders: Vec<_> = views.filter(|view| view.role == RoleView::Leader).collect();
+        let leaders: Vec<_> = views.filter(|view| view.role == RaftRole::Leader).collect();
         let [leader] = &leaders[..] else {
             return Some(format!(
                 "{group:?} has {} leaders\n{}",

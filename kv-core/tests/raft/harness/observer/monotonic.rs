@@ -6,7 +6,7 @@ use kv_core::codec;
 use kv_core::model::id::{GroupId, Index, Replica, Term};
 use kv_core::model::message::raft::{Entry, EntryId, Membership, Payload};
 use kv_core::raft::log::Log;
-use kv_core::raft::{GroupView, RoleView};
+use kv_core::raft::{GroupView, RaftRole};
 
 use super::{CheckResult, Observer};
 use crate::raft::harness::host::Host;
@@ -59,7 +59,7 @@ impl Observer {
         view: &GroupView,
         log: &Log,
     ) -> CheckResult {
-        let leads = view.role == RoleView::Leader;
+        let leads = view.role == RaftRole::Leader;
         let before = self.last_turns.remove(&(number, view.group));
         let since = before.as_ref().filter(|before| {
             before.leads && before.term == view.term && before.membership_at == view.membership_at
@@ -140,7 +140,7 @@ impl Observer {
             uncommitted += u32::from(view.commit < entry.id.index);
         }
         let committed_in_term = log.term(view.commit) == Some(view.term);
-        if view.role == RoleView::Leader && committed_in_term && 1 < uncommitted {
+        if view.role == RaftRole::Leader && committed_in_term && 1 < uncommitted {
             return Err(format!("{uncommitted} memberships are uncommitted"));
         }
         Ok(())

@@ -2,9 +2,10 @@
 
 use std::thread;
 
+use kv_core::model::status::{NodeStatus, RaftRole};
+
 use super::home::Home;
 use super::registry::{Entry, Registry};
-use super::status::NodeStatus;
 use super::{process, status};
 use crate::cli::table::Table;
 use crate::cli::{Exit, output, say};
@@ -17,7 +18,8 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
     }
     let statuses = fetch_all(&registry.nodes);
     let mut table = Table::new(&["NAME", "ADDRESS", "HEALTH", "ROLE"]);
-    let sharded = statuses.iter().flatten().any(|status| status.shards().next().is_some());
+    let mut groups = statuses.iter().flatten().flat_map(|status| &status.groups);
+    let sharded = groups.any(|group| group.shard.is_some());
     for (entry, status) in registry.nodes.iter().zip(&statuses) {
         let health = match status {
             Some(status) if status.cluster.is_some() => "healthy",
@@ -36,7 +38,7 @@ pub(super) fn fetch_all(entries: &[Entry]) -> Vec<Option<NodeStatus>> {
     let ask = |entry: &Entry| {
         let status = status::fetch(&entry.address.reachable().to_string());
         // A node with another name may answer at this address.
-        status.filter(|status| status.name == entry.name)
+        status.filter(|status| status.node.name == entry.name)
     };
     thread::scope(|scope| {
         let asked: Vec<_> = entries.iter().map(|entry| scope.spawn(move || ask(entry))).collect();
@@ -47,7 +49,7 @@ pub(super) fn fetch_all(entries: &[Entry]) -> Vec<Option<NodeStatus>> {
 /// The role of a node in the list: whether it leads a shard of the `strong` keyspace. If no node has a
 /// shard, the leader of the metadata group counts.
 fn role(status: &NodeStatus, sharded: bool) -> &'static str {
-    let counts = |metadata: bool| metadata != sharded;
-    let leads = status.groups.iter().any(|group| group.leads && counts(group.is_metadata()));
+    let mut groups = status.groups.iter().filter(|group| group.shard.is_some() == sharded);
+    let leads = groups.any(|group| group.role == RaftRole::Leader);
     if leads { "leader" } else { "follower" }
 }

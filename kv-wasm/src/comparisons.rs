@@ -1,4 +1,5 @@
-//! What a node has yet to repair, for the inspector.
+//! The comparisons of Merkle trees that the inspector shows. Only a simulation can name the keys that differ,
+//! because that takes the copies of both nodes.
 
 use kv_core::collections::Set;
 use kv_core::eventual::ComparisonView;
@@ -15,21 +16,6 @@ use crate::lines::Names;
 const COMPARISONS_SHOWN: usize = 4;
 /// The most different keys of a comparison that are shown.
 const KEYS_SHOWN: usize = 8;
-
-/// How far the copies on a node are from those of the other owners. The node's hints are in the frame.
-#[derive(Clone, Debug, Serialize, Tsify)]
-pub struct RepairObject {
-    /// The number of live keys that the node stores for other owners.
-    pub unowned_keys: u64,
-    /// The number of deleted keys that are still stored as tombstones.
-    pub tombstones: u64,
-    /// The number of pairs of a partition and another owner whose values differ.
-    pub differences: u64,
-    /// How long the oldest of these differences has existed, in microseconds.
-    pub oldest_difference_us: Option<u64>,
-    /// The first comparisons that have found a difference which still exists.
-    pub comparisons: Vec<ComparisonObject>,
-}
 
 /// A comparison of the Merkle trees of a partition on two owners.
 #[derive(Clone, Debug, Serialize, Tsify)]
@@ -50,21 +36,16 @@ pub struct ComparisonObject {
     pub different_keys: Vec<String>,
 }
 
-impl RepairObject {
-    /// What a node has yet to repair. `keys` contains all keys that may exist.
-    pub(crate) fn of(world: &World, view: &NodeView, keys: &Set<Vec<u8>>, names: &Names) -> Self {
-        let repairs = &view.repairs;
-        let node = names.index(view.node);
-        let describe = |view: &ComparisonView| comparison(world, node?, view, keys, names);
-        let comparisons = repairs.comparisons.iter().filter_map(describe);
-        Self {
-            unowned_keys: repairs.unowned_keys,
-            tombstones: repairs.tombstones,
-            differences: repairs.differences,
-            oldest_difference_us: repairs.oldest_difference.map(|age| age.0),
-            comparisons: comparisons.take(COMPARISONS_SHOWN).collect(),
-        }
-    }
+/// The first comparisons of a node whose differences still exist. `keys` contains all keys that may exist.
+pub(crate) fn comparisons(
+    world: &World,
+    view: &NodeView,
+    keys: &Set<Vec<u8>>,
+    names: &Names,
+) -> Vec<ComparisonObject> {
+    let node = names.index(view.node);
+    let describe = |view: &ComparisonView| comparison(world, node?, view, keys, names);
+    view.repairs.comparisons.iter().filter_map(describe).take(COMPARISONS_SHOWN).collect()
 }
 
 /// A comparison of a node with another owner. `None` if that one is down, or if their values have become

@@ -1,0 +1,189 @@
+//! The status of a node, as `/v1/status`, the metrics, the command line and the page show it.
+//!
+//! A status consists of names, numbers and descriptions. It includes no type that the protocols store or send,
+//! so the password hashes and token keys in a layout cannot get into it. No protocol reads it.
+//!
+//! Field names are part of the HTTP API. Ids are 16 hexadecimal digits, because JavaScript cannot represent
+//! every 64-bit number. Nodes appear by name, or by id if they are not members.
+
+mod quotient;
+mod raft;
+mod storage;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::quotient::Quotient;
+pub use self::raft::{GroupStatus, RaftRole, ReplicaStatus};
+#[cfg(feature = "openapi")]
+use self::schema_prelude::*;
+pub use self::storage::{
+    CacheStatus, FilterStatus, LevelStatus, LogOffset, MemtableStatus, SegmentStatus,
+    StorageStatus, SuspectStatus, TableStatus, WrittenBytes,
+};
+use crate::collections::Map;
+
+/// What a node knows about itself and its cluster at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct NodeStatus {
+    /// Which node this is.
+    pub node: NodeIdentity,
+    /// Its cluster, if it has ever joined one.
+    pub cluster: Option<ClusterStatus>,
+    /// Whom it waits for, until it joins a cluster.
+    pub waits_for: Option<String>,
+    /// Why it has halted, if it has.
+    pub halted: Option<String>,
+    /// Which settings it uses.
+    pub settings: SettingsStatus,
+    /// The other members, in the order of their ids.
+    pub peers: Vec<PeerStatus>,
+    /// The Raft groups of which it has a replica.
+    pub groups: Vec<GroupStatus>,
+    /// The shards of the `causal` keyspace, once it has joined a cluster.
+    pub causal: Option<CausalStatus>,
+    /// What it has yet to repair in the `eventual` keyspace.
+    pub repairs: RepairStatus,
+    /// Its storage engine.
+    pub storage: StorageStatus,
+    /// The number of client requests in progress.
+    pub requests_open: u64,
+    /// The number of messages and replies that wait for a sync.
+    pub outputs_held: u64,
+    /// How often each kind of event has happened since the node started.
+    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
+    pub events: Map<String, u64>,
+}
+
+/// The names of a node, of its data folder and of its program.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct NodeIdentity {
+    /// The name of the node, which is unique in its cluster.
+    pub name: String,
+    /// The hash of that name.
+    pub id: String,
+    /// Where other nodes reach it, as `HOST:PORT`.
+    pub address: String,
+    /// The id of its data folder.
+    pub incarnation: String,
+    /// How often that folder has been opened.
+    pub boot: u64,
+    /// The release of kv that it runs.
+    pub version: String,
+    /// A stamp of the sources that its core was built from.
+    pub core_build: String,
+}
+
+/// A cluster, as of the latest layout that a node knows.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct ClusterStatus {
+    /// The id that the founder chose for the cluster.
+    pub id: String,
+    /// The version of the layout.
+    pub epoch: u64,
+    /// The node that founded the cluster.
+    pub founder: String,
+    /// The number of members, including those that are being removed.
+    pub members: u64,
+    /// How many nodes should store each key.
+    pub replicas: u64,
+    /// The number of partitions of the `eventual` keyspace.
+    pub partitions: u16,
+    /// How many of them this node claims on the ring.
+    pub claimed_partitions: u64,
+    /// The move of partitions that is in progress, if any.
+    pub moving: Option<MoveStatus>,
+    /// The number of shards of the `strong` keyspace whose voters are changing.
+    pub moving_shards: u64,
+    /// The members that are being removed.
+    pub leaving: Vec<String>,
+    /// A description of all moves and removals in progress, if there are any.
+    pub progress: Option<String>,
+}
+
+/// The progress of a move of partitions to new owners.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct MoveStatus {
+    /// `copy` while members hand over their keys, then `switch` while reads change to the new owners.
+    pub stage: String,
+    /// The number of members that have finished this stage.
+    pub done: u64,
+    /// The number of members that must finish it.
+    pub of: u64,
+}
+
+/// Identifies the settings that a node uses.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct SettingsStatus {
+    /// The time stamp of the latest change; 0 if there was none.
+    pub version: u64,
+    /// A hash that is equal on nodes that know the same changes.
+    pub digest: String,
+}
+
+/// Another member, as a node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct PeerStatus {
+    /// The name of the member.
+    pub name: String,
+    /// Whether the link to it is up.
+    pub linked: bool,
+    /// False while it is suspected to be down.
+    pub alive: bool,
+    /// Milliseconds since its heartbeat last increased, if it ever did.
+    pub silent_ms: Option<u64>,
+}
+
+/// The shards of the `causal` keyspace.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct CausalStatus {
+    /// For each shard, the sorted names of its members.
+    pub shards: Vec<Vec<String>>,
+    /// Whether the latest change of the shards is complete.
+    pub settled: bool,
+}
+
+/// How far a node's copies in the `eventual` keyspace are from those of the other owners.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct RepairStatus {
+    /// The number of writes that wait for owners that missed them.
+    pub missed_writes: u64,
+    /// The number of live keys that the node stores for other owners.
+    pub unowned_keys: u64,
+    /// The number of its live keys that have fewer reachable copies than owners.
+    pub under_replicated_keys: u64,
+    /// Bytes that hinted handoff and anti-entropy have sent and received since the node started.
+    pub traffic_bytes: u64,
+    /// The number of deleted keys that still have a tombstone.
+    pub tombstones: u64,
+    /// The number of copies of partitions on other owners that differ from the node's own.
+    pub differences: u64,
+    /// The age of the oldest of these differences in milliseconds, if there is one.
+    pub oldest_difference_ms: Option<u64>,
+}
+
+/// The names from the standard prelude that derived schemas use.
+#[cfg(feature = "openapi")]
+mod schema_prelude {
+    pub(super) use alloc::string::String;
+    pub(super) use alloc::vec::Vec;
+    pub(super) use alloc::{format, vec};
+}

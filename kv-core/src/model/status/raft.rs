@@ -1,0 +1,94 @@
+//! The status of a node's Raft groups.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "openapi")]
+use super::schema_prelude::*;
+
+/// A Raft group, as one of its replicas knows it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct GroupStatus {
+    /// The number of the group; 0 is the metadata group.
+    pub id: u64,
+    /// The shard of the `strong` keyspace that it replicates, unless it is the metadata group.
+    pub shard: Option<u32>,
+    /// The role of this replica.
+    pub role: RaftRole,
+    /// Its current term.
+    pub term: u64,
+    /// The leader, if this replica knows it.
+    pub leader: Option<String>,
+    /// The index of the last entry that it knows to be committed.
+    pub commit: u64,
+    /// The index of the last entry that it has applied.
+    pub applied: u64,
+    /// The number of committed entries that it has not applied yet.
+    pub lag: u64,
+    /// The index of the last entry that is durable on its disk.
+    pub durable: u64,
+    /// The index of the first entry that it has not compacted.
+    pub first: u64,
+    /// The index of its last entry; `first` minus 1 if the log is empty.
+    pub last: u64,
+    /// The sorted names of the voters.
+    pub voters: Vec<String>,
+    /// The previous voters, while a membership change needs their majority too.
+    pub outgoing: Vec<String>,
+    /// The replicas without a vote.
+    pub learners: Vec<String>,
+    /// The progress of the other replicas. Empty unless this one leads.
+    pub replicas: Vec<ReplicaStatus>,
+}
+
+/// What a leader knows about another replica.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct ReplicaStatus {
+    /// The node that has the replica.
+    pub name: String,
+    /// The index of the last entry that it is known to have on disk.
+    pub matched: u64,
+    /// The number of entries after that one in the leader's log.
+    pub lag: u64,
+    /// How it gets entries: `probe`, `replicate` or `snapshot`.
+    pub flow: String,
+}
+
+/// The role of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "kebab-case")]
+pub enum RaftRole {
+    /// It follows a leader, or waits for one.
+    #[default]
+    Follower,
+    /// It stores entries but has no vote.
+    Learner,
+    /// It asks whether it would win an election.
+    PreCandidate,
+    /// It asks for votes.
+    Candidate,
+    /// It leads the group.
+    Leader,
+}
+
+impl RaftRole {
+    /// The name of the role in the Raft literature.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "follower",
+            Self::Learner => "learner",
+            Self::PreCandidate => "pre-candidate",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+        }
+    }
+}

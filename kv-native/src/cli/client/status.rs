@@ -1,0 +1,191 @@
+//! The text that `kv status` and `kv members` print.
+
+use kv_core::model::status::{
+    CausalStatus, ClusterStatus, GroupStatus, NodeIdentity, Quotient, RepairStatus, SettingsStatus,
+    StorageStatus,
+};
+
+use crate::cli::table::{Table, format_bytes};
+use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
+
+/// A line for each part of a node, and then the members.
+pub(super) fn status_text(status: &Status, members: &MemberList) -> String {
+    let Status { core, server } = status;
+    let NodeIdentity { name, address, boot, version, .. } = &core.node;
+    let mut text = format!("node     {name} at {address}, boot {boot}, version {version}\n");
+    text.extend(core.cluster.as_ref().map(cluster_text));
+    text.extend(core.waits_for.iter().map(|why| format!("cluster  not a member yet; {why}\n")));
+    let SettingsStatus { version, digest } = &core.settings;
+    text += &format!("settings version {version}, digest {digest}\n");
+    text += &keys_text(server);
+    text.extend(core.groups.iter().map(group_text));
+    text.extend(core.causal.as_ref().map(causal_text));
+    text += &repairs_text(&core.repairs);
+    text += &storage_text(&core.storage);
+    text + "\n" + &members_text(members)
+}
+
+/// A table of the members, and a warning if there is one. Weights and zones are shown only if a member has
+/// stated one.
+pub(super) fn members_text(list: &MemberList) -> String {
+    let has_placements =
+        list.members.iter().any(|member| member.weight != 1 || !member.zone.is_empty());
+    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST CONTACT"];
+    if has_placements {
+        heading.extend(["WEIGHT", "ZONE"]);
+    }
+    let mut table = Table::new(&heading);
+    for member in &list.members {
+        let mut cells = member_cells(member);
+        if has_placements {
+            cells.extend([member.weight.to_string(), member.zone.clone()]);
+        }
+        table.row(cells);
+    }
+    match &list.warning {
+        Some(warning) => format!("{table}\n{warning}\n"),
+        None => table.to_string(),
+    }
+}
+
+fn member_cells(member: &MemberStatus) -> Vec<String> {
+    let state = match (member.alive, member.linked) {
+        _ if member.this_node => "this node",
+        (true, true) => "up",
+        (true, false) => "no link",
+        (false, _) => "suspected",
+    };
+    let leaving = if member.leaving { ", being removed" } else { "" };
+    let last_contact = match member.silent_ms {
+        Some(silent) => format!("{silent} ms ago"),
+        None if member.this_node => String::new(),
+        None => "never".into(),
+    };
+    vec![member.name.clone(), member.address.clone(), format!("{state}{leaving}"), last_contact]
+}
+
+fn cluster_text(cluster: &ClusterStatus) -> String {
+    let ClusterStatus { id, members, epoch, progress, .. } = cluster;
+    let mut text = format!("cluster  {id} of {members} members, epoch {epoch}\n");
+    text.extend(progress.iter().map(|progress| format!("moving   {progress}\n")));
+    text
+}
+
+/// The keys of the cluster secrets, and the links that do not use the first one yet.
+fn keys_text(server: &ServerStatus) -> String {
+    let Some(first) = server.keys.first() else { return String::new() };
+    let old = server.link_keys.iter().filter(|(_, key)| *key != first);
+    let old: Vec<&str> = old.map(|(name, _)| name.as_str()).collect();
+    let links = match old.is_empty() {
+        true => "used by all links".to_owned(),
+        false => format!("not used yet by {}", old.join(", ")),
+    };
+    format!("secret   key {}; the first is {links}\n", server.keys.join(", "))
+}
+
+/// One Raft group on one line: its leader, and how far this node has applied the log.
+fn group_text(group: &GroupStatus) -> String {
+    let GroupStatus { term, applied, commit, .. } = group;
+    let title = group.shard.map_or_else(|| "metadata".into(), |shard| format!("shard {shard}"));
+    let leader = match &group.leader {
+        Some(leader) => format!("led by {leader}"),
+        None => "leader unknown".into(),
+    };
+    let (role, voters) = (group.role.name(), group.voters.join(" "));
+    format!(
+        "{title:<8} {leader}, term {term}, this node is {role}, applied {applied} of {commit} committed; voters {voters}\n"
+    )
+}
+
+/// A line for each shard of the causal keyspace.
+fn causal_text(causal: &CausalStatus) -> String {
+    let note = if causal.settled { "" } else { "; not settled yet" };
+    let shards = causal.shards.iter().map(|names| names.join(", ")).enumerate();
+    shards.map(|(number, names)| format!("causal   shard {number} on {names}{note}\n")).collect()
+}
+
+/// What owners of keys in `eventual` still lack, and the traffic of repairs. Empty if there is nothing to say.
+fn repairs_text(repairs: &RepairStatus) -> String {
+    let count = |number: u64, what: &str| (number > 0).then(|| format!("{number} {what}"));
+    let seconds = repairs.oldest_difference_ms.unwrap_or(0) / 1_000;
+    let differed = format!("copies on other nodes have differed for up to {seconds} s");
+    let traffic = repairs.traffic_bytes;
+    let waiting = [
+        count(repairs.missed_writes, "writes waiting for owners that missed them"),
+        count(repairs.unowned_keys, "keys waiting for their owners"),
+        count(repairs.differences, &differed),
+        count(repairs.under_replicated_keys, "keys have too few reachable copies"),
+        (traffic > 0).then(|| format!("{} exchanged so far", format_bytes(traffic))),
+    ];
+    let waiting: Vec<String> = waiting.into_iter().flatten().collect();
+    if waiting.is_empty() { String::new() } else { format!("repairs  {}\n", waiting.join("; ")) }
+}
+
+fn storage_text(storage: &StorageStatus) -> String {
+    let full = if storage.full { ", DISK FULL" } else { "" };
+    let mut text = format!(
+        "storage  {} versions, {} in {} tables, {} in memtables, {} in the log{full}\n",
+        storage.entries,
+        format_bytes(storage.table_bytes),
+        storage.levels.iter().map(|level| level.tables.len()).sum::<usize>(),
+        format_bytes(storage.memtable.bytes.saturating_add(storage.memtable.waiting_bytes)),
+        format_bytes(storage.log_bytes),
+    );
+    let percent = |what: &str, rate: Quotient| format!("{what} {:.1} %", f64::from(rate) * 100.0);
+    let amplification = storage.write_amplification.map(f64::from);
+    let known = [
+        amplification.map(|times| format!("write amplification {times:.1}")),
+        storage.cache.hit_rate.map(|rate| percent("cache hit rate", rate)),
+        storage.filter.false_positive_rate.map(|rate| percent("filter false positives", rate)),
+    ];
+    let known: Vec<String> = known.into_iter().flatten().collect();
+    if !known.is_empty() {
+        text += &format!("         {}\n", known.join(", "));
+    }
+    let suspects = storage.suspects.len();
+    if suspects > 0 {
+        text += &format!(
+            "         {suspects} DAMAGED KEY RANGES; the node repairs them from other replicas. If they remain, stop it and run kv storage verify for details\n"
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weights_and_zones_are_printed_if_a_member_has_stated_one() {
+        let members = |weight: u8, zone: &str| {
+            let member = MemberStatus { weight, zone: zone.into(), ..MemberStatus::default() };
+            members_text(&MemberList { members: vec![member], ..MemberList::default() })
+        };
+        assert!(!members(1, "").contains("WEIGHT"));
+        assert!(members(1, "rack-1").ends_with("1       rack-1\n"));
+        assert!(members(2, "").ends_with("  2\n"));
+    }
+
+    #[test]
+    fn only_repairs_that_are_waiting_are_printed() {
+        let done = RepairStatus { tombstones: 7, ..RepairStatus::default() };
+        assert_eq!(repairs_text(&done), "");
+        let waiting = RepairStatus {
+            missed_writes: 12,
+            differences: 2,
+            oldest_difference_ms: Some(4_200),
+            ..done
+        };
+        assert_eq!(
+            repairs_text(&waiting),
+            "repairs  12 writes waiting for owners that missed them; 2 copies on other nodes have differed for up to 4 s\n"
+        );
+    }
+
+    #[test]
+    fn the_size_of_the_memtables_includes_the_frozen_ones() {
+        let mut storage = StorageStatus::default();
+        (storage.memtable.bytes, storage.memtable.waiting_bytes) = (100, 200);
+        assert!(storage_text(&storage).contains(&format!("{} in memtables", format_bytes(300))));
+    }
+}

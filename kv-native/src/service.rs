@@ -1,0 +1,4 @@
+//! What a node offers to its clients, without HTTP.
+
+pub(crate) mod metrics;
+pub(crate) mod status;

@@ -1,0 +1,205 @@
+//! The status of a node as metrics for Prometheus. `docs/monitoring.md` lists them.
+//!
+//! The core does its own counting, so no metric is kept here: each scrape encodes one status. The encoder adds
+//! `_total` to the names of counters.
+
+use std::fmt;
+
+use kv_core::model::status::{
+    GroupStatus, NodeStatus, Quotient, RaftRole, RepairStatus, StorageStatus,
+};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, EncodeMetric, text,
+};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::registry::Registry;
+
+use super::status::{ServerStatus, Status};
+
+/// The media type of what [`encode`] returns.
+pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// The metrics of a node in the OpenMetrics text format.
+pub(crate) fn encode(status: Status) -> Result<String, fmt::Error> {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(status));
+    let mut encoded = String::new();
+    text::encode(&mut encoded, &registry)?;
+    Ok(encoded)
+}
+
+impl Collector for Status {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let out = &mut Families(encoder);
+        let events = self.core.events.iter().chain(&self.server.refusals);
+        let events = events.map(|(kind, count)| (kind, *count));
+        out.counters("kv_events", "Events on this node since it started.", "kind", events)?;
+        node(&self.core, out)?;
+        server(&self.server, out)?;
+        repairs(&self.core.repairs, out)?;
+        groups(&self.core.groups, out)?;
+        storage_sizes(&self.core.storage, out)?;
+        storage_work(&self.core.storage, out)
+    }
+}
+
+fn node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
+    let members = node.cluster.as_ref().map_or(0, |cluster| cluster.members);
+    let linked = node.peers.iter().filter(|peer| peer.linked).count();
+    let alive = node.peers.iter().filter(|peer| peer.alive).count();
+    out.gauge("kv_members", "Members of the cluster.", members)?;
+    out.gauge("kv_peers_linked", "Other members with a link.", linked)?;
+    out.gauge("kv_peers_alive", "Other members that are not suspected.", alive)?;
+    out.gauge("kv_requests_open", "Client requests in progress.", node.requests_open)?;
+    out.gauge("kv_outputs_held", "Outputs waiting for a sync.", node.outputs_held)
+}
+
+fn server(server: &ServerStatus, out: &mut Families<'_>) -> fmt::Result {
+    out.counter("kv_links", "Connections that became links.", server.links_opened)?;
+    let help = "Links without a connection, because nothing is being sent on them.";
+    out.gauge("kv_links_dormant", help, server.links_dormant)?;
+    let help = "Connections closed because the peer violated the protocol.";
+    out.counter("kv_nonsense", help, server.protocol_errors)?;
+    let help = "Connection attempts that reached no node.";
+    out.counter("kv_dials_failed", help, server.dials_failed)?;
+    let usage = &server.connections;
+    let help = "Requests refused because of the limits on connections or bodies.";
+    out.counter("kv_requests_refused", help, usage.refused)?;
+    out.gauge("kv_connections_open", "Incoming connections.", usage.open)?;
+    out.gauge("kv_connections_busy", "Incoming connections with a request or a link.", usage.busy)?;
+    out.gauge("kv_body_bytes", "Bytes of request and response bodies in memory.", usage.body_bytes)
+}
+
+fn repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {
+    let help = "Writes waiting for owners that missed them.";
+    out.gauge("kv_repair_missed_writes", help, repairs.missed_writes)?;
+    let help = "Keys stored here for other owners.";
+    out.gauge("kv_repair_unowned_keys", help, repairs.unowned_keys)?;
+    let help = "Keys here with fewer reachable copies than owners.";
+    out.gauge("kv_repair_under_replicated_keys", help, repairs.under_replicated_keys)?;
+    let help = "Deleted keys that still have a tombstone.";
+    out.gauge("kv_repair_tombstones", help, repairs.tombstones)?;
+    let help = "Copies of partitions on other owners that differ from those here.";
+    out.gauge("kv_repair_differences", help, repairs.differences)?;
+    let seconds = repairs.oldest_difference_ms.unwrap_or(0) as f64 / 1_000.0;
+    let help = "Age of the oldest of these differences; 0 if there is none.";
+    out.gauge("kv_repair_oldest_difference_seconds", help, seconds)?;
+    let help = "Bytes sent and received for hinted handoff and anti-entropy.";
+    out.counter("kv_repair_traffic_bytes", help, repairs.traffic_bytes)
+}
+
+fn groups(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
+    let mut gauges = |name, help, value: fn(&GroupStatus) -> u64| {
+        out.gauges(name, help, "group", groups.iter().map(|group| (group.id, value(group))))
+    };
+    gauges("kv_raft_term", "Current term of the group.", |group| group.term)?;
+    let help = "1 while this node leads the group.";
+    gauges("kv_raft_leading", help, |group| (group.role == RaftRole::Leader).into())?;
+    let help = "1 while this node knows the leader of the group.";
+    gauges("kv_raft_leader_known", help, |group| group.leader.is_some().into())?;
+    gauges("kv_raft_commit_index", "Index of the last committed entry.", |group| group.commit)?;
+    let help = "Index of the last entry that this node has applied.";
+    gauges("kv_raft_applied_index", help, |group| group.applied)?;
+    let help = "Committed entries that this node has not applied yet.";
+    gauges("kv_raft_apply_lag", help, |group| group.lag)?;
+    gauges("kv_raft_voters", "Voters of the group.", |group| group.voters.len() as u64)?;
+    gauges("kv_raft_log_entries", "Entries in the Raft log.", |group| {
+        group.last.saturating_add(1).saturating_sub(group.first)
+    })
+}
+
+fn storage_sizes(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
+    let help = "Versions of keys, including removals and replaced versions.";
+    out.gauge("kv_storage_versions", help, store.entries)?;
+    out.gauge("kv_storage_bytes", "Bytes of the keys and values of all versions.", store.bytes)?;
+    out.gauge("kv_storage_memtable_bytes", "Bytes in the active memtable.", store.memtable.bytes)?;
+    let help = "Memtables waiting to be written to tables.";
+    out.gauge("kv_storage_memtables_waiting", help, store.memtable.waiting)?;
+    out.gauge("kv_storage_log_segments", "Segments of the log.", store.segments.len())?;
+    out.gauge("kv_storage_log_bytes", "Bytes in the log.", store.log_bytes)?;
+    let help = "Bytes of the log waiting for a sync.";
+    out.gauge("kv_storage_unsynced_bytes", help, store.unsynced_bytes)?;
+    let help = "Bytes of filters and indexes in memory.";
+    out.gauge("kv_storage_index_bytes", help, store.index_bytes)?;
+    out.gauge("kv_storage_cache_bytes", "Bytes in the block cache.", store.cache.bytes)?;
+    let help = "1 while writes are refused because the disk is full.";
+    out.gauge("kv_storage_full", help, u64::from(store.full))?;
+    let help = "Key ranges that may have lost a change.";
+    out.gauge("kv_storage_suspects", help, store.suspects.len())?;
+    let tables = store.levels.iter().map(|level| level.tables.len() as u64);
+    out.gauges("kv_storage_tables", "Tables by level.", "level", tables.enumerate())?;
+    let bytes = store.levels.iter().map(|level| level.bytes);
+    out.gauges("kv_storage_table_bytes", "Bytes of tables by level.", "level", bytes.enumerate())
+}
+
+fn storage_work(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
+    let StorageStatus { filter, cache, written, .. } = store;
+    out.gauge("kv_storage_jobs", "Jobs in progress.", store.jobs)?;
+    out.gauge("kv_storage_snapshots", "Open snapshots.", store.snapshots)?;
+    let help = "Table lookups by result: avoided by the filter, false positive, or version found.";
+    let lookups = [
+        ("spared", filter.spared),
+        ("false_positive", filter.false_positives),
+        ("found", filter.found),
+    ];
+    out.counters("kv_storage_filter_lookups", help, "result", lookups)?;
+    let help = "Block lookups in the cache by result.";
+    let lookups = [("hit", cache.hits), ("miss", cache.misses)];
+    out.counters("kv_storage_cache_lookups", help, "result", lookups)?;
+    let help = "Bytes in batches, and bytes written to the log and to tables.";
+    let bytes = [
+        ("batches", written.user_bytes),
+        ("log", written.log_bytes),
+        ("tables", written.table_bytes),
+    ];
+    out.counters("kv_storage_written_bytes", help, "to", bytes)?;
+    let or_nan = |factor: Option<Quotient>| factor.map_or(f64::NAN, f64::from);
+    let help = "Bytes written to disk per byte in batches.";
+    out.gauge("kv_storage_write_amplification", help, or_nan(store.write_amplification))?;
+    let help = "Bytes of all tables per byte of the deepest level.";
+    out.gauge("kv_storage_space_amplification", help, or_nan(store.space_amplification))
+}
+
+/// Encodes one metric family per call: a single sample, or one for each value of a label.
+struct Families<'a>(DescriptorEncoder<'a>);
+
+impl Families<'_> {
+    fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue) -> fmt::Result {
+        self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
+    }
+
+    fn counter(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
+        let sample = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
+        ConstCounter::new(count).encode(sample)
+    }
+
+    fn gauges(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        samples: impl IntoIterator<Item = (impl EncodeLabelValue, u64)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (which, value) in samples {
+            family.encode_family(&[(label, which)])?.encode_gauge(&value)?;
+        }
+        Ok(())
+    }
+
+    fn counters(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        samples: impl IntoIterator<Item = (impl EncodeLabelValue, u64)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for (which, count) in samples {
+            ConstCounter::new(count).encode(family.encode_family(&[(label, which)])?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,95 @@
+//! The members of a cluster, and which of them a node can reach.
+
+use kv_core::model::ring::layout::Layout;
+use kv_core::node::NodeView;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The members of a cluster, as one node sees them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct MemberList {
+    /// All members, in the order of their ids. Empty until the node has joined a cluster.
+    pub(crate) members: Vec<MemberStatus>,
+    /// A description of the moves and removals in progress, if there are any.
+    pub(crate) moving: Option<String>,
+    /// Why some replicas share a zone, if they do.
+    pub(crate) warning: Option<String>,
+}
+
+/// One member, as the node that answers sees it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct MemberStatus {
+    /// The name of the member, which is unique in the cluster.
+    pub(crate) name: String,
+    /// The hash of that name, in hexadecimal.
+    pub(crate) id: String,
+    /// Where other nodes reach it, as `HOST:PORT`.
+    pub(crate) address: String,
+    /// Its share of the partitions is proportional to this number.
+    pub(crate) weight: u8,
+    /// Its zone; empty if it has none.
+    pub(crate) zone: String,
+    /// The id of its data folder, in hexadecimal.
+    pub(crate) incarnation: String,
+    /// The epoch in which it was admitted.
+    pub(crate) since_epoch: u64,
+    /// Whether it is the node that answers.
+    pub(crate) this_node: bool,
+    /// Whether the link to it is up.
+    pub(crate) linked: bool,
+    /// False while it is suspected to be down.
+    pub(crate) alive: bool,
+    /// Milliseconds since its heartbeat last increased, if it ever did and is another node.
+    pub(crate) silent_ms: Option<u64>,
+    /// Whether it is being removed.
+    pub(crate) leaving: bool,
+    /// What depends on it, given the members that can be reached now.
+    pub(crate) sole_holder_of: DataAtRisk,
+}
+
+/// What a cluster would lose with one member.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct DataAtRisk {
+    /// The number of partitions that would have no reachable copy.
+    pub(crate) partitions: u64,
+    /// The number of `strong` shards without a majority, plus `causal` shards without a reachable copy.
+    pub(crate) shards: u64,
+}
+
+impl MemberList {
+    /// The members that a node knows.
+    pub(crate) fn of(view: &NodeView) -> Self {
+        let Some(layout) = &view.layout else { return Self::default() };
+        let reachable = view.peers.iter().filter(|peer| peer.linked && peer.alive);
+        let reachable = reachable.map(|peer| peer.node).chain([view.node]).collect();
+        let members = layout.members.iter().map(|(node, member)| {
+            let peer = view.peers.iter().find(|peer| peer.node == *node);
+            let this_node = *node == view.node;
+            let (partitions, shards) = layout.lost_without(*node, &reachable);
+            MemberStatus {
+                name: member.name.clone(),
+                id: node.to_string(),
+                address: member.address.clone(),
+                weight: member.placement.weight,
+                zone: member.placement.zone.clone(),
+                incarnation: member.incarnation.to_string(),
+                since_epoch: member.since.0,
+                this_node,
+                linked: this_node || peer.is_some_and(|peer| peer.linked),
+                alive: this_node || peer.is_some_and(|peer| peer.alive),
+                silent_ms: peer.and_then(|peer| peer.silent).map(|silent| silent.as_millis()),
+                leaving: member.leaving,
+                sole_holder_of: DataAtRisk { partitions, shards },
+            }
+        });
+        let warning = zone_warning(layout).map(str::to_owned);
+        Self { members: members.collect(), moving: layout.progress(), warning }
+    }
+}
+
+/// A warning if some replicas of a key are in the same zone.
+pub(crate) fn zone_warning(layout: &Layout) -> Option<&'static str> {
+    layout.ring.lacks_zones(layout.replicas).then_some(
+        "there are fewer zones than replicas, so some zones store several replicas of the same keys; add a member in another zone",
+    )
+}
