@@ -7,3 +7,8 @@ mod gossip;
 mod protocol;
 mod raft;
 mod storage;
+
+/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+fn test_or_soak<T>(small: T, full: T) -> T {
+    if std::env::var_os("KV_SOAK").is_some() { full } else { small }
+}

@@ -1,17 +1,13 @@
 //! Tests the interface for JavaScript in a browser: plain objects go in, plain objects and frames come out,
 //! and refusals are errors with a message.
 
-#![cfg(target_arch = "wasm32")]
-
 use kv_wasm::Sim;
 use kv_wasm::config::{Clients, Network, RunConfig, SettingValue};
 use kv_wasm::frame;
 use kv_wasm::search::{Attack, Search};
 use tsify::{Ts, Tsify};
 use wasm_bindgen::JsValue;
-use wasm_bindgen_test::{wasm_bindgen_test, wasm_bindgen_test_configure};
-
-wasm_bindgen_test_configure!(run_in_browser);
+use wasm_bindgen_test::wasm_bindgen_test;
 
 fn config(seed: &str) -> Ts<RunConfig> {
     RunConfig {

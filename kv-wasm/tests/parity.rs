@@ -3,22 +3,20 @@
 //!
 //! The test of the same name in the `tests` crate writes the expected hashes, and explains them.
 
-#![cfg(target_arch = "wasm32")]
-
 #[path = "../../tests/tests/parity/storage.rs"]
 mod storage;
 
 use kv_sim::nemesis;
-use wasm_bindgen_test::{wasm_bindgen_test, wasm_bindgen_test_configure};
-
-wasm_bindgen_test_configure!(run_in_browser);
+use wasm_bindgen_test::wasm_bindgen_test;
 
 const RECORD: &str = include_str!("../../tests/parity.txt");
+/// How many of the recorded runs are compared. `cargo xtask soak` compares all.
+const RUNS: usize = if option_env!("KV_SOAK").is_some() { 200 } else { 40 };
 
 #[wasm_bindgen_test]
 fn runs_have_the_recorded_hashes() {
     let mut compared = 0;
-    for line in RECORD.lines().filter(|line| !line.starts_with("storage")) {
+    for line in RECORD.lines().filter(|line| !line.starts_with("storage")).take(RUNS) {
         let seed = line.split(' ').next().and_then(|seed| seed.parse().ok());
         let seed: u64 = seed.expect("each line begins with a seed");
         let world = nemesis::run(seed, nemesis::ROUNDS).expect("the nemesis chooses a valid run");
@@ -26,7 +24,7 @@ fn runs_have_the_recorded_hashes() {
         assert_eq!(reached, line, "the run takes a different course on this platform");
         compared += 1;
     }
-    assert_eq!(compared, 200, "some runs are not recorded");
+    assert_eq!(compared, RUNS, "some runs are not recorded");
 }
 
 #[wasm_bindgen_test]

@@ -1,5 +1,5 @@
 /** Accessibility: keyboard control, both themes, small screens, reduced motion, and the findings of axe. */
-import { expect, seriousFindings, set, test } from './playground.js';
+import { expect, seriousFindings, set, test, variants } from './playground.js';
 
 test('a node can be crashed and restarted by keyboard', async ({ playground }) => {
   const { keyboard } = playground.page;
@@ -92,11 +92,11 @@ test('Escape closes menus and panels, and a click outside closes the menu', asyn
   await expect(verdict).toBeHidden();
 });
 
-for (const [width, height] of [
+for (const [width, height] of variants([
   [1100, 760],
   [1024, 768],
   [768, 1024],
-]) {
+])) {
   test(`settings can be changed at ${width} by ${height} pixels`, async ({ playground }) => {
     const { page } = playground;
     await page.setViewportSize({ width, height });
@@ -109,11 +109,11 @@ for (const [width, height] of [
   });
 }
 
-for (const [width, height] of [
+for (const [width, height] of variants([
   [1280, 820],
   [1024, 768],
   [390, 844],
-]) {
+])) {
   test.describe(`on a screen of ${width} pixels`, () => {
     test.use({ viewport: { width, height } });
 
@@ -162,7 +162,7 @@ test('a link can be cut by keyboard', async ({ playground }) => {
   await expect(playground.link('n1', 'n3')).toHaveAttribute('data-cut', 'none');
 });
 
-for (const colorScheme of ['light', 'dark']) {
+for (const colorScheme of variants(['light', 'dark'])) {
   test.describe(`${colorScheme} theme`, () => {
     test.use({ colorScheme });
 
@@ -184,7 +184,7 @@ for (const colorScheme of ['light', 'dark']) {
   });
 }
 
-for (const width of [360, 390, 768, 1440]) {
+for (const width of variants([360, 390, 768, 1440])) {
   test(`the page fits on a screen of ${width} pixels`, async ({ playground }) => {
     await playground.page.setViewportSize({ width, height: 780 });
     await expect(playground.node('n1')).toBeVisible();

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { deflateSync } from 'node:zlib';
-import { test as base, expect, seriousFindings } from './playground.js';
+import { test as base, expect, seriousFindings, variants } from './playground.js';
 
 const FOLDER = new URL('../../web/lessons/', import.meta.url);
 const EXAMPLE = /```text\n([^`]*)/.exec(readFileSync(new URL('../../docs/lessons.md', import.meta.url), 'utf8'))[1];
@@ -32,7 +32,7 @@ async function finish(page) {
   await reaches(page, 'done');
 }
 
-for (const file of readdirSync(FOLDER)) {
+for (const file of variants(readdirSync(FOLDER), 6)) {
   const name = file.replace(/^\d+-|\.txt$/g, '');
   const steps = readFileSync(new URL(file, FOLDER), 'utf8')
     .split(/^take .*/m)
@@ -240,10 +240,10 @@ test('a clicker drives the projected form', async ({ page, open }) => {
   await expect(page.locator('.black')).toBeVisible();
 });
 
-for (const [colorScheme, width] of [
+for (const [colorScheme, width] of variants([
   ['light', 1440],
   ['dark', 390],
-]) {
+])) {
   test(`axe finds nothing serious in ${colorScheme} lessons, ${width} pixels wide`, async ({ page, open }) => {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 844 });

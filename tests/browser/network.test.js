@@ -2,7 +2,7 @@
  * Partitions of the network, and the latency and loss of single links. Each change is logged, is part of the share
  * link, and can be made by keyboard.
  */
-import { expect, seriousFindings, set, test } from './playground.js';
+import { expect, seriousFindings, set, test, variants } from './playground.js';
 
 const settings = (playground) => playground.panel('Settings');
 const picker = (playground) => playground.page.getByRole('group', { name: 'Partition the network' });
@@ -146,7 +146,7 @@ test('a copy of a run with stragglers shows their settings', async ({ playground
   await expect(copy.page.getByLabel('Straggler delay, exact')).toHaveValue('50');
 });
 
-for (const width of [360, 390, 768]) {
+for (const width of variants([360, 390, 768])) {
   test.describe(`by touch on a screen of ${width} pixels`, () => {
     test.use({ viewport: { width, height: 844 }, hasTouch: true, isMobile: true });
 

@@ -10,6 +10,14 @@ import { servePage } from './browser.js';
 
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
+/**
+ * The variants of a test, such as sizes and themes. `cargo xtask soak` runs all, and `cargo xtask test` only the first
+ * and then every `stride`th.
+ */
+export function variants(all, stride = Infinity) {
+  return process.env.KV_SOAK ? all : all.filter((_, index) => index % stride === 0);
+}
+
 /** The serious and critical findings of axe for the current state of the page. */
 export async function seriousFindings(page) {
   await page.evaluate(axe);

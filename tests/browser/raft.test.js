@@ -1,5 +1,5 @@
 /** The metadata group: the leader is killed, another node takes over, and the panels and the timeline show it. */
-import { expect, seriousFindings, test } from './playground.js';
+import { expect, seriousFindings, test, variants } from './playground.js';
 
 const KILL = { name: 'Kill the leader' };
 
@@ -104,7 +104,7 @@ test('the inspector shows the role of a node, and the event log can replace the 
   await expect(playground.panel('Raft')).toBeHidden();
 });
 
-for (const width of [360, 390]) {
+for (const width of variants([360, 390])) {
   test.describe(`on a phone of ${width} pixels`, () => {
     test.use({ viewport: { width, height: 844 }, hasTouch: true, isMobile: true });
 
@@ -122,7 +122,7 @@ for (const width of [360, 390]) {
   });
 }
 
-for (const colorScheme of ['light', 'dark']) {
+for (const colorScheme of variants(['dark', 'light'])) {
   test.describe(`the Raft panel in the ${colorScheme} theme`, () => {
     test.use({ colorScheme, contextOptions: { reducedMotion: 'reduce' } });
 

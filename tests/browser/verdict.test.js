@@ -1,6 +1,6 @@
 /** The verdicts on the page, and the search for a run that breaks a guarantee. */
 import { readFile } from 'node:fs/promises';
-import { expect, seriousFindings, set, startSmallRun, test, weakenQuorums } from './playground.js';
+import { expect, seriousFindings, set, startSmallRun, test, weakenQuorums, variants } from './playground.js';
 
 const chip = (playground, property) => playground.page.locator(`.chip[data-property="${property}"]`);
 const fullVerdict = (playground) => playground.page.getByRole('group', { name: 'Verdict in full' });
@@ -98,13 +98,13 @@ test('the strong keyspace is checked only if clients use it', async ({ playgroun
   await expect(page.getByRole('checkbox', { name: 'Acts like a single copy' })).not.toBeChecked();
 });
 
-for (const [width, height] of [
+for (const [width, height] of variants([
   [1920, 44],
   [1440, 80],
   [1280, 80],
   [1024, 80],
   [390, 130],
-]) {
+])) {
   test(`four verdicts fit on a screen of ${width} pixels`, async ({ playground }) => {
     const { page } = playground;
     await set(playground, 'Strong requests', 100);

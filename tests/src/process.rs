@@ -282,18 +282,15 @@ impl NodeProcess {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// The process's resident memory in bytes, and its number of open files and sockets.
+    /// The process's resident memory in bytes.
     ///
     /// # Panics
     ///
     /// If the node is not running.
-    pub fn resources(&self) -> (u64, usize) {
-        let id = self.child.as_ref().expect("the node is running").id();
-        let status = fs::read_to_string(format!("/proc/{id}/status")).expect("the node is running");
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kib = resident.and_then(|text| text.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-        let files = fs::read_dir(format!("/proc/{id}/fd")).expect("the node is running").count();
-        (kib.expect("the system reports the memory of a process") << 10, files)
+    pub fn memory(&self) -> u64 {
+        let ps = Command::new("ps").args(["-o", "rss=", "-p", &self.id().to_string()]).output();
+        let kib = String::from_utf8_lossy(&ps.expect("ps runs").stdout).trim().parse::<u64>();
+        kib.expect("the node is running") << 10
     }
 
     /// The last lines of the node's log.

@@ -15,7 +15,6 @@ use kv_core::model::ring::Placement;
 use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, eventually};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tungstenite::Message as Frame;
 
 fn put(node: &NodeProcess, key: &str) {
@@ -309,14 +308,18 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn ten_thousand_connections_do_not_stop_a_node() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
     const COUNT: usize = 10_000;
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let cluster = Cluster::start_separately(1);
     let node = &cluster.nodes[0];
     put(node, "before");
-    let (bytes, files) = node.resources();
+    let open_files = || fs::read_dir(format!("/proc/{}/fd", node.id())).unwrap().count();
+    let (bytes, files) = (node.memory(), open_files());
 
     let mut open: Vec<TcpStream> =
         (0..COUNT).map(|_| TcpStream::connect(&node.address).unwrap()).collect();
@@ -325,13 +328,13 @@ fn ten_thousand_connections_do_not_stop_a_node() {
         connection.write_all(b"GET /health HTTP/1.1\r\nHost: localhos").unwrap();
     }
     // The connection of the last request above may have been closed, so allow for one less.
-    eventually("all connections are accepted", || match node.resources().1 + 1 {
+    eventually("all connections are accepted", || match open_files() + 1 {
         now if files + COUNT <= now => Ok(()),
         now => Err(format!("{now} files")),
     });
     put(node, "meanwhile");
     serves(node, "before");
-    let grown = node.resources().0.saturating_sub(bytes);
+    let grown = node.memory().saturating_sub(bytes);
     assert!(grown < 300 << 20, "the memory has grown by {grown} bytes");
 
     let last = open.last_mut().unwrap();
@@ -340,7 +343,7 @@ fn ten_thousand_connections_do_not_stop_a_node() {
     last.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     drop(open);
-    eventually("all connections are closed", || match node.resources().1 {
+    eventually("all connections are closed", || match open_files() {
         now if now < files + 100 => Ok(()),
         now => Err(format!("{now} files")),
     });

@@ -1,5 +1,6 @@
 //! The `causal` keyspace on real nodes: the causal API through curl, the native API, and the container scripts.
 
+#[cfg(target_os = "linux")]
 mod containers;
 mod keys;
 mod shards;

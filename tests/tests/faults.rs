@@ -70,7 +70,7 @@ fn links_can_be_cut_without_namespaces() {
 
 /// Lets a cluster suffer every kind of fault, and checks it. Returns a summary.
 fn run(seed: u64) -> String {
-    note(&format!("seed {seed}; to repeat it: SEED={seed} cargo test -p kv-tests --test faults"));
+    note(&format!("seed {seed}; to repeat it: SEED={seed} cargo xtask test nodes faults::"));
     let begin = Instant::now();
     let mut attack = Attack::begin(seed);
     let nodes = attack.cluster.nodes.len();

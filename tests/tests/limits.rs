@@ -6,9 +6,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use kv_tests::cluster::Cluster;
-use kv_tests::connection::{Connection, Sent};
 use kv_tests::process::{NodeProcess, eventually};
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use tempfile::TempDir;
 
 const MIB: usize = 1 << 20;
@@ -60,7 +58,11 @@ fn metric(node: &NodeProcess, name: &str) -> usize {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn without_free_file_descriptors_writes_are_refused() {
+    use kv_tests::connection::{Connection, Sent};
+    use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+
     let (_folder, mut node) = node(&[]);
     // Connect before the limit is lowered, because the node cannot accept connections afterwards.
     let mut client = Connection::new(&node.address);
@@ -128,8 +130,8 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
 fn the_memory_for_bodies_is_limited() {
     let (_folder, node) = node(&[("KV_BODY_MEMORY", "96")]);
     node.put("/v1/eventual/keys/large", &vec![b'x'; LARGE]).is(200).unwrap();
-    let (before, _) = node.resources();
-    let growth_mib = || node.resources().0.saturating_sub(before) >> 20;
+    let before = node.memory();
+    let growth_mib = || node.memory().saturating_sub(before) >> 20;
 
     let upload = |number| unfinished(&node, &format!("k{number}"), LARGE);
     let mut uploads: Vec<TcpStream> = (0..40).map(upload).collect();

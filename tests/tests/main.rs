@@ -12,6 +12,7 @@ mod containers;
 mod disks;
 mod dkv;
 mod eventual;
+#[cfg(target_os = "linux")]
 mod faults;
 mod founding;
 mod headers;
@@ -31,3 +32,8 @@ mod storage_tools;
 mod store_crashes;
 mod strong;
 mod torture;
+
+/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+fn test_or_soak<T>(small: T, full: T) -> T {
+    if std::env::var_os("KV_SOAK").is_some() { full } else { small }
+}

@@ -14,13 +14,16 @@ use std::{env, fs};
 
 use kv_sim::nemesis;
 
+use crate::test_or_soak;
+
 /// The number of simulated runs.
 const SEEDS: u64 = 200;
 
 #[test]
 fn native_runs_have_the_recorded_hashes() {
+    let is_update = env::var_os("UPDATE").is_some();
     let mut lines = String::new();
-    for seed in 0..SEEDS {
+    for seed in 0..if is_update { SEEDS } else { test_or_soak(40, SEEDS) } {
         let world = nemesis::run(seed, nemesis::ROUNDS).expect("the nemesis creates a valid run");
         writeln!(lines, "{seed} {:016x} {}", world.hash(), world.steps())
             .expect("a string can be written to");
@@ -29,14 +32,14 @@ fn native_runs_have_the_recorded_hashes() {
         writeln!(lines, "{}", storage::line(seed)).expect("a string can be written to");
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("parity.txt");
-    if env::var_os("UPDATE").is_some() {
+    if is_update {
         fs::write(&path, &lines).expect("the record can be written");
     }
     let record = fs::read_to_string(&path).expect("the record can be read");
-    for (expected, reached) in record.lines().zip(lines.lines()) {
-        assert_eq!(
-            reached, expected,
-            "the result has changed; if this is intended, run the test with UPDATE=1"
+    for reached in lines.lines() {
+        assert!(
+            record.lines().any(|line| line == reached),
+            "`{reached}` is not the recorded result; if this is intended, run the test with UPDATE=1"
         );
     }
     assert_eq!(record.lines().count() as u64, SEEDS + storage::SEEDS);

@@ -223,7 +223,7 @@ fn a_hundred_thousand_keys_fit_into_one_request() {
     let read = values(&send("POST", "/fetch", keys.iter().map(|key| string(key)).collect()));
     assert_eq!(read.len(), 100_000);
     assert!(read.iter().all(|(key, value)| value == key));
-    let (memory, _) = proxy.resources();
+    let memory = proxy.memory();
     assert!(memory < 256 << 20, "the proxy uses {} MiB", memory >> 20);
 }
 

@@ -239,6 +239,7 @@ fn tls_works_and_a_new_certificate_is_loaded() {
 
 /// Simulates two machines with network namespaces: this one is 10.77.0.1, and `other` runs a command on
 /// 10.77.0.2.
+#[cfg(target_os = "linux")]
 const TWO_MACHINES: &str = r#"
 PATH=$PATH:/usr/sbin:/sbin
 ip link set lo up
@@ -260,6 +261,7 @@ echo "there: $(other "$KV" status --addr 10.77.0.1:7101 2>&1 | head -1)"
 "#;
 
 /// Starts a node on the first machine, and requests its status from both. Returns the output.
+#[cfg(target_os = "linux")]
 fn from_two_machines(start: &[&str], variables: &[(&str, &str)]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let is_root = fs::metadata("/proc/self").map(|it| std::os::unix::fs::MetadataExt::uid(&it));
@@ -279,6 +281,7 @@ fn from_two_machines(start: &[&str], variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn other_machines_are_served_only_if_this_was_configured() {
     let everywhere = ["--listen", "0.0.0.0:7101"];
     let refused = "there: kv: without TLS, this node serves only programs on its own machine";

@@ -1,13 +1,11 @@
 //! Tests the commands `kv sim` and `kv replay`.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 
 use kv_core::model::time::Mono;
 use kv_sim::{Action, ClientOperation, Run, SimConfig, World, nemesis, share_link};
-use kv_tests::process::{command, eventually};
-use rustix::process::{Pid, Signal, kill_process};
+use kv_tests::process::command;
 
 /// Runs `kv` and returns its exit code, standard output and standard error.
 fn run_kv(arguments: &[&str]) -> (i32, String, String) {
@@ -168,7 +166,13 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn an_interrupted_search_still_writes_its_report() {
+    use std::process::Stdio;
+
+    use kv_tests::process::eventually;
+    use rustix::process::{Pid, Signal, kill_process};
+
     let folder = tempfile::tempdir().unwrap();
     let report = folder.path().join("report.md");
     let mut command = command(&["sim", "--seeds", "1..10000000", "--report"]);
@@ -195,6 +199,7 @@ fn an_interrupted_search_still_writes_its_report() {
 
 /// Exit code 1 is reserved for violations.
 #[test]
+#[cfg(target_os = "linux")]
 fn an_output_error_is_not_reported_as_a_violation() {
     let text = share_link::encode(&a_run());
     let cases: [&[&str]; 3] = [
@@ -203,7 +208,7 @@ fn an_output_error_is_not_reported_as_a_violation() {
         &["replay", &text],
     ];
     for arguments in cases {
-        let full = File::options().write(true).open("/dev/full").unwrap();
+        let full = fs::File::options().write(true).open("/dev/full").unwrap();
         let output = command(arguments).stdout(full).output().unwrap();
         let message = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{arguments:?}: {message}");

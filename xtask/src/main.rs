@@ -10,13 +10,14 @@
 )]
 
 mod bench;
-mod ci;
+mod lint;
 mod no_std;
 mod page;
 mod play;
 mod setup;
 mod shell;
 mod sim;
+mod soak;
 mod test;
 mod tidy;
 mod torture;
@@ -44,10 +45,12 @@ enum Command {
         #[arg(default_value = "site")]
         folder: PathBuf,
     },
-    /// Run every test: native, no_std, WebAssembly in Chromium, the page's own, and the browser's.
-    Test,
-    /// Run what continuous integration runs: formatting, lints, tidy, docs, then `test`.
-    Ci,
+    /// Run the tests of every area, or of one.
+    Test(test::Options),
+    /// Run the tests with all their seeds, variants and data, and then the fuzzer.
+    Soak(soak::Options),
+    /// Check formatting, tidy, clippy and docs, and that the fuzz targets and cluster benchmarks compile.
+    Lint,
     /// Check the project's own rules for its code.
     Tidy,
     /// Run a benchmark.
@@ -67,11 +70,21 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let outcome = match Args::parse().command {
+    if cfg!(windows) {
+        eprintln!(
+            "kv needs Linux or macOS. On Windows, run `wsl --install`, then clone kv and run this command \
+             inside WSL."
+        );
+        return ExitCode::FAILURE;
+    }
+    let command = Args::parse().command;
+    let is_timed = matches!(command, Command::Test(_) | Command::Soak(_) | Command::Lint);
+    let outcome = match command {
         Command::Play => play::run(),
         Command::Page { folder } => page::export(&folder),
-        Command::Test => test::run(),
-        Command::Ci => ci::run(),
+        Command::Test(options) => test::run(&options),
+        Command::Soak(options) => soak::run(&options),
+        Command::Lint => lint::run(),
         Command::Tidy => tidy::run(),
         Command::Bench { what } => bench::run(what),
         Command::Sim(options) => sim::run(&options),
@@ -79,6 +92,9 @@ fn main() -> ExitCode {
         Command::Setup => setup::run(),
         Command::Python => setup::ensure_python().map(|python| println!("{}", python.display())),
     };
+    if is_timed {
+        shell::print_times();
+    }
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

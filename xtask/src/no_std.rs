@@ -1,4 +1,4 @@
-//! Checks that kv-core and kv-sim need only `core` and `alloc`, in two ways: by building them for a target
+//! Checks that kv-core and kv-sim need only `core` and `alloc`, in two ways: by compiling them for a target
 //! without a standard library, and by comparing their dependencies with a list.
 //!
 //! The build alone would not be enough, because a dependency may use a clock or a random number generator
@@ -31,14 +31,15 @@ const ALLOWED: [&str; 15] = [
     "xxhash-rust",
 ];
 
-/// Builds kv-core and kv-sim without a standard library, and compares their dependencies with the list.
+/// Compiles kv-core and kv-sim without a standard library, and compares their dependencies with the list.
 pub(crate) fn check(wasm: &Wasm) -> Result<()> {
     shell::step("check no_std", "kv-core and kv-sim may use only core and alloc", || {
         let mut tree = workspace::cargo();
         tree.args(["tree", "--package", "kv-sim", "--edges", "normal,no-proc-macro"]);
         compare(&shell::output(tree.args(["--prefix", "none", "--format", "{p}"]))?)?;
         let mut cargo = wasm.command("cargo")?;
-        shell::run(cargo.args(["build", "--package", "kv-sim", "--target", "wasm32v1-none"]))
+        cargo.args(["check", "--package", "kv-sim", "--target", "wasm32v1-none"]);
+        shell::run(&mut shell::in_background(&cargo))
     })
 }
 

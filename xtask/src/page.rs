@@ -20,11 +20,10 @@ pub(crate) enum Profile {
     Release,
 }
 
-/// Builds the WASM package into `kv-wasm/pkg`, with wasm-pack if it is installed.
+/// Builds the WASM package into `kv-wasm/pkg`.
 pub(crate) fn package(wasm: &Wasm) -> Result<()> {
-    let build = if wasm.has_wasm_pack()? { package_with_wasm_pack } else { package_directly };
     shell::step("build the WASM package", "the page runs the simulator as WebAssembly", || {
-        build(wasm, &package_folder())
+        package_directly(wasm, &package_folder())
     })
 }
 
@@ -33,16 +32,9 @@ pub(crate) fn package_folder() -> PathBuf {
     workspace::root().join("kv-wasm/pkg")
 }
 
-/// Builds the WASM package with wasm-pack.
-fn package_with_wasm_pack(wasm: &Wasm, folder: &Path) -> Result<()> {
-    let mut command = wasm.command("wasm-pack")?;
-    command.args(["build", "--target", "web", "--mode", "no-install", "--out-dir"]).arg(folder);
-    shell::run(setup::as_in_page(&mut command).arg("kv-wasm"))
-}
-
 /// Takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
 /// same, except for the files that publish it with npm.
-pub(crate) fn package_directly(wasm: &Wasm, folder: &Path) -> Result<()> {
+fn package_directly(wasm: &Wasm, folder: &Path) -> Result<()> {
     let mut cargo = wasm.command("cargo")?;
     cargo.args([
         "build",

@@ -8,7 +8,6 @@
 use std::env;
 use std::io;
 use std::net::TcpListener;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -27,7 +26,8 @@ pub(crate) fn run() -> Result<()> {
     free_port("KV_PLAY_NODES", 7101, NODES)?;
     setup::check_node()?;
     println!("==> build kv in the background: the nodes and the client (about four minutes, once)");
-    let mut kv = Background::start(&mut in_background(&page::build_kv(Profile::Play)))?;
+    let mut kv =
+        Background::start(shell::in_background(&page::build_kv(Profile::Play)).arg("--quiet"))?;
     page::package(&Wasm::ensure()?)?;
     let page = page::page()?;
     let mut preview = None;
@@ -43,7 +43,7 @@ pub(crate) fn run() -> Result<()> {
     drop(preview);
     let kv = page::kv_path(Profile::Play)?;
     println!("==> kv play: three nodes and the page, until Ctrl-C");
-    let error = shell::command(&kv, workspace::root()).args(["play", "--page"]).arg(page).exec();
+    let error = exec(shell::command(&kv, workspace::root()).args(["play", "--page"]).arg(page));
     Err(error).with_context(|| format!("{} cannot be started", kv.display()))
 }
 
@@ -65,11 +65,15 @@ fn free_port(variable: &str, default: u16, count: u16) -> Result<u16> {
     Ok(first)
 }
 
-/// The same Cargo command, but quiet and with a low priority.
-fn in_background(cargo: &Command) -> Command {
-    let mut command = shell::command("nice", workspace::root());
-    command.arg(cargo.get_program()).args(cargo.get_args()).arg("--quiet");
-    command
+/// Replaces this process with a command. Returns only if that fails.
+#[cfg(unix)]
+fn exec(command: &mut Command) -> io::Error {
+    std::os::unix::process::CommandExt::exec(command)
+}
+
+#[cfg(not(unix))]
+fn exec(_: &mut Command) -> io::Error {
+    io::ErrorKind::Unsupported.into()
 }
 
 /// Serves the page with Vite, which ends when its standard input closes, so that it never outlives this process.

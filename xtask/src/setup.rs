@@ -5,9 +5,10 @@
 //! | WASM targets | the page runs the core as WebAssembly | rustup, else built from Debian's sources |
 //! | wasm-opt | makes the WASM package small | npm (`binaryen`) |
 //! | wasm-pack, wasm-bindgen | test the WASM package | crates.io |
+//! | cargo-fuzz | runs the fuzz targets, only for `soak` | crates.io |
 //! | Chromium and its driver | run the tests that need a browser | Debian |
-//! | ip (from iproute2) | lets tests simulate several machines | Debian |
-//! | grpcio for Python | tests the gRPC API with an independent client | PyPI |
+//! | ip, ps | let tests simulate several machines and measure memory | Debian |
+//! | Python packages | test the APIs with independent clients | PyPI |
 //! | libclang, a C++ compiler | build RocksDB, only for the benchmark against it | Debian |
 //!
 //! Built tools are stored in a per-user cache folder under names that include their versions, so other clones
@@ -17,6 +18,7 @@ mod apt;
 mod browser;
 mod cache;
 mod clang;
+#[cfg(target_os = "linux")]
 mod debian_rust;
 mod node;
 mod python;
@@ -32,6 +34,7 @@ pub(crate) use browser::Browser;
 pub(crate) use clang::ensure as ensure_clang;
 pub(crate) use node::{check as check_node, install as install_packages};
 pub(crate) use python::ensure as ensure_python;
+pub(crate) use tools::{ensure_cargo_fuzz, ensure_wasm_pack};
 
 use crate::{shell, workspace};
 
@@ -49,20 +52,6 @@ impl Wasm {
         folders.extend(tools::wasm_pack_folders()?);
         folders.push(tools::wasm_opt()?);
         Ok(Self { folders })
-    }
-
-    /// Like [`Self::ensure`], and also finds or installs wasm-pack, which testing needs.
-    pub(crate) fn ensure_with_wasm_pack() -> Result<Self> {
-        tools::ensure_wasm_pack()?;
-        Self::ensure()
-    }
-
-    /// Whether wasm-pack is installed, with the version of wasm-bindgen that the package needs.
-    pub(crate) fn has_wasm_pack(&self) -> Result<bool> {
-        let version = |program| shell::output(self.command(program)?.arg("--version"));
-        let needed = format!("wasm-bindgen {}", tools::bindgen_version()?);
-        Ok(version("wasm-pack").is_ok()
-            && version("wasm-bindgen").is_ok_and(|found| found == needed))
     }
 
     /// A command in the workspace's root that finds these tools, and builds in the folder for WebAssembly.
@@ -85,23 +74,24 @@ pub(crate) fn as_in_page(command: &mut Command) -> &mut Command {
         .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
 }
 
-/// Finds or installs `ip`, which tests use to create networks of several machines on this one.
-pub(crate) fn ensure_networks() -> Result<()> {
-    let places = ["ip", "/usr/sbin/ip", "/sbin/ip"];
-    if shell::find(&places).is_some() {
+/// Finds or installs `ip` and `ps` on Linux. macOS has `ps`, and no test that needs `ip`.
+pub(crate) fn ensure_system_tools() -> Result<()> {
+    let has_ip = shell::find(&["ip", "/usr/sbin/ip", "/sbin/ip"]).is_some();
+    if !cfg!(target_os = "linux") || has_ip && shell::find(&["ps"]).is_some() {
         return Ok(());
     }
-    let why = "tests simulate several machines with network namespaces";
-    shell::step("install iproute2", why, || apt::install(&["iproute2"]))
+    let why = "tests simulate several machines, and measure the memory of nodes";
+    shell::step("install iproute2 and procps", why, || apt::install(&["iproute2", "procps"]))
 }
 
 /// `cargo xtask setup`: installs everything and prints how to use it by hand.
 pub(crate) fn run() -> Result<()> {
     check_node()?;
-    let wasm = Wasm::ensure_with_wasm_pack()?;
+    ensure_wasm_pack()?;
+    let wasm = Wasm::ensure()?;
     let browser = Browser::ensure()?;
     ensure_python()?;
-    ensure_networks()?;
+    ensure_system_tools()?;
     let folders: Vec<_> = wasm.folders.iter().map(|folder| folder.display().to_string()).collect();
     println!("\nAll tools are installed. To use them directly in this shell:\n");
     println!("    export PATH=\"{}:$PATH\"", folders.join(":"));

@@ -3,31 +3,30 @@
 //!
 //! Commands get no standard input, so none can wait for an answer.
 
+mod steps;
+
+use std::cell::RefCell;
 use std::env;
 use std::ffi::OsStr;
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use wait_timeout::ChildExt;
 
-/// Announces a step with its reason, runs it, and prints how long it took.
-pub(crate) fn step<T>(what: &str, why: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
-    println!("==> {what}: {why}");
-    let start = Instant::now();
-    let done = work().with_context(|| format!("step failed: {what}"))?;
-    println!("    {what}: done in {:.1} s", start.elapsed().as_secs_f64());
-    Ok(done)
+pub(crate) use steps::{print_times, step};
+
+thread_local! {
+    /// The file that gets the output of this thread's commands. Without one, the user sees the output.
+    static LOG: RefCell<Option<File>> = const { RefCell::new(None) };
 }
 
-/// Runs a command to its end. Its output is shown to the user.
+/// Runs a command to its end.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
-    println!("    $ {}", text(command));
-    let status = command
-        .stdin(Stdio::null())
-        .status()
-        .with_context(|| format!("`{}` cannot be started", text(command)))?;
+    let status = start(command)?.wait()?;
     if !status.success() {
         bail!("`{}` ended with {status}", text(command));
     }
@@ -36,11 +35,7 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 
 /// Like [`run`], but kills the command after a time limit.
 pub(crate) fn run_within(limit: Duration, command: &mut Command) -> Result<()> {
-    println!("    $ {}", text(command));
-    let mut child = command
-        .stdin(Stdio::null())
-        .spawn()
-        .with_context(|| format!("`{}` cannot be started", text(command)))?;
+    let mut child = start(command)?;
     let Some(status) = child.wait_timeout(limit)? else {
         child.kill()?;
         child.wait()?;
@@ -65,6 +60,29 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
+/// Sends the output of this thread's commands to a new file, so that it does not mix with that of other threads.
+pub(crate) fn log_to(path: &Path) -> Result<()> {
+    let file = File::create(path).with_context(|| format!("cannot create {}", path.display()))?;
+    LOG.set(Some(file));
+    Ok(())
+}
+
+/// The same command with a low priority: it gets the processor time that others leave.
+pub(crate) fn in_background(command: &Command) -> Command {
+    let mut nice = Command::new("nice");
+    nice.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
+    if let Some(folder) = command.get_current_dir() {
+        nice.current_dir(folder);
+    }
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => nice.env(name, value),
+            None => nice.env_remove(name),
+        };
+    }
+    nice
+}
+
 /// Finds the first of these programs that is on the PATH.
 pub(crate) fn find(names: &[&str]) -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
@@ -87,6 +105,18 @@ pub(crate) fn command(program: impl AsRef<OsStr>, folder: &Path) -> Command {
     let mut command = Command::new(program);
     command.current_dir(folder);
     command
+}
+
+fn start(command: &mut Command) -> Result<Child> {
+    match LOG.with_borrow(|log| log.as_ref().map(File::try_clone)).transpose()? {
+        Some(mut log) => {
+            writeln!(log, "$ {}", text(command))?;
+            command.stdout(log.try_clone()?).stderr(log);
+        }
+        None => println!("    $ {}", text(command)),
+    }
+    let child = command.stdin(Stdio::null()).spawn();
+    child.with_context(|| format!("`{}` cannot be started", text(command)))
 }
 
 fn text(command: &Command) -> String {

@@ -27,7 +27,7 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = workspace::target_folder()?.join("sim");
     fs::create_dir_all(&folder)?;
-    injected_bugs(Some(&folder))?;
+    injected_bugs(&folder)?;
     let bugs = fs::read_to_string(folder.join("injected-bugs.md"))?;
     let raft_bugs = fs::read_to_string(folder.join("injected-raft-bugs.md"))?;
     let kv = page::kv(Profile::Release)?;
@@ -60,35 +60,22 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Injects each known bug and requires that a search finds it. Without a bug, the search must find nothing.
-/// If a folder is given, the results are written there as Markdown.
-pub(crate) fn injected_bugs(report: Option<&Path>) -> Result<()> {
+/// Injects each known bug and requires that a search finds it. Writes the results to a folder, as Markdown.
+fn injected_bugs(folder: &Path) -> Result<()> {
     let why = "they prove that the checkers can find bugs";
     shell::step("search for injected bugs", why, || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--package", "kv-core", "--package", "kv-sim"]);
-        cargo
-            .args(["--features", "kv-core/bugs,kv-sim/bugs"])
-            .args(["--test", "bugs", "--test", "raft_bugs", "--test", "fault_kinds"])
-            .args(["--", "--show-output"])
-            .env("SEEDS", SEEDS_IN_CI);
-        if let Some(folder) = report {
-            cargo.env("KV_REPORT", folder);
-        }
-        shell::run(&mut cargo)
+        cargo.args(["test", "--workspace", "--test", "core", "--test", "sim", "bugs::"]);
+        shell::run(cargo.args(["--", "--show-output"]).env("KV_SOAK", "1").env("KV_REPORT", folder))
     })
 }
-
-/// How many seeds CI tries, within the time limit of the test. Each kind of fault alone gets an eighth of
-/// them.
-const SEEDS_IN_CI: &str = "500";
 
 /// Attacks the replicas of Raft groups, and returns the results as Markdown.
 fn raft(seeds: u64, folder: &Path) -> Result<String> {
     let path = folder.join("raft.md");
     shell::step("attack Raft replicas", "thousands of seeds, on all cores", || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--package", "kv-core", "--test", "raft", "attacks"]);
+        cargo.args(["test", "--workspace", "--test", "core", "raft::attacks::"]);
         shell::run(cargo.env("SEEDS", seeds.to_string()).env("KV_RAFT_REPORT", &path))
     })?;
     Ok(fs::read_to_string(&path)?)

@@ -1,77 +1,127 @@
-//! `cargo xtask test`: runs every test, beginning with the native ones and ending with those in a browser.
+//! `cargo xtask test`: runs the tests of all areas side by side.
+//!
+//! Tests of real nodes and of the page wait most of the time, but must not be kept waiting. Simulations only
+//! compute. So these run in the background, and the processor is always busy. Each area has a log in
+//! `target/test-logs`, which is printed if the area fails.
 
-use std::fs;
+mod artifacts;
+mod native;
+mod web;
+
+use std::panic::resume_unwind;
 use std::path::Path;
-use std::process::Command;
+use std::{fs, thread};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
 
-use crate::page::{self, Profile};
-use crate::setup::{self, Browser, Wasm};
-use crate::{no_std, shell, sim, workspace};
+use crate::{shell, workspace};
+use artifacts::Artifacts;
+pub(crate) use web::playwright;
 
-/// Installs what is missing, then runs all tests. Stops at the first failure.
-pub(crate) fn run() -> Result<()> {
-    setup::check_node()?;
-    let wasm = Wasm::ensure_with_wasm_pack()?;
-    let browser = Browser::ensure()?;
-    let python = setup::ensure_python()?;
-    setup::ensure_networks()?;
-    // One build for both: kv alone needs other features of its dependencies, so all would be compiled twice.
-    shell::step("build kv and the native tests", "tests start kv as real nodes", || {
-        shell::run(workspace::cargo().args(["build", "--workspace", "--bins", "--tests"]))
-    })?;
-    let kv = page::kv_path(Profile::Debug)?;
-    shell::step("run the native tests", "units, simulations, real clusters", || {
-        let mut cargo = workspace::cargo();
-        shell::run(cargo.args(["test", "--workspace"]).env("KV_BIN", &kv).env("KV_PYTHON", &python))
-    })?;
-    sim::injected_bugs(None)?;
-    no_std::check(&wasm)?;
-    page::package(&wasm)?;
-    compare_packages(&wasm)?;
-    in_chromium(&wasm, &browser)?;
-    setup::install_packages("web")?;
-    shell::step("check the page", "its formatting, types and unit tests", || {
-        shell::run(workspace::npm("web").args(["run", "check"]))?;
-        shell::run(workspace::npm("web").arg("test"))
-    })?;
-    let page = page::page()?;
-    shell::step("run the browser tests", "they use the built page as a person would", || {
-        shell::run(playwright(&browser, &kv, &page)?.arg("test"))
-    })
+/// Options of `cargo xtask test`.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Test only this area
+    area: Option<Area>,
+    /// Run only the tests whose names contain this text
+    filter: Option<String>,
 }
 
-/// Checks that the package is the same with and without wasm-pack. [`page::package`] used it, because it is
-/// installed here.
-fn compare_packages(wasm: &Wasm) -> Result<()> {
-    shell::step("build the WASM package without wasm-pack", "it must be the same", || {
-        let (with, without) =
-            (page::package_folder(), workspace::wasm_target_folder()?.join("package"));
-        page::package_directly(wasm, &without)?;
-        for file in fs::read_dir(&without)? {
-            let name = file?.file_name();
-            if fs::read(with.join(&name))? != fs::read(without.join(&name))? {
-                bail!("{} differs from that of wasm-pack; adapt xtask/src/page.rs", name.display());
-            }
+/// A part of the tests that can run by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Area {
+    /// The unit tests and examples of all crates
+    Unit,
+    /// Storage, Raft and the protocols of the core
+    Core,
+    /// Simulated clusters, scripts, checkers, lessons and injected bugs
+    Sim,
+    /// Real nodes, real files and the command line
+    Nodes,
+    /// The core without std, and as WebAssembly in Chromium
+    Wasm,
+    /// The formatting, types and unit tests of the page
+    Page,
+    /// The built page in Chromium
+    Browser,
+}
+
+/// The tests to run.
+pub(crate) struct Selection<'a> {
+    pub(crate) areas: &'a [Area],
+    /// A part of the names of the tests.
+    pub(crate) filter: Option<&'a str>,
+    /// Whether the tests run at their full size: all seeds, variants and data.
+    pub(crate) is_soak: bool,
+}
+
+/// Runs the tests at their small size.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let areas = options.area.as_ref().map_or(Area::value_variants(), std::slice::from_ref);
+    Selection { areas, filter: options.filter.as_deref(), is_soak: false }.run()
+}
+
+impl Selection<'_> {
+    /// Installs what is missing, and runs the tests. A failure in one area does not stop the others.
+    pub(crate) fn run(&self) -> Result<()> {
+        let artifacts = &Artifacts::new(self.areas);
+        if let [area] = self.areas {
+            return self.test(*area, artifacts);
         }
+        let logs = &workspace::target_folder()?.join("test-logs");
+        fs::create_dir_all(logs)?;
+        println!("The areas run side by side. Their output is in {}.", logs.display());
+        let failures: Vec<String> = thread::scope(|scope| {
+            let start = |&area| scope.spawn(move || self.test_with_log(area, artifacts, logs));
+            let threads: Vec<_> = self.areas.iter().map(start).collect();
+            let results = threads.into_iter().map(|thread| thread.join());
+            let errors =
+                results.filter_map(|end| end.unwrap_or_else(|panic| resume_unwind(panic)).err());
+            errors.map(|error| format!("  {error:#}")).collect()
+        });
+        let command = if self.is_soak { "soak" } else { "test" };
+        ensure!(
+            failures.is_empty(),
+            "these areas failed; `cargo xtask {command} AREA` repeats one:\n{}",
+            failures.join("\n")
+        );
         Ok(())
-    })
+    }
+
+    /// Tests an area, and prints the totals from its log, or the whole log if it fails.
+    fn test_with_log(&self, area: Area, artifacts: &Artifacts<'_>, logs: &Path) -> Result<()> {
+        let name = format!("{area:?}").to_lowercase();
+        let path = logs.join(format!("{name}.log"));
+        shell::log_to(&path)?;
+        let result = self.test(area, artifacts);
+        let log = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
+        let shown: Vec<_> =
+            log.lines().filter(|line| result.is_err() || is_notable(line)).collect();
+        println!("--- {name}\n{}", shown.join("\n"));
+        result.map_err(|error| error.context(name))
+    }
+
+    fn test(&self, area: Area, artifacts: &Artifacts<'_>) -> Result<()> {
+        match area {
+            Area::Unit => native::units(self, artifacts),
+            Area::Core => native::core(self, artifacts),
+            Area::Sim => native::simulator(self, artifacts),
+            Area::Nodes => native::nodes(self, artifacts),
+            Area::Wasm => web::wasm(self, artifacts),
+            Area::Page => web::page(self, artifacts),
+            Area::Browser => web::browser(self, artifacts),
+        }
+    }
+
+    /// The environment variable that tells tests to run at their full size, if they should.
+    fn size(&self) -> Option<(&'static str, &'static str)> {
+        self.is_soak.then_some(("KV_SOAK", "1"))
+    }
 }
 
-/// Runs the tests of the WASM package. They also check that simulated runs in the browser equal native ones.
-fn in_chromium(wasm: &Wasm, browser: &Browser) -> Result<()> {
-    shell::step("run the WASM tests", "the core behaves the same in Chromium", || {
-        let mut command = wasm.command("wasm-pack")?;
-        command.args(["test", "--headless", "--chrome", "--chromedriver"]).arg(&browser.driver);
-        shell::run(command.args(["--mode", "no-install", "kv-wasm"]))
-    })
-}
-
-/// An npm command in `tests/browser` that knows where the browser, `kv` and the page are.
-pub(crate) fn playwright(browser: &Browser, kv: &Path, page: &Path) -> Result<Command> {
-    setup::install_packages("tests/browser")?;
-    let mut npm = workspace::npm("tests/browser");
-    npm.env("KV_CHROMIUM", &browser.chromium).env("KV_BIN", kv).env("KV_PAGE", page);
-    Ok(npm)
+/// Whether a line of a log is the total of a test program that has tests, or a test's warning.
+fn is_notable(line: &str) -> bool {
+    let is_total = line.contains(" passed;") || line.contains(" passed (");
+    is_total && !line.contains(" 0 passed") || line.starts_with("WARNING")
 }

@@ -48,7 +48,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         report += &format!("\n## Strong\n\n{}", test("torture", "kills", why, &variables)?);
     }
     if is_tested(Keyspace::Eventual) {
-        setup::ensure_networks()?;
+        setup::ensure_system_tools()?;
         let name = "all_copies_are_repaired_after_every_kind_of_fault";
         let why = "real nodes are killed, paused, emptied, cut off and replaced under load";
         let seed = options.seed.map_or_else(new_seed, Ok)?;
@@ -76,8 +76,8 @@ fn test(file: &str, name: &str, why: &str, variables: &[(&str, u64)]) -> Result<
     let path = workspace::target_folder()?.join(format!("{file}.md"));
     shell::step(&format!("run the test `{file}`"), why, || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--package", "kv-tests", "--test", file]);
-        cargo.args([name, "--", "--exact", "--nocapture"]);
+        cargo.args(["test", "--workspace", "--test", "nodes"]);
+        cargo.args([&format!("{file}::{name}"), "--", "--exact", "--nocapture"]);
         cargo.envs(variables.iter().map(|(name, value)| (name, value.to_string())));
         shell::run(cargo.env("KV_BIN", &kv).env("KV_TORTURE_REPORT", &path))
     })?;

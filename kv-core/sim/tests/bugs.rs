@@ -1,9 +1,8 @@
 //! Injects every known bug, and checks that a search finds it.
 //!
-//! A bug is injected into the whole process, so all of this is a single test. With `BUG=NAME`, it searches
-//! for one bug only.
-
-use crate::script_runner;
+//! `bugs.txt` records the attack and the seed that found each bug. `cargo xtask test` tries these first, and
+//! shrinks the runs of two bugs. `cargo xtask soak` searches from the first seed, and shrinks all runs. An
+//! outdated record only makes the test slower; `UPDATE=1` renews it. `BUG=NAME` selects one bug.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +16,8 @@ use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};
 use kv_sim::{Action, ClientOperation, SimConfig, TimedAction, scenario, share_link};
 
-use script_runner::ScriptRunner;
+use crate::script_runner::ScriptRunner;
+use crate::test_or_soak;
 
 /// Raft bugs that let a message promise too much. The checker of durability finds them in a complete cluster,
 /// too.
@@ -27,12 +27,49 @@ const PROMISED_TOO_EARLY: [Bug; 3] =
 /// The number of seeds within which a bug must be found.
 const SEEDS_MAX: u64 = 300;
 
-/// Finds the first seed whose run has a violation.
-fn search(plan: &Plan, seeds: u64) -> Option<(u64, Report)> {
-    (0..seeds).find_map(|seed| {
-        let report = trial::of_seed(seed, plan).expect("the nemesis chooses valid configurations");
-        report.violation.is_some().then_some((seed, report))
+/// The bugs whose runs even `cargo xtask test` shrinks.
+const SAMPLE: [Bug; 2] = [Bug::QuorumOneTooSmall, Bug::AcknowledgeBeforeSync];
+
+/// Has a line for each bug: its name, a position in [`plans_for`], and a seed.
+const RECORD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bugs.txt");
+
+/// Finds a run with a violation. Returns the position of its plan, its seed and its report.
+fn search(bug: Bug) -> Option<(usize, u64, Report)> {
+    let plans = plans_for(bug);
+    let all = (0..plans.len()).flat_map(|plan| (0..SEEDS_MAX).map(move |seed| (plan, seed)));
+    test_or_soak(recorded(bug), None).into_iter().chain(all).find_map(|(plan, seed)| {
+        let report =
+            trial::of_seed(seed, plans.get(plan)?).expect("the nemesis chooses valid runs");
+        report.violation.is_some().then_some((plan, seed, report))
     })
+}
+
+fn recorded(bug: Bug) -> Option<(usize, u64)> {
+    let record = fs::read_to_string(RECORD).expect("the record can be read");
+    let line = record.lines().find_map(|line| line.strip_prefix(&format!("{bug:?} ")))?;
+    let (plan, seed) = line.split_once(' ')?;
+    Some((plan.parse().ok()?, seed.parse().ok()?))
+}
+
+/// Shrinks a failing run to less than half its size. Returns the last two cells of its row in the report.
+fn shrink(bug: Bug, report: Report) -> String {
+    let before = report.schedule.actions.len() as u64 + report.operations;
+    let mut shrinking = Shrinking::new(report).expect("the run fails");
+    while !shrinking.is_done() && shrinking.trials() < 400 {
+        shrinking.step();
+    }
+    let best = shrinking.best();
+    let after = best.schedule.actions.len() as u64;
+    assert!(best.violation.is_some(), "{bug:?}: the shrunk run does not fail");
+    assert!(after * 2 < before, "{bug:?}: {after} of {before} are left");
+    if best.requirements == Requirements::default() {
+        // A script checks all properties, and sloppy quorums do not have them.
+        check_script(best);
+    }
+    if let Some(folder) = std::env::var_os("KV_LINKS") {
+        save_link(Path::new(&folder), bug, best);
+    }
+    format!("{before} | {after} on {} nodes", best.schedule.config.nodes)
 }
 
 fn trial_of(schedule: &Schedule) -> Report {
@@ -214,7 +251,7 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
 
 #[test]
 fn every_injected_bug_is_found_and_shrunk() {
-    let mut missed = Vec::new();
+    let (mut missed, mut record) = (Vec::new(), String::new());
     let mut rows = String::from(
         "| bug | first seed | broken guarantee | actions and operations | after shrinking |\n\
          | --- | ---: | --- | ---: | ---: |\n",
@@ -241,39 +278,25 @@ fn every_injected_bug_is_found_and_shrunk() {
         }
         check_clock_ahead(bug);
         inject(Some(bug));
-        let found = plans_for(bug).iter().find_map(|plan| search(plan, SEEDS_MAX));
-        let Some((seed, report)) = found else {
+        let Some((plan, seed, report)) = search(bug) else {
             missed.push(bug);
             continue;
         };
-        let before = report.schedule.actions.len() as u64 + report.operations;
+        record += &format!("{bug:?} {plan} {seed}\n");
         let violation = report.violation.clone().expect("the run fails");
         println!("{bug:?}: seed {seed}: {violation}");
-        let mut shrinking = Shrinking::new(report).expect("the run fails");
-        while !shrinking.is_done() && shrinking.trials() < 400 {
-            shrinking.step();
-        }
-        let best = shrinking.best();
-        let after = best.schedule.actions.len() as u64;
-        let smaller = best.violation.as_ref().expect("the shrunk run fails");
-        println!("    {before} actions and operations became {after}: {smaller}");
-        let nodes = best.schedule.config.nodes;
         let guarantee = violation.guarantee;
         if PROMISED_TOO_EARLY.contains(&bug) {
             assert_eq!(guarantee, Guarantee::Durability, "{bug:?}: {violation}");
         }
-        rows +=
-            &format!("| {bug:?} | {seed} | {guarantee} | {before} | {after} on {nodes} nodes |\n");
-        assert!(after * 2 < before, "{bug:?}: {after} of {before} are left");
-        if best.requirements == Requirements::default() {
-            // A script checks all properties, and sloppy quorums do not have them.
-            check_script(best);
-        }
-        if let Some(folder) = std::env::var_os("KV_LINKS") {
-            save_link(Path::new(&folder), bug, best);
+        if test_or_soak(SAMPLE.contains(&bug), true) {
+            rows += &format!("| {bug:?} | {seed} | {guarantee} | {} |\n", shrink(bug, report));
         }
     }
     inject(None);
+    if std::env::var_os("UPDATE").is_some() && chosen.is_none() {
+        fs::write(RECORD, record).expect("the record can be written");
+    }
     if let Some(folder) = std::env::var_os("KV_REPORT") {
         let file = Path::new(&folder).join("injected-bugs.md");
         fs::write(file, rows).expect("the report can be written");

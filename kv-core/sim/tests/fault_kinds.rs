@@ -4,7 +4,6 @@
 //! --shrink` shrinks the run.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
@@ -14,9 +13,11 @@ use kv_sim::fault::{Fault, Faults};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
 
+use crate::test_or_soak;
+
 #[test]
 fn there_is_no_violation_with_all_kinds_of_faults() {
-    let seeds = seeds(200);
+    let seeds = seeds(100);
     let many = seeds.len() >= SEEDS_MIN;
     let counts = check_seeds("any fault", seeds, &Plan::default());
     let missing: Vec<_> = counts.iter().filter(|(_, times)| **times == 0).collect();
@@ -25,7 +26,7 @@ fn there_is_no_violation_with_all_kinds_of_faults() {
 
 #[test]
 fn there_is_no_violation_while_partitions_move() {
-    check_seeds("moving partitions", seeds(100), &Plan { moves: true, ..Plan::default() });
+    check_seeds("moving partitions", seeds(30), &Plan { moves: true, ..Plan::default() });
 }
 
 #[test]
@@ -49,7 +50,7 @@ fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
         requirements: Requirements { properties: Vec::new(), recovers: true },
         ..Plan::default()
     };
-    check_seeds("sloppy quorums", seeds(100), &plan);
+    check_seeds("sloppy quorums", seeds(30), &plan);
 }
 
 /// Some bugs show only if little else goes wrong.
@@ -57,7 +58,7 @@ fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
 fn there_is_no_violation_with_a_single_kind_of_fault() {
     for fault in Fault::ALL {
         let plan = Plan { faults: Faults::from_iter([fault]), ..Plan::default() };
-        check_seeds(fault.name(), seeds(80).into_iter().step_by(8).collect(), &plan);
+        check_seeds(fault.name(), seeds(24).into_iter().step_by(8).collect(), &plan);
     }
 }
 
@@ -78,18 +79,9 @@ fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
 }
 
 /// Checks the run of each seed, and reports all that failed. Returns how often each kind of fault occurred.
-///
-/// After [`TIME_MAX`], the remaining seeds are left out, and the number of finished seeds is printed. The
-/// test fails if there are fewer than [`SEEDS_MIN`].
-#[expect(
-    clippy::disallowed_methods,
-    clippy::print_stdout,
-    reason = "the number of seeds depends on the speed of the machine, and is printed"
-)]
 fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<Kind, u64> {
-    let (began, all) = (Instant::now(), seeds.len());
-    let (mut failed, mut counts, mut finished) = (Vec::new(), BTreeMap::new(), 0);
-    for seed in seeds.into_iter().take_while(|_| began.elapsed() < TIME_MAX) {
+    let (mut failed, mut counts) = (Vec::new(), BTreeMap::new());
+    for seed in seeds {
         let report = trial::of_seed(seed, plan).unwrap();
         assert!(report.run.steps > 100, "seed {seed} did nothing");
         failed.extend(report.violation.map(|violation| format!("seed {seed}: {violation}")));
@@ -97,24 +89,16 @@ fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<Kind, u64> 
         for (kind, times) in report.faults {
             *counts.entry(kind).or_default() += times;
         }
-        finished += 1;
     }
-    println!("{name}: {finished} of {all} seeds in {:.1?}", began.elapsed());
-    assert!(failed.is_empty(), "{}", failed.join("\n"));
-    assert!(
-        finished >= all.min(SEEDS_MIN),
-        "{finished} of {all} seeds in {TIME_MAX:?} are too few"
-    );
+    assert!(failed.is_empty(), "{name}:\n{}", failed.join("\n"));
     counts
 }
 
-/// After this time, no further seed is started. It is ten times what 500 seeds take on two slow cores.
-const TIME_MAX: Duration = Duration::from_secs(900);
-/// The smallest number of seeds for a meaningful result.
+/// With this many seeds, every kind of fault must occur.
 const SEEDS_MIN: usize = 100;
 
-/// The first `count` seeds. The environment variable `SEEDS` sets another number, and `SEED` selects a single
-/// one.
+/// The first `count` seeds, or 500 for `cargo xtask soak`. The environment variable `SEEDS` sets another number,
+/// and `SEED` selects a single one.
 fn seeds(count: u64) -> Vec<u64> {
     let number = |name| {
         let text = std::env::var(name).ok()?;
@@ -122,7 +106,7 @@ fn seeds(count: u64) -> Vec<u64> {
     };
     match number("SEED") {
         Some(seed) => vec![seed],
-        None => (0..number("SEEDS").unwrap_or(count)).collect(),
+        None => (0..number("SEEDS").unwrap_or_else(|| test_or_soak(count, 500))).collect(),
     }
 }
 

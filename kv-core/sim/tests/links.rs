@@ -2,8 +2,7 @@
 //!
 //! `kv sim --save` creates the files in `links/`, usually with `--shrink`. Each begins with comments that
 //! describe the violation and the actions, followed by the share link. If the format of share links changes,
-//! create the files for injected bugs again with `KV_LINKS=tests/links cargo test --features bugs --test
-//! bugs`.
+//! create the files for injected bugs again with `KV_LINKS=tests/links cargo xtask soak sim bugs::`.
 
 use std::fs;
 use std::path::Path;

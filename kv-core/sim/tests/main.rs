@@ -16,3 +16,8 @@ mod scripts;
 mod timeline;
 mod why;
 mod world;
+
+/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+fn test_or_soak<T>(small: T, full: T) -> T {
+    if std::env::var_os("KV_SOAK").is_some() { full } else { small }
+}

@@ -1,6 +1,6 @@
 //! Attacks clusters from many seeds. No invariant may be violated.
 //!
-//! A failure names its seed. To repeat it, run `SEED=… cargo test -p kv-core --test raft attacks` on the same
+//! A failure names its seed. To repeat it, run `SEED=… cargo xtask test core raft::attacks` on the same
 //! commit. If `KV_RAFT_REPORT` is set, the test writes what happened in all attacks to that file.
 
 use std::collections::BTreeMap;

@@ -2,21 +2,31 @@
 //! seeds, and by a scripted scenario that otherwise passes. Other tests show that neither finds anything
 //! without a bug.
 //!
-//! `BUG=…` restricts the test to one bug, and `BUDGET=…` changes the number of seeds. A bug is injected into
-//! the whole process, so this is a single test.
-
-use super::{harness, scripts};
+//! `BUG=…` restricts the test to one bug, and `BUDGET=…` changes the number of seeds.
+//! `cargo xtask test` runs the scripts for every bug, and the attacks for a few; `cargo xtask soak` runs all.
 
 use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 
-use harness::fuzz::{Profile, attack};
 use kv_core::injected_bugs::{Bug, inject};
+
+use super::harness::fuzz::{Profile, attack};
+use super::scripts;
+use crate::test_or_soak;
 
 /// How many seeds may be needed to find a bug.
 const BUDGET: u64 = 300;
+
+/// The bugs that even `cargo xtask test` searches for.
+const SAMPLE: [Bug; 5] = [
+    Bug::VoteUnsynced,
+    Bug::OldTermCommitted,
+    Bug::ReadBeforeFirstCommit,
+    Bug::JointNeverLeft,
+    Bug::DamageCutOff,
+];
 
 /// Bugs that need several events in a row. Each has a profile that makes these events likely, and its own
 /// budget.
@@ -89,6 +99,9 @@ fn injected_bugs_are_found() {
         match failures.first().and_then(|failure| failure.lines().next()) {
             Some(first) => println!("{bug:?}: {} scripts: {first}", failures.len()),
             None => unnoticed.push(bug),
+        }
+        if chosen.is_none() && !test_or_soak(SAMPLE.contains(&bug), true) {
+            continue;
         }
         let rare = RARE.iter().find(|(rare, ..)| *rare == bug);
         let (profile, budget) =

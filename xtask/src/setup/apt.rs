@@ -1,6 +1,7 @@
 //! Installs Debian packages, or tells the user what to install if that is not allowed.
 
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -16,6 +17,9 @@ const LIMIT: Duration = Duration::from_secs(900);
 ///
 /// If there is no `apt-get`, or no permission to use it. The error says what to install by hand.
 pub(crate) fn install(packages: &[&str]) -> Result<()> {
+    // apt fails if it is running already.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
     let names = packages.join(" ");
     if shell::find(&["apt-get"]).is_none() {
         bail!(
@@ -45,6 +49,7 @@ pub(crate) fn install(packages: &[&str]) -> Result<()> {
 }
 
 /// The installed version of a package.
+#[cfg(target_os = "linux")]
 pub(crate) fn version(package: &str) -> Option<String> {
     let mut query = Command::new("dpkg-query");
     query.args(["-W", "-f", "${db:Status-Status} ${Version}", package]);

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
+#[cfg(target_os = "linux")]
 use super::debian_rust;
 use crate::shell;
 
@@ -28,6 +29,7 @@ pub(crate) fn ensure() -> Result<Option<PathBuf>> {
     if complete(&sysroot()?) {
         return Ok(None);
     }
+    #[cfg(target_os = "linux")]
     if let Some(folder) = debian_rust::find()? {
         return Ok(Some(folder));
     }
@@ -47,7 +49,11 @@ pub(crate) fn ensure() -> Result<Option<PathBuf>> {
             Err(error) => println!("    {error:#}"),
         }
     }
-    debian_rust::build()
+    #[cfg(target_os = "linux")]
+    let built = debian_rust::build();
+    #[cfg(not(target_os = "linux"))]
+    let built = None;
+    built
         .context(
             "the WASM targets can be neither downloaded nor built; connect to the network, run \
              `rustup target add wasm32-unknown-unknown wasm32v1-none`, and try again",

@@ -1,4 +1,4 @@
-//! wasm-opt, and for tests wasm-pack and wasm-bindgen, each in a cache folder that is named after its version.
+//! wasm-opt, wasm-pack, wasm-bindgen and cargo-fuzz, each in a cache folder that is named after its version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,6 +9,7 @@ use super::cache;
 use crate::{shell, workspace};
 
 const WASM_PACK: &str = "0.15.1";
+const CARGO_FUZZ: &str = "0.13.2";
 const BINARYEN: &str = "132.0.0";
 
 /// The folders in which [`ensure_wasm_pack`] installs, whether it has done so or not.
@@ -23,22 +24,30 @@ pub(crate) fn wasm_pack_folders() -> Result<[PathBuf; 2]> {
 /// Finds or installs wasm-pack and the wasm-bindgen program.
 pub(crate) fn ensure_wasm_pack() -> Result<()> {
     from_crates("wasm-pack", WASM_PACK, "it runs the tests of the WASM package")?;
-    from_crates("wasm-bindgen-cli", &bindgen_version()?, "it loads these tests into the browser")
+    from_crates("wasm-bindgen-cli", &bindgen_version()?, "it loads these tests into the browser")?;
+    Ok(())
+}
+
+/// Finds or installs cargo-fuzz, and returns the program.
+pub(crate) fn ensure_cargo_fuzz() -> Result<PathBuf> {
+    Ok(from_crates("cargo-fuzz", CARGO_FUZZ, "it runs the fuzz targets")?.join("bin/cargo-fuzz"))
 }
 
 /// The version that the wasm-bindgen program must have, which is that of the crate.
-pub(crate) fn bindgen_version() -> Result<String> {
+fn bindgen_version() -> Result<String> {
     workspace::locked_version("wasm-bindgen")
 }
 
-fn from_crates(package: &str, version: &str, why: &str) -> Result<()> {
+fn from_crates(package: &str, version: &str, why: &str) -> Result<PathBuf> {
     cache::ensure(&format!("{package}-{version}"), |folder| {
         let what = format!("compile {package} {version}");
-        shell::step(&what, &format!("{why} (one to two minutes, once)"), || {
-            shell::run(cargo_install(folder).args([package, "--version", version]))
+        shell::step(&what, &format!("{why} (in the background, once)"), || {
+            let mut cargo = cargo_install(folder);
+            // The tools have many dependencies in common, which one build folder compiles once.
+            cargo.arg("--target-dir").arg(workspace::target_folder()?.join("tools"));
+            shell::run(&mut shell::in_background(cargo.args([package, "--version", version])))
         })
-    })?;
-    Ok(())
+    })
 }
 
 /// `cargo install` without `--locked`, because a mirror may lack a version that the package's lock file
@@ -48,8 +57,6 @@ fn cargo_install(folder: &Path) -> Command {
     command
         .args(["install", "--quiet", "--no-track", "--debug", "--root"])
         .arg(folder)
-        // Builds in a temporary folder, without the build flags of this workspace.
-        .env_remove("CARGO_TARGET_DIR")
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .current_dir(folder);
     command

@@ -19,12 +19,16 @@ pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-/// The target and the test that a command names. `None` if it names no test, because it runs all of them.
-fn named_test(command: &str) -> Option<(String, &str)> {
+/// The target and the test that a command names. `None` if it names no test, because it runs many.
+fn named_test(command: &str) -> Option<(&str, &str)> {
     let words: Vec<&str> = command.split_once("cargo test ")?.1.split(' ').collect();
     match words[..] {
-        ["-p", _, "--test", target, test] => Some((format!("/tests/{target}/"), test)),
-        ["-p", _, "--lib", test] => Some(("/src/".to_owned(), test)),
+        ["-p", _, "--test", _, module] if module.ends_with("::") => None,
+        ["-p", _, "--test", "core", test] => Some(("kv-core/tests/", test)),
+        ["-p", _, "--test", "sim", test] => Some(("kv-core/sim/tests/", test)),
+        ["-p", _, "--test", "nodes", test] => Some(("tests/tests/", test)),
+        ["-p", _, "--test", unknown, test] => Some((unknown, test)),
+        ["-p", _, "--lib", test] => Some(("/src/", test)),
         _ => None,
     }
 }
@@ -32,7 +36,7 @@ fn named_test(command: &str) -> Option<(String, &str)> {
 /// Whether a file of the target contains the test.
 fn exists(sources: &[Source], target: &str, test: &str) -> bool {
     let function = format!("fn {test}()");
-    let is_in_target = |source: &&Source| source.path.replace(".rs", "/").contains(target);
+    let is_in_target = |source: &&Source| source.path.contains(target);
     sources.iter().filter(is_in_target).any(|source| source.text.contains(&function))
 }
 
@@ -43,12 +47,12 @@ mod tests {
 
     #[test]
     fn a_command_must_name_a_test_of_its_target() {
-        let commands = "`cargo test -p a --test ring keys_move`, `cargo test -p a --test ring`\n\
-                        `cargo test -p a --test ring keys_stay`\n\
+        let commands = "`cargo test -p a --test core keys_move`, `cargo test -p a --test core ring::`\n\
+                        `cargo test -p a --test core keys_stay`\n\
                         | keys | `SEED=1 cargo test -p a --lib keys_stay` |\n\
                         `cargo test -p a --lib keys_move`";
         let sources = [
-            source("a/tests/ring.rs", "fn keys_move() {}"),
+            source("kv-core/tests/ring.rs", "fn keys_move() {}"),
             source("a/src/ring.rs", "fn keys_stay() {}"),
             source("a.md", commands),
         ];

@@ -1,8 +1,8 @@
-//! `cargo xtask ci`: runs the cheap checks first, then everything that `cargo xtask test` runs.
+//! `cargo xtask lint`: the checks that run no test, beginning with the cheap ones.
 
 use anyhow::Result;
 
-use crate::{shell, test, tidy, workspace};
+use crate::{shell, tidy, workspace};
 
 /// Runs all checks, and stops at the first failure.
 pub(crate) fn run() -> Result<()> {
@@ -20,5 +20,18 @@ pub(crate) fn run() -> Result<()> {
         let flags = "--deny warnings --allow rustdoc::private-intra-doc-links";
         shell::run(workspace::cargo().args(arguments).env("RUSTDOCFLAGS", flags))
     })?;
-    test::run()
+    shell::step("check the fuzz targets", "no test compiles them", || {
+        check("kv-core/fuzz", &["--no-default-features"])
+    })?;
+    shell::step("check the cluster benchmarks", "no test compiles them", || {
+        check("bench", &["--package", "kv-bench-clusters", "--package", "kv-bench-memory"])
+    })
+}
+
+/// Checks that packages of another workspace compile.
+fn check(folder: &str, arguments: &[&str]) -> Result<()> {
+    let mut cargo = shell::command("cargo", &workspace::root().join(folder));
+    // In the same build folder and with the same profile, many dependencies have been checked already.
+    cargo.args(["check", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
+    shell::run(cargo.args(arguments).env("CARGO_PROFILE_DEV_DEBUG", "false"))
 }

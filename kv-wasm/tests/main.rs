@@ -1,0 +1,8 @@
+//! The tests that run as WebAssembly in a browser.
+
+#![cfg(target_arch = "wasm32")]
+
+mod interface;
+mod parity;
+
+wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);

@@ -1,0 +1,91 @@
+//! The areas that Cargo tests: `unit`, `core`, `sim` and `nodes`.
+//!
+//! Every command selects the whole workspace and a test target. Any other selection would change the features of
+//! the dependencies, and compile them again.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use super::{Area, Artifacts, Selection};
+use crate::page::{self, Profile};
+use crate::{setup, shell, workspace};
+
+/// How many tests of real nodes run at once. They mostly wait, so two cores are enough for these.
+const CLUSTERS_AT_ONCE: &str = "3";
+
+/// Builds the programs of these areas.
+pub(super) fn build(areas: &[Area]) -> Result<()> {
+    shell::step("build the native tests", "one build for all areas", || {
+        let mut cargo = workspace::cargo();
+        cargo.args(["build", "--workspace"]);
+        for area in areas {
+            match area {
+                Area::Unit => cargo.arg("--tests"),
+                Area::Core => cargo.arg("--test=core"),
+                Area::Sim => cargo.arg("--test=sim"),
+                Area::Nodes | Area::Browser => cargo.args(["--test=nodes", "--bin=kv"]),
+                Area::Wasm | Area::Page => continue,
+            };
+        }
+        shell::run(&mut cargo)
+    })
+}
+
+/// Runs the tests beside the code, the examples, and the code in comments.
+pub(super) fn units(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+    artifacts.programs()?;
+    shell::step("run the unit tests", "with the examples", || {
+        let tests = cargo_test(selection, &["--lib", "--bins", "--examples"])?;
+        shell::run(&mut shell::in_background(&tests))?;
+        if selection.filter.is_none() {
+            shell::run(&mut shell::in_background(&cargo_test(selection, &["--doc"])?))?;
+        }
+        Ok(())
+    })
+}
+
+/// Runs the tests in `kv-core/tests`.
+pub(super) fn core(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+    artifacts.programs()?;
+    shell::step("test the core", "storage, Raft and protocols", || {
+        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=core"])?))
+    })
+}
+
+/// Runs the tests in `kv-core/sim/tests`.
+pub(super) fn simulator(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+    artifacts.programs()?;
+    shell::step("test simulated clusters", "scripts, seeds and injected bugs", || {
+        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=sim"])?))
+    })
+}
+
+/// Runs the tests in `tests/tests`.
+pub(super) fn nodes(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+    let python = setup::ensure_python()?;
+    setup::ensure_system_tools()?;
+    artifacts.programs()?;
+    shell::step("test real nodes", "processes, files and the command line", || {
+        let mut cargo = cargo_test(selection, &["--test=nodes"])?;
+        cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_PYTHON", python);
+        shell::run(cargo.args(["--test-threads", CLUSTERS_AT_ONCE]))
+    })
+}
+
+/// The command that runs the selected tests of these targets. Further arguments go to the test programs.
+///
+/// Fails if the filter matches no test, which Cargo would report as a success.
+fn cargo_test(selection: &Selection<'_>, targets: &[&str]) -> Result<Command> {
+    let command = || {
+        let mut cargo = workspace::cargo();
+        cargo.args(["test", "--workspace", "--no-fail-fast"]).args(targets);
+        cargo.arg("--").args(selection.filter).envs(selection.size());
+        cargo
+    };
+    if let Some(filter) = selection.filter {
+        let names = shell::output(command().args(["--list", "--format", "terse"]))?;
+        ensure!(!names.is_empty(), "no test of this area has `{filter}` in its name");
+    }
+    Ok(command())
+}
