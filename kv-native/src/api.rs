@@ -16,24 +16,20 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, any, get, on};
-use tokio::sync::watch;
 
-use crate::server::config::CausalConfig;
+use crate::server::config::ShardFormat;
 use crate::server::connections::{Connections, Peer};
-use crate::server::driver::Handle;
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use crate::server::transport::Transport;
 use crate::server::{connections, transport};
-pub(crate) use compat::causal::shards::choose_first_shards;
+use crate::service::Service;
 use compat::items::{self, peers};
 use compat::{dkv, pairs};
 pub(crate) use dkv::is_grpc;
-pub(crate) use eventual::{CONTEXT, TTL};
 pub(crate) use guard::Guarded;
 pub(crate) use http::error::{Failure, Style};
 use http::{guard, headers};
-pub(crate) use peers::normalized;
 use v1::{
     auth, causal, docs, eventual, members, metrics, plan, ready, settings, shards, status, strong,
 };
@@ -45,7 +41,7 @@ pub(crate) const LINK: &str = "/ws/peer";
 #[derive(Clone)]
 pub(crate) struct App {
     /// The node. Its requests have no user until the user of an HTTP request is known.
-    pub(crate) handle: Handle,
+    pub(crate) service: Service,
     /// The node's links.
     pub(crate) transport: Transport,
     /// The connections that others have opened to the node.
@@ -54,14 +50,10 @@ pub(crate) struct App {
     pub(crate) security: Arc<Security>,
     /// Log entries about refused clients.
     pub(crate) audit_log: Arc<AuditLog>,
-    /// The addresses that the node listens on and advertises, as `HOST:PORT`.
-    pub(crate) own_addresses: Arc<Vec<String>>,
     /// Other host names by which browsers reach the node.
     pub(crate) hosts: Arc<Vec<String>>,
-    /// The options of the causal API.
-    pub(crate) causal: Arc<CausalConfig>,
-    /// Whether the node is stopping. This ends answers that would otherwise continue, such as watches.
-    pub(crate) stopping: watch::Receiver<bool>,
+    /// How the causal API writes lists.
+    pub(crate) shard_format: ShardFormat,
 }
 
 /// The router of a node.
@@ -109,6 +101,8 @@ fn all_parts() -> Api {
         items::register,
         pairs::register,
         peers::register,
+        items::config::register,
+        compat::causal::register,
         settings::register,
         eventual::register,
         strong::register,

@@ -31,9 +31,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::info;
 
-use crate::api::{Failure, Style, normalized};
+use crate::api::{Failure, Style};
 use crate::cli::{Exit, serve};
-use crate::server::config::{Address, ClientArgs, LimitArgs};
+use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
 use crate::server::connections::{Connections, LimitedListener};
 use crate::server::log;
 use crate::server::log::AuditLog;

@@ -1,4 +1,168 @@
-//! What a node offers to its clients, without HTTP.
+//! What a node does for its clients, as typed calls and streams. Every dialect of the API is built on it.
+//!
+//! | part | calls |
+//! | --- | --- |
+//! | [`strong`] | reads, conditional writes, sessions, scans and watches across all shards |
+//! | [`eventual`] | reads, writes, batches, scans, watches across all members |
+//! | [`causal`] | reads and writes with signed contexts, scans, changes of the shards |
+//! | [`cluster`] | settings, members, readiness |
+//! | [`users`] | users, roles and tokens |
+//! | [`status`], [`metrics`] | the state of the node, for people and for monitoring |
+//!
+//! A call runs in the task of its caller, with the caller's rights. Dropping its future cancels it, but a write
+//! may still take effect.
+//!
+//! Left out: HTTP, gRPC and JSON.
 
+pub(crate) mod causal;
+pub(crate) mod cluster;
+pub(crate) mod decimal;
+mod error;
+pub(crate) mod eventual;
 pub(crate) mod metrics;
 pub(crate) mod status;
+pub(crate) mod strong;
+pub(crate) mod users;
+pub(crate) mod watch;
+
+use std::sync::Arc;
+
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
+use kv_core::model::ring::sharding::ShardingChange;
+use kv_core::model::settings::Setting;
+use kv_core::node::NodeView;
+use tokio::sync::watch::Receiver;
+
+use crate::server::driver::{Caller, Handle, NodeStatus};
+use crate::server::secure::Security;
+use crate::server::transport::Transport;
+pub(crate) use error::Error;
+
+/// A node, on behalf of one caller. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Service {
+    handle: Handle,
+    shared: Arc<Shared>,
+}
+
+/// What is the same for all callers.
+pub(crate) struct Shared {
+    /// Dials the nodes that are to become members.
+    pub(crate) transport: Transport,
+    /// Holds the keys that sign causal contexts.
+    pub(crate) security: Arc<Security>,
+    /// The addresses that the node listens on and advertises, as `HOST:PORT`.
+    pub(crate) own_addresses: Vec<String>,
+    /// The shards of the `causal` keyspace that the node was started with.
+    pub(crate) first_shards: Option<ShardingChange>,
+    /// Becomes true when the node stops, which ends all watches.
+    pub(crate) stopping: Receiver<bool>,
+}
+
+/// How far a change of the cluster has come when its call returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// It is complete.
+    Done,
+    /// Data is still being copied, which completes by itself. Repeat the call to wait for the end.
+    Copying,
+}
+
+impl Service {
+    /// The service for clients without a token.
+    pub(crate) fn new(handle: Handle, shared: Shared) -> Self {
+        Self { handle, shared: Arc::new(shared) }.on_behalf_of(Caller::Anonymous)
+    }
+
+    /// The same service with the rights of another caller.
+    pub(crate) fn on_behalf_of(self, caller: Caller) -> Self {
+        Self { handle: self.handle.on_behalf_of(caller), ..self }
+    }
+
+    /// The same service with all rights.
+    pub(crate) fn as_node(&self) -> Self {
+        self.clone().on_behalf_of(Caller::Node)
+    }
+
+    /// The calls of the `strong` keyspace.
+    pub(crate) fn strong(&self) -> strong::Strong<'_> {
+        strong::Strong(self)
+    }
+
+    /// The calls of the `eventual` keyspace.
+    pub(crate) fn eventual(&self) -> eventual::Eventual<'_> {
+        eventual::Eventual(self)
+    }
+
+    /// The calls of the `causal` keyspace.
+    pub(crate) fn causal(&self) -> causal::Causal<'_> {
+        causal::Causal(self)
+    }
+
+    /// The calls that inspect and change settings and members.
+    pub(crate) fn cluster(&self) -> cluster::Cluster<'_> {
+        cluster::Cluster(self)
+    }
+
+    /// The calls for users, roles and tokens.
+    pub(crate) fn users(&self) -> users::Users<'_> {
+        users::Users(self)
+    }
+
+    /// Asks the node for its current state, if the caller may see it.
+    pub(crate) async fn view(&self) -> Result<NodeView, RequestError> {
+        self.handle.view().await
+    }
+
+    /// What the node last published about itself. No rights are checked.
+    pub(crate) fn status(&self) -> Arc<NodeStatus> {
+        self.handle.status()
+    }
+
+    /// A receiver that is notified whenever [`Self::status`] changes.
+    pub(crate) fn status_watch(&self) -> Receiver<Arc<NodeStatus>> {
+        self.handle.status_watch()
+    }
+
+    /// Refuses callers who may not see the state of the cluster.
+    pub(crate) fn check_view(&self) -> Result<(), RequestError> {
+        self.handle.check_view()
+    }
+
+    /// Refuses callers who may not change the cluster.
+    pub(crate) fn check_administrator(&self) -> Result<(), RequestError> {
+        self.handle.check_administrator()
+    }
+
+    /// The addresses that the node listens on and advertises, as `HOST:PORT`.
+    pub(crate) fn own_addresses(&self) -> &[String] {
+        &self.shared.own_addresses
+    }
+
+    /// How many bytes the values of one write may have together at the moment.
+    pub(crate) fn value_bytes_max(&self) -> u64 {
+        self.status().settings.get(Setting::ValueBytesMax)
+    }
+
+    fn check_value_bytes(&self, bytes: usize) -> Result<(), Error> {
+        let limit = self.value_bytes_max();
+        if bytes as u64 > limit { Err(Error::ValueTooLarge { limit }) } else { Ok(()) }
+    }
+
+    /// Completes when the node begins to stop.
+    async fn stopping(&self) {
+        // An error means that the sender is gone, because the node has ended.
+        let _ = self.shared.stopping.clone().wait_for(|stopping| *stopping).await;
+    }
+}
+
+impl Progress {
+    fn of(reply: Reply) -> Result<Self, Error> {
+        match reply {
+            Reply::Done => Ok(Self::Done),
+            Reply::InProgress => Ok(Self::Copying),
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+}

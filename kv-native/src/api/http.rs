@@ -3,6 +3,9 @@
 pub(crate) mod body;
 pub(crate) mod caller;
 pub(crate) mod error;
+pub(crate) mod events;
 pub(crate) mod guard;
 pub(crate) mod headers;
+pub(crate) mod names;
 pub(crate) mod query;
+pub(crate) mod settings;

@@ -28,11 +28,12 @@ use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{Connections, LimitedListener, Peer};
 use crate::server::disk::FileDisk;
-use crate::server::driver::{Caller, Control, Ending};
+use crate::server::driver::{Control, Ending};
 use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, is_local_name};
 use crate::server::transport::{Transport, keep_dialling};
 use crate::server::{config, driver, log};
+use crate::service::{Service, Shared};
 
 /// How long open connections may take to finish at a stop.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
@@ -135,21 +136,20 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     tokio::spawn(keep_dialling(transport.clone(), config.seeds));
     setup.log_listening(&config.access);
     let (closing, close) = watch::channel(false);
-    let stopping = close.clone();
     let limited = |listener| LimitedListener::new(listener, &connections, &security);
     let listeners = listeners.into_iter().map(limited).collect();
-    let app = App {
-        handle: handle.on_behalf_of(Caller::Anonymous),
-        transport,
-        connections,
-        security,
-        audit_log,
-        own_addresses: Arc::new(setup.own_addresses),
-        hosts: Arc::new(config.access.hosts),
-        causal: Arc::new(config.causal),
-        stopping,
+    let shared = Shared {
+        transport: transport.clone(),
+        security: Arc::clone(&security),
+        own_addresses: setup.own_addresses,
+        first_shards: config.causal.first_shards,
+        stopping: close.clone(),
     };
-    tokio::spawn(api::choose_first_shards(app.clone()));
+    let service = Service::new(handle.clone(), shared);
+    let node = service.as_node();
+    tokio::spawn(async move { node.causal().choose_first_shards().await });
+    let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
+    let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
     let servers = Servers::start(listeners, &api::router(app), &close);
 
     tokio::select! {

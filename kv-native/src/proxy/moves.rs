@@ -15,9 +15,10 @@ use tracing::debug;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Server;
+use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Found};
+use crate::api::http::names::TTL;
 use crate::api::http::query;
-use crate::api::{Failure, TTL};
 
 /// How many servers after a key's home are searched for it. If more servers are added at once, some keys are
 /// not found.

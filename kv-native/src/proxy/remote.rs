@@ -12,8 +12,9 @@ use bytes::Bytes;
 
 use super::server::{Answer, Server};
 use super::{PROXY, Proxy};
+use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
-use crate::api::{CONTEXT, Failure};
+use crate::api::http::names::CONTEXT;
 
 /// The pairs on all servers, for one request of a client.
 #[derive(Clone)]

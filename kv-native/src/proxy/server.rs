@@ -14,7 +14,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};
 use crate::api::compat::pairs::ERROR;
-use crate::api::{Failure, Style, normalized};
+use crate::api::{Failure, Style};
+use crate::server::config::normalized;
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);

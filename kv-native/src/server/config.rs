@@ -363,6 +363,16 @@ fn check_name_of(what: &str, name: &str) -> Result<(), Misuse> {
     )))
 }
 
+/// An address in which all names of this machine are the same.
+pub(crate) fn normalized(address: &str) -> String {
+    let Some((host, port)) = address.rsplit_once(':') else { return address.to_owned() };
+    let host = match host.to_ascii_lowercase().as_str() {
+        "0.0.0.0" | "localhost" | "127.0.0.1" | "[::]" | "[::1]" => "127.0.0.1".to_owned(),
+        other => other.to_owned(),
+    };
+    format!("{host}:{port}")
+}
+
 /// The default name of a node: host name and port.
 #[must_use]
 pub fn default_name(port: u16) -> String {
@@ -582,5 +592,12 @@ mod tests {
             let misuse = NodeConfig::of(&NodeArgs::default(), variables(&set)).unwrap_err();
             assert!(misuse.0.contains(expected), "{name}={value}: {misuse}");
         }
+    }
+
+    #[test]
+    fn all_names_of_this_machine_are_equivalent() {
+        assert_eq!(normalized("localhost:7101"), normalized("0.0.0.0:7101"));
+        assert_eq!(normalized("LOCALHOST:7101"), normalized("[::1]:7101"));
+        assert_ne!(normalized("localhost:7101"), normalized("localhost:7102"));
     }
 }

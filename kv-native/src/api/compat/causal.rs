@@ -1,4 +1,11 @@
 //! The causal API: the keys, shards and view of the `causal` keyspace in JSON.
 
-pub(crate) mod shards;
-pub(crate) mod store;
+mod shards;
+mod store;
+
+use crate::api::Api;
+
+/// Registers all paths of this dialect.
+pub(crate) fn register(api: Api) -> Api {
+    shards::register(store::register(api))
+}

@@ -1,32 +1,30 @@
-//! `/items`: JSON values by key in the `eventual` keyspace, for programs written for another store.
+//! The items API: `/items` has JSON values by key in the `eventual` keyspace.
 //!
 //! A value is stored as the JSON text that the client wrote, without white space between its parts, so
 //! numbers keep every digit and objects their order. A value written through `/v1` that is not JSON is
 //! shown as a string, or as base64 with `"encoding":"base64"` if it is not text either. A put reads first
 //! and replaces what it has read, so plain overwrites leave no siblings.
 
+pub(crate) mod config;
 pub(crate) mod peers;
 
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::settings::Setting;
+use kv_core::model::request::eventual::{Basis, QuorumOptions};
 use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::api::http::error::{Failure, Style};
+use crate::api::http::names::SIBLINGS;
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
-
-/// The number of siblings under the key, if there is more than one.
-pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");
+use crate::service::Error;
 
 const PATH: &str = "/items/{key}";
 
@@ -66,38 +64,33 @@ pub(crate) fn register(api: Api) -> Api {
 
 async fn get(app: App, uri: Uri) -> Result<Response, Failure> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
-    let options = QuorumOptions::default();
-    let reply = app.handle.request(Request::Eventual(EventualRequest::Get { key, options })).await;
-    match reply.map_err(|error| Failure::of(Style::Detail, &error))? {
-        Reply::Eventual(EventualReply::Read { values, .. }) => match values.first() {
-            Some(newest) => {
-                let siblings = u32::try_from(values.len()).unwrap_or(u32::MAX);
-                Ok(answer(siblings, format!("{{{}}}", value_fields(&newest.value))))
-            }
-            None => Err(Failure::new(Style::Detail, StatusCode::NOT_FOUND, "Item not found")),
-        },
-        other => Err(Failure::unexpected(Style::Detail, &other)),
-    }
+    let read = app.service.eventual().get(key, QuorumOptions::default()).await.map_err(failure)?;
+    let Some(newest) = read.values.first() else {
+        return Err(Failure::new(Style::Detail, StatusCode::NOT_FOUND, "Item not found"));
+    };
+    let siblings = u32::try_from(read.values.len()).unwrap_or(u32::MAX);
+    Ok(answer(siblings, format!("{{{}}}", value_fields(&newest.value))))
 }
 
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let value = value_of(&body::wrapped(&app, &headers, body).await?)?;
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
-    if value.len() as u64 > limit {
-        return Err(body::too_large(Style::Detail, limit));
-    }
     let name = json!(String::from_utf8_lossy(&key));
     let text = format!("{{\"key\":{name},\"value\":{value}}}");
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
-    let request =
-        Request::Eventual(EventualRequest::Put { key, value, basis: Basis::ReadFirst, options });
-    let reply = app.handle.request(request).await;
-    match reply.map_err(|error| Failure::of(Style::Detail, &error))? {
-        Reply::Eventual(EventualReply::Written { siblings, .. }) => Ok(answer(siblings, text)),
-        other => Err(Failure::unexpected(Style::Detail, &other)),
-    }
+    let written = app.service.eventual().put(key, value, Basis::ReadFirst, options).await;
+    Ok(answer(written.map_err(failure)?.siblings, text))
+}
+
+/// A failed call, in the words of this API.
+fn failure(error: Error) -> Failure {
+    let (status, message) = match error {
+        Error::OwnAddress => (StatusCode::BAD_REQUEST, "You cannot add yourself as a peer"),
+        Error::AlreadyMember { .. } => (StatusCode::CONFLICT, "This peer has already been added"),
+        other => return Failure::of_call(Style::Detail, &other),
+    };
+    Failure::new(Style::Detail, status, message)
 }
 
 /// The JSON text of the value in the body of a put.

@@ -1,5 +1,4 @@
-//! `/set`, `/fetch`, `/query` and `/locate`: many typed keys in one request, for programs written for another
-//! store.
+//! The pairs API: `/set`, `/fetch`, `/query` and `/locate` take many typed keys in one request.
 //!
 //! Nodes and proxies serve these paths with the same code. They differ only in where the keys are
 //! ([`PairStore`]): in the `eventual` keyspace of the node's cluster ([`keyspace`]), or on the servers behind
@@ -28,8 +27,7 @@ pub(crate) use keyspace::register;
 pub(crate) use listing::{Page, Position, list};
 
 use crate::api::http::error::{Failure, Style};
-use crate::api::http::query;
-use crate::api::v1::eventual;
+use crate::api::http::query::Query;
 
 /// Why the first of the failed keys failed.
 pub(crate) const ERROR: HeaderName = HeaderName::from_static("kv-error");
@@ -223,16 +221,10 @@ enum Shown<'a> {
 
 /// The key in the query string of `/locate`.
 pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
-    let (mut key, mut encoding) = (None, "string".to_owned());
-    for (name, value) in query::pairs(uri) {
-        let value = String::from_utf8_lossy(&value).into_owned();
-        match name.as_str() {
-            "key" => key = Some(value),
-            "encoding" => encoding = value,
-            _ => return Err(eventual::unsupported_option(&name, "key, encoding")),
-        }
-    }
-    let key = key.ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
+    let query = Query::parse(uri, &["key", "encoding"])?;
+    let encoding = query.text("encoding").unwrap_or_else(|| "string".into());
+    let key =
+        query.text("key").ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
     let key = Element::new(encoding.into(), key);
     key.fault().map_or(Ok(key), |fault| Err(invalid(fault)))
 }

@@ -4,12 +4,12 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use kv_core::model::settings::Setting;
 use tonic::Code;
 
 use super::error::{Failure, Style};
 use crate::api::App;
 use crate::server::connections;
+use crate::service::Error;
 
 /// How much of a refused body is still read, in bytes, so that the client gets to read the answer.
 const DRAINED_MAX: usize = 96 << 20;
@@ -22,13 +22,13 @@ const SMALL: u64 = 64 << 10;
 
 /// Reads a body that is a value.
 pub(crate) async fn value(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    let limit = app.service.value_bytes_max();
     read(Style::Error, headers, body, limit, limit).await
 }
 
 /// Reads a JSON body around a value.
 pub(crate) async fn wrapped(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    let limit = app.service.value_bytes_max();
     read(Style::Detail, headers, body, limit.saturating_add(WRAPPING), limit).await
 }
 
@@ -39,13 +39,13 @@ pub(crate) async fn around_value(
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Bytes, Failure> {
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    let limit = app.service.value_bytes_max();
     read(Style::Error, headers, body, limit.saturating_add(wrapping), limit).await
 }
 
 /// Reads a JSON body around several base64 values, which together may be as large as one.
 pub(crate) async fn batch(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
+    let limit = app.service.value_bytes_max();
     let encoded = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING);
     read(Style::Error, headers, body, encoded, limit).await
 }
@@ -61,14 +61,6 @@ pub(crate) async fn small(style: Style, headers: &HeaderMap, body: Body) -> Resu
     }
 }
 
-/// The failure for a value that is larger than the limit.
-pub(crate) fn too_large(style: Style, limit: u64) -> Failure {
-    let message = format!(
-        "the value is larger than value_bytes_max ({limit} bytes); nothing was changed. Store it in parts or raise the setting"
-    );
-    Failure::new(style, StatusCode::PAYLOAD_TOO_LARGE, message)
-}
-
 async fn read(
     style: Style,
     headers: &HeaderMap,
@@ -81,7 +73,7 @@ async fn read(
 
 fn refusal(style: Style, limit: u64, error: ReadError) -> Failure {
     match error {
-        ReadError::TooLarge => too_large(style, limit),
+        ReadError::TooLarge => Failure::of_call(style, &Error::ValueTooLarge { limit }),
         ReadError::Broken(message) => Failure::new(style, StatusCode::BAD_REQUEST, message),
         ReadError::Stalled(message) => Failure::new(style, StatusCode::REQUEST_TIMEOUT, message),
         ReadError::NoRoom(message) => Failure::new(style, StatusCode::SERVICE_UNAVAILABLE, message),

@@ -11,12 +11,11 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, Request};
 use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::auth::Auth;
 
-use crate::api::v1::ready;
 use crate::api::{App, LINK, is_grpc, refusal};
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
@@ -42,7 +41,8 @@ impl FromRequestParts<Arc<Self>> for App {
     /// Gives handlers the node on behalf of the user who sent the request.
     async fn from_request_parts(parts: &mut Parts, app: &Arc<Self>) -> Result<Self, Infallible> {
         let caller = parts.extensions.get::<Caller>().cloned().unwrap_or_default();
-        Ok(Self { handle: app.handle.on_behalf_of(caller), ..Self::clone(app) })
+        let app = Self::clone(app);
+        Ok(Self { service: app.service.on_behalf_of(caller), ..app })
     }
 }
 
@@ -53,9 +53,11 @@ pub(crate) async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Response {
-    // Only a member knows the users.
-    ready::when_member(app, request.method(), request.uri().path()).await;
-    let status = app.handle.status();
+    // Only a member knows the users. The body is not read yet, so a waiting request takes only a connection.
+    if needs_cluster(request.method(), request.uri().path()) {
+        app.service.cluster().when_member().await;
+    }
+    let status = app.service.status();
     let auth = status.layout.as_ref().map(|layout| &layout.auth);
     let Some(auth) = auth.filter(|auth| !auth.users.is_empty()) else {
         return next.run(request).await;
@@ -80,6 +82,23 @@ pub(crate) async fn authenticate(
         app.audit_log.refused(peer.address.ip(), &message);
     }
     response
+}
+
+/// Whether a request reads keys or changes something. All others concern only this node.
+fn needs_cluster(method: &Method, path: &str) -> bool {
+    const KEYS: [&str; 9] = [
+        "/items",
+        "/fetch",
+        "/locate",
+        "/v0/",
+        "/v1/strong/",
+        "/v1/eventual/",
+        "/v1/causal/",
+        "/key-value-store",
+        "/dkv.",
+    ];
+    let changes = method != Method::GET && method != Method::HEAD && !path.starts_with("/grpc.");
+    changes || KEYS.iter().any(|start| path.starts_with(start))
 }
 
 fn is_open(path: &str) -> bool {

@@ -4,10 +4,11 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::{Code, RequestError};
-use kv_core::model::request::Reply;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
+
+use crate::service::Error;
 
 /// The format of failures in a part of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,11 +115,11 @@ impl Failure {
         self
     }
 
-    /// The core's reply does not fit the request, which is a bug in this program.
-    pub(crate) fn unexpected(style: Style, reply: &Reply) -> Self {
-        tracing::error!(?reply, "the core's reply does not match the request");
-        let message = "internal error: unexpected reply; the request may have taken effect, so check the current state before you retry";
-        Self::new(style, StatusCode::INTERNAL_SERVER_ERROR, message).unknown()
+    /// The answer to a failed call.
+    pub(crate) fn of_call(style: Style, error: &Error) -> Self {
+        let mut failure = Self::new(style, status_of(error.code()), error.to_string());
+        failure.body.code = error.code();
+        if error.is_unknown() { failure.unknown() } else { failure }
     }
 
     /// The status of the answer.
@@ -144,6 +145,12 @@ impl Failure {
     /// Whether the request may have taken effect.
     pub(crate) fn is_unknown(&self) -> bool {
         self.body.outcome == Outcome::Unknown
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::of_call(Style::Error, &error)
     }
 }
 

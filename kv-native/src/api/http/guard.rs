@@ -95,7 +95,7 @@ impl Guarded for App {
     /// They do if this node has one, or if the cluster has users, because a link without proof would bypass
     /// their rights.
     fn needs_secret(&self) -> bool {
-        let status = self.handle.status();
+        let status = self.service.status();
         let has_users = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
         has_users || self.security.key_ring().is_some()
     }
@@ -113,9 +113,9 @@ impl Guarded for App {
     fn is_known_host(&self, host: &str) -> bool {
         let is = |name: &str| name.eq_ignore_ascii_case(host);
         let of = |address: &str| address.rsplit_once(':').is_some_and(|(name, _)| is(name));
-        let status = self.handle.status();
+        let status = self.service.status();
         self.hosts.iter().any(|name| is(name))
-            || self.own_addresses.iter().any(|address| of(address))
+            || self.service.own_addresses().iter().any(|address| of(address))
             || status
                 .layout
                 .iter()

@@ -18,6 +18,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 
+use super::error::{Failure, Style};
 use crate::api::{is_grpc, refusal};
 
 /// Serves a request according to its standard headers.
@@ -48,6 +49,23 @@ pub(crate) async fn serve<F: Future<Output = Response>>(
             conditions.applied(&path, response)
         }
         _ => response,
+    }
+}
+
+/// The single value of a header; `None` if it is absent.
+pub(crate) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Failure> {
+    let mut values = headers.get_all(name).iter();
+    let (first, second) = (values.next(), values.next());
+    match (first.map(|value| value.to_str()), second) {
+        (None, _) => Ok(None),
+        (Some(Ok(text)), None) => Ok(Some(text.trim())),
+        _ => Err(Failure::new(
+            Style::Error,
+            StatusCode::BAD_REQUEST,
+            format!(
+                "the header {name} must occur only once and contain only text; nothing was changed"
+            ),
+        )),
     }
 }
 

@@ -1,27 +1,105 @@
-//! Paths and query strings as bytes, because keys need not be text.
+//! The options in a query string, and keys in paths. Both are bytes, because keys need not be text.
 
-use axum::http::Uri;
+use std::fmt::Display;
+
+use axum::http::{StatusCode, Uri};
+use bytes::Bytes;
+use kv_core::model::request::strong::PAGE_MAX;
+use kv_core::model::time::Micros;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+
+use super::error::{Failure, Style};
+use crate::service::decimal;
 
 /// The characters that need no percent-encoding in a key.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// The number of records in a page, unless the client sets a limit.
+const PAGE_DEFAULT: u32 = 1_000;
+
+/// The options of a request. If one is repeated, all its values must be valid, and the last one counts.
+#[derive(Debug)]
+pub(crate) struct Query(Vec<(&'static str, Bytes)>);
+
+impl Query {
+    /// Decodes a query string, and refuses options that are not `known`. A name without `=` has an empty value.
+    pub(crate) fn parse(uri: &Uri, known: &[&'static str]) -> Result<Self, Failure> {
+        let decode = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Bytes>();
+        let option = |part: &str| {
+            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+            let name = decode(name);
+            let found = known.iter().find(|known| name == **known);
+            Ok((*found.ok_or_else(|| unsupported(&name, known))?, decode(value)))
+        };
+        let parts = uri.query().unwrap_or_default().split('&').filter(|part| !part.is_empty());
+        parts.map(option).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// An option that may have any value.
+    pub(crate) fn bytes(&self, name: &str) -> Option<Bytes> {
+        self.0.iter().rfind(|(other, _)| *other == name).map(|(_, value)| value.clone())
+    }
+
+    /// An option as text, in which invalid UTF-8 is replaced.
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
+        self.bytes(name).map(|value| String::from_utf8_lossy(&value).into_owned())
+    }
+
+    /// An option that is `1` or `true`, or else `0` or `false`.
+    pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, Failure> {
+        self.parsed(name, "1 or 0", |text| match text {
+            "1" | "true" => Some(true),
+            "0" | "false" => Some(false),
+            _ => None,
+        })
+    }
+
+    /// A positive number of milliseconds.
+    pub(crate) fn millis(&self, name: &str) -> Result<Option<Micros>, Failure> {
+        Ok(self.positive(name)?.map(Micros::from_millis))
+    }
+
+    /// A positive number, cut off at `u32::MAX`. The node checks the upper limit.
+    pub(crate) fn count(&self, name: &str) -> Result<Option<u32>, Failure> {
+        Ok(self.positive(name)?.map(|number| u32::try_from(number).unwrap_or(u32::MAX)))
+    }
+
+    /// The option `limit` of a scan, or its default.
+    pub(crate) fn limit(&self) -> Result<u32, Failure> {
+        let limit =
+            self.parsed("limit", format_args!("a positive integer up to {PAGE_MAX}"), |text| {
+                u32::try_from(decimal::parse(text)?)
+                    .ok()
+                    .filter(|limit| (1..=PAGE_MAX).contains(limit))
+            });
+        Ok(limit?.unwrap_or(PAGE_DEFAULT))
+    }
+
+    /// An option that `parse` must accept. `expected` completes the sentence "it must be …".
+    pub(crate) fn parsed<T>(
+        &self,
+        name: &str,
+        expected: impl Display,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, Failure> {
+        let mut last = None;
+        for (_, value) in self.0.iter().filter(|(other, _)| *other == name) {
+            let text = String::from_utf8_lossy(value);
+            last = Some(parse(&text).ok_or_else(|| {
+                refused(format!("{name} must be {expected}, not {text:?}; nothing was changed"))
+            })?);
+        }
+        Ok(last)
+    }
+
+    fn positive(&self, name: &str) -> Result<Option<u64>, Failure> {
+        self.parsed(name, "a positive integer", |text| decimal::parse(text).filter(|it| *it > 0))
+    }
+}
+
 /// The part of a path after `prefix`, decoded.
 pub(crate) fn rest_of_path(uri: &Uri, prefix: &str) -> Vec<u8> {
     percent_decode_str(uri.path().strip_prefix(prefix).unwrap_or_default()).collect()
-}
-
-/// The decoded pairs of the query string. A name without `=` has an empty value.
-pub(crate) fn pairs(uri: &Uri) -> Vec<(String, Vec<u8>)> {
-    let query = uri.query().unwrap_or_default();
-    let parts = query.split('&').filter(|part| !part.is_empty());
-    let decode = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Vec<u8>>();
-    parts
-        .map(|part| {
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            (String::from_utf8_lossy(&decode(name)).into_owned(), decode(value))
-        })
-        .collect()
 }
 
 /// Decodes a percent-encoded key from JSON; `None` if a `%` lacks its two digits.
@@ -36,6 +114,17 @@ pub(crate) fn encoded(key: &[u8]) -> String {
     percent_encode(key, PLAIN).to_string()
 }
 
+fn unsupported(name: &[u8], known: &[&str]) -> Failure {
+    let (name, known) = (String::from_utf8_lossy(name), known.join(", "));
+    refused(format!(
+        "the option {name:?} is not supported by this request; nothing was changed. Supported options: {known}"
+    ))
+}
+
+fn refused(message: String) -> Failure {
+    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -44,11 +133,24 @@ mod tests {
     fn keys_may_contain_any_bytes() {
         let uri = Uri::from_static("/items/a%2Fb%FF?prefix=%00a+b&local&x=1=2");
         assert_eq!(rest_of_path(&uri, "/items/"), b"a/b\xff");
-        let pairs = pairs(&uri);
-        assert_eq!(pairs[0], ("prefix".into(), b"\0a b".to_vec()));
-        assert_eq!(pairs[1], ("local".into(), Vec::new()));
-        assert_eq!(pairs[2], ("x".into(), b"1=2".to_vec()));
+        let query = Query::parse(&uri, &["prefix", "local", "x"]).unwrap();
+        assert_eq!(query.bytes("prefix").unwrap(), "\0a b");
+        assert_eq!(query.bytes("local").unwrap(), "");
+        assert_eq!(query.bytes("x").unwrap(), "1=2");
         assert_eq!(encoded(b"a/b \xff-1"), "a%2Fb%20%FF-1");
+    }
+
+    #[test]
+    fn no_value_of_an_option_goes_unchecked() {
+        let flag = |query: &str| {
+            let uri = format!("/?{query}").parse().unwrap();
+            Query::parse(&uri, &["local"]).and_then(|query| query.flag("local")).ok()
+        };
+        assert_eq!(flag(""), Some(None));
+        assert_eq!(flag("local=0&%6Cocal=true"), Some(Some(true)));
+        for wrong in ["local", "local=yes", "local=yes&local=1", "other=1"] {
+            assert_eq!(flag(wrong), None, "{wrong}");
+        }
     }
 
     #[test]

@@ -7,18 +7,15 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, Path};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::auth::{Auth, AuthChange, Grant, User};
-use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::auth::Grant;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 use crate::api::http::body;
 use crate::api::http::error::{Failure, Style};
 use crate::api::{Api, App, Body as RequestBody, Operation};
-use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
+use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
 
 const CHANGED: (u16, &str) = (200, "The change is in effect on all members");
@@ -138,8 +135,7 @@ fn users_and_roles(api: Api) -> Api {
 }
 
 async fn list(app: App) -> Result<Json<Value>, Failure> {
-    app.handle.check_administrator().map_err(|error| Failure::of(Style::Error, &error))?;
-    let auth = auth(&app);
+    let auth = app.service.users().list()?;
     let users = auth.users.iter().map(|(name, user)| {
         let roles: Vec<&String> = user.roles.iter().collect();
         (name.clone(), json!({ "roles": roles, "has_password": user.password.is_some() }))
@@ -157,11 +153,8 @@ async fn list(app: App) -> Result<Json<Value>, Failure> {
 
 async fn enable(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let enabled: bool = parsed(&headers, body).await?;
-    if enabled && app.security.key_ring().is_none() {
-        let message = "without a cluster secret, any program can connect as a node and bypass the tokens; nothing was changed. Start all nodes with --secret-file first";
-        return Err(Failure::new(Style::Error, StatusCode::CONFLICT, message));
-    }
-    change(&app, AuthChange::Enabled(enabled)).await
+    app.service.users().require_tokens(enabled).await?;
+    Ok(changed())
 }
 
 /// The properties of a user to set. Absent ones stay as they are.
@@ -179,21 +172,14 @@ async fn put_user(
     body: Body,
 ) -> Result<Response, Failure> {
     let UserBody { password, roles } = parsed(&headers, body).await?;
-    app.handle.check_administrator().map_err(|error| Failure::of(Style::Error, &error))?;
-    let is_new = !auth(&app).users.contains_key(&name);
-    let password = match password.map(Password::new).transpose().map_err(bad_request)? {
-        Some(password) => Some(password.hashed().await.map_err(internal_error)?),
-        None => None,
-    };
-    let roles = roles.map(|roles| roles.into_iter().collect());
-    let key = new_key().map_err(internal_error)?;
-    change(&app, AuthChange::User { name, password, key, roles, is_new }).await?;
+    let password = password.map(Password::new).transpose().map_err(bad_request)?;
+    let is_new = app.service.users().put_user(name, password, roles).await?;
     Ok(Json(json!({ "is_new": is_new })).into_response())
 }
 
 async fn remove_user(app: App, Path(name): Path<String>) -> Result<Response, Failure> {
-    let known = auth(&app).users.contains_key(&name);
-    remove(&app, known, "user", AuthChange::RemoveUser(name)).await
+    app.service.users().remove_user(name).await?;
+    Ok(changed())
 }
 
 #[derive(Deserialize)]
@@ -211,32 +197,17 @@ async fn put_role(
     let RoleBody { grants } = parsed(&headers, body).await?;
     let grants: Result<Vec<Grant>, String> =
         grants.into_iter().map(grants::Body::into_grant).collect();
-    change(&app, AuthChange::Role { name, grants: Some(grants.map_err(bad_request)?) }).await
+    app.service.users().put_role(name, grants.map_err(bad_request)?).await?;
+    Ok(changed())
 }
 
 async fn remove_role(app: App, Path(name): Path<String>) -> Result<Response, Failure> {
-    let known = auth(&app).roles.contains_key(&name);
-    remove(&app, known, "role", AuthChange::Role { name, grants: None }).await
+    app.service.users().remove_role(name).await?;
+    Ok(changed())
 }
 
-/// Removes a user or role. Only an administrator learns whether it exists.
-async fn remove(
-    app: &App,
-    known: bool,
-    what: &str,
-    removal: AuthChange,
-) -> Result<Response, Failure> {
-    app.handle.check_administrator().map_err(|error| Failure::of(Style::Error, &error))?;
-    match known {
-        true => change(app, removal).await,
-        false => Err(not_found(what)),
-    }
-}
-
-async fn change(app: &App, change: AuthChange) -> Result<Response, Failure> {
-    let reply = app.handle.request(Request::Admin(AdminRequest::ChangeAuth(change))).await;
-    reply.map_err(|error| Failure::of(Style::Error, &error))?;
-    Ok(Json(json!({})).into_response())
+fn changed() -> Response {
+    Json(json!({})).into_response()
 }
 
 #[derive(Deserialize)]
@@ -253,18 +224,9 @@ async fn login(
     body: Body,
 ) -> Result<Json<Value>, Failure> {
     let LoginBody { user: name, password } = parsed(&headers, body).await?;
-    let hashed = auth(&app).users.get(&name).and_then(|user| user.password.clone());
-    let is_known = matches(password, hashed.clone()).await;
-    // The user may have a new password by now.
-    let auth = auth(&app);
-    match auth.users.get(&name).filter(|user| is_known && user.password == hashed) {
-        Some(user) => Ok(token_answer(&name, user, Lifetime::LOGIN)),
-        None => {
-            app.audit_log.login_failed(peer.address.ip(), &name);
-            let message = "unknown user or wrong password; try again, or ask an administrator for a new password";
-            Err(Failure::new(Style::Error, StatusCode::UNAUTHORIZED, message))
-        }
-    }
+    let token = app.service.users().login(&name, password).await;
+    let token = token.inspect_err(|_| app.audit_log.login_failed(peer.address.ip(), &name))?;
+    Ok(token_answer(token, Lifetime::LOGIN))
 }
 
 #[derive(Deserialize)]
@@ -276,22 +238,12 @@ struct TokenBody {
 
 async fn token(app: App, headers: HeaderMap, body: Body) -> Result<Json<Value>, Failure> {
     let TokenBody { user: name, ttl_s } = parsed(&headers, body).await?;
-    let allowed = app.handle.check_authenticated_administrator();
-    allowed.map_err(|error| Failure::of(Style::Error, &error))?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
-    let auth = auth(&app);
-    let user = auth.users.get(&name).ok_or_else(|| not_found("user"))?;
-    Ok(token_answer(&name, user, lifetime))
+    Ok(token_answer(app.service.users().create_token(&name, lifetime)?, lifetime))
 }
 
-fn token_answer(name: &str, user: &User, lifetime: Lifetime) -> Json<Value> {
-    Json(json!({ "token": sign(name, user, lifetime), "expires_in_s": lifetime.seconds() }))
-}
-
-/// The users and roles, as this node knows them.
-fn auth(app: &App) -> Arc<Auth> {
-    let status = app.handle.status();
-    status.layout.as_ref().map(|layout| Arc::clone(&layout.auth)).unwrap_or_default()
+fn token_answer(token: String, lifetime: Lifetime) -> Json<Value> {
+    Json(json!({ "token": token, "expires_in_s": lifetime.seconds() }))
 }
 
 async fn parsed<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Failure> {
@@ -305,13 +257,4 @@ async fn parsed<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<
 
 fn bad_request(message: String) -> Failure {
     Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
-}
-
-fn internal_error(message: String) -> Failure {
-    Failure::new(Style::Error, StatusCode::INTERNAL_SERVER_ERROR, message)
-}
-
-fn not_found(what: &str) -> Failure {
-    let message = format!("unknown {what}; kv auth lists all users and roles");
-    Failure::new(Style::Error, StatusCode::NOT_FOUND, message)
 }

@@ -1,12 +1,8 @@
 //! The native API of the `causal` keyspace: `/v1/causal/keys`.
 //!
 //! Every read and write returns a `KV-Context` that covers all keys. A client that always sends its latest one
-//! never sees an effect without its cause, whichever node it asks. [`store`] and [`shards`] serve the same keys in
-//! JSON, as the *causal API*.
+//! never sees an effect without its cause, whichever node it asks.
 
-pub(crate) mod context;
-
-use crate::api::compat::causal::{shards, store};
 use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
@@ -14,24 +10,17 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::model::causality::{Actor, CausalDot, PARTITIONS};
-use kv_core::model::error::RequestError;
-use kv_core::model::request::causal::{
-    Access, CausalPage, CausalReply, CausalRequest, CausalScan, Cursor, KeyReply,
-};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::time::Micros;
+use kv_core::model::causality::PARTITIONS;
+use kv_core::model::request::causal::{Access, CausalPage, CausalScan, Cursor};
 use serde_json::{Value, json};
 
-use super::eventual::{CONTEXT, RECEIPT, refuse_headers};
-use super::strong::options::Options;
+use super::eventual::refuse_headers;
 use crate::api::http::error::{Failure, Style};
+use crate::api::http::names::{CONTEXT, RECEIPT};
+use crate::api::http::query::Query;
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
-use crate::server::driver::Handle;
-
-/// The default number of records in a page.
-const LIMIT: u32 = 1_000;
+use crate::service::causal::dot_text;
 
 /// Registers all paths of the keyspace.
 pub(crate) fn register(api: Api) -> Api {
@@ -55,8 +44,7 @@ pub(crate) fn register(api: Api) -> Api {
             (503, "No replica of a shard answered"),
         ],
     };
-    shards::register(store::register(api))
-        .on(list, scan)
+    api.on(list, scan)
         .on(operation(Method::GET, "The value of a key, at least as new as the context"), serve)
         .on(
             operation(Method::PUT, "Stores a value, ordered after everything in the context"),
@@ -97,17 +85,18 @@ async fn serve(
     body: Body,
 ) -> Result<Response, Failure> {
     let key = query::rest_of_path(&uri, "/v1/causal/keys/").into();
-    let Options { timeout, receipt, .. } = Options::of(&uri, &["timeout_ms", "receipt"])?;
+    let query = Query::parse(&uri, &["timeout_ms", "receipt"])?;
+    let (timeout, receipt) = (query.millis("timeout_ms")?, query.flag("receipt")?.unwrap_or(false));
     refuse_headers(&headers)?;
     let text = headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
-    let context = context::decode(&app, text)?;
+    let causal = app.service.causal();
+    let context = causal.decode_context(text)?;
     let access = match method {
         Method::PUT => Access::Put(body::value(&app, &headers, body).await?),
         Method::DELETE => Access::Delete,
         _ => Access::Get,
     };
-    let request = CausalRequest::Key { key, access, context };
-    let reply = key_reply(app.handle.request(Request::Causal { request, timeout }).await)?;
+    let reply = causal.access(key, access, context, timeout).await?;
     let dot = || reply.version.as_ref().map(|version| dot_text(version.dot));
     let mut response = match reply.value() {
         _ if !method.is_safe() => Json(json!({ "dot": dot() })).into_response(),
@@ -118,11 +107,11 @@ async fn serve(
         }
     };
     let receipt = receipt.then(|| {
-        let replica = app.handle.status().name_of(reply.replica);
+        let replica = app.service.status().name_of(reply.replica);
         (RECEIPT, json!({ "replica": replica, "shard": reply.shard, "dot": dot() }).to_string())
     });
     for (name, text) in
-        [(CONTEXT, context::encode(&app, &reply.context))].into_iter().chain(receipt)
+        [(CONTEXT, causal.encode_context(&reply.context))].into_iter().chain(receipt)
     {
         if let Ok(text) = HeaderValue::try_from(text) {
             response.headers_mut().insert(name, text);
@@ -132,15 +121,16 @@ async fn serve(
 }
 
 async fn scan(app: App, uri: Uri) -> Result<Json<Value>, Failure> {
-    let Options { prefix, after, limit, timeout, .. } =
-        Options::of(&uri, &["prefix", "after", "limit", "timeout_ms"])?;
+    let query = Query::parse(&uri, &["prefix", "after", "limit", "timeout_ms"])?;
+    let (prefix, after) = (query.bytes("prefix").unwrap_or_default(), query.bytes("after"));
+    let (limit, timeout) = (query.limit()?, query.millis("timeout_ms")?);
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
     let start = start.ok_or_else(|| {
         let message = "after must be the previous page's `next` field";
         Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
     })?;
-    let scan = CausalScan { prefix, start, limit: limit.unwrap_or(LIMIT), values: true };
-    let CausalPage { records, next } = page(&app.handle, scan, timeout).await?;
+    let scan = CausalScan { prefix, start, limit, values: true };
+    let CausalPage { records, next } = app.service.causal().scan(scan, timeout).await?;
     let record = |(key, value): &(Bytes, Bytes)| json!({ "key": query::encoded(key), "value_base64": STANDARD.encode(value) });
     let next = (next.partition < PARTITIONS)
         .then(|| query::encoded(&[&next.partition.to_be_bytes()[..], &next.key].concat()));
@@ -151,32 +141,4 @@ fn cursor_of(bytes: &[u8]) -> Option<Cursor> {
     let (partition, key) = bytes.split_first_chunk()?;
     let partition = u16::from_be_bytes(*partition);
     (partition < PARTITIONS).then(|| Cursor { partition, key: Bytes::copy_from_slice(key) })
-}
-
-pub(crate) async fn page(
-    handle: &Handle,
-    scan: CausalScan,
-    timeout: Option<Micros>,
-) -> Result<CausalPage, Failure> {
-    let request = Request::Causal { request: CausalRequest::Scan(scan), timeout };
-    match handle.request(request).await.map_err(failure)? {
-        Reply::Causal(CausalReply::Page(page)) => Ok(page),
-        other => Err(Failure::unexpected(Style::Error, &other)),
-    }
-}
-
-pub(crate) fn key_reply(result: Result<Reply, RequestError>) -> Result<KeyReply, Failure> {
-    match result.map_err(failure)? {
-        Reply::Causal(CausalReply::Key(reply)) => Ok(*reply),
-        other => Err(Failure::unexpected(Style::Error, &other)),
-    }
-}
-
-pub(crate) fn dot_text(CausalDot { actor, counter }: CausalDot) -> String {
-    let Actor { generation, span, replica } = actor;
-    format!("{}.{}.{replica}:{counter}", generation.0, span.start)
-}
-
-pub(crate) fn failure(error: RequestError) -> Failure {
-    Failure::of(Style::Error, &error)
 }

@@ -9,7 +9,7 @@ use axum::response::Html;
 use kv_core::model::settings::{Kind, TABLE};
 use serde_json::{Map, Value, json};
 
-use super::settings::value_json;
+use crate::api::http::settings::value_json;
 use crate::api::{Api, Body, Operation};
 
 const PAGE: &str = include_str!("docs.html");

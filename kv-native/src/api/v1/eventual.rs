@@ -12,34 +12,23 @@ mod watch;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
-use kv_core::model::request::eventual::{
-    Basis, EventualReply, EventualRequest, ReadValue, Receipt,
-};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::eventual::{Basis, ReadValue, Receipt};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
-pub(crate) use options::unsupported as unsupported_option;
 use serde_json::{Value, json};
 
-use crate::api::compat::items::SIBLINGS;
 use crate::api::http::error::{Failure, Style};
+use crate::api::http::names::{CONTEXT, RECEIPT, SIBLINGS, TTL};
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
 use crate::server::driver::NodeStatus;
-
-/// The context that a read or write returns, for the next write.
-pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
-/// Details of how the request was carried out, in JSON.
-pub(crate) const RECEIPT: HeaderName = HeaderName::from_static("kv-receipt");
-/// The remaining lifetime of a value, in milliseconds.
-pub(crate) const TTL: HeaderName = HeaderName::from_static("kv-ttl");
+use crate::service::eventual::{Read, Written};
 
 /// The keyspace of these paths. `strong` has paths of its own.
 const KEYSPACE: &str = "eventual";
@@ -117,52 +106,41 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     let key = key_of(&uri)?;
     refuse_headers(&headers)?;
     let Options { quorum: options, receipt: receipt_wanted } = Options::of_read(&uri)?;
-    let reply = app.handle.request(Request::Eventual(EventualRequest::Get { key, options })).await;
-    match reply.map_err(failure)? {
-        Reply::Eventual(EventualReply::Read { values, context, receipt }) => {
-            let mut response = read(&values);
-            add_context(&mut response, &context, values.len());
-            if receipt_wanted {
-                let dots = values.iter().map(|value| value.dot).collect();
-                add_receipt(&mut response, &app.handle.status(), &receipt, dots, false);
-            }
-            Ok(response)
-        }
-        other => Err(Failure::unexpected(Style::Error, &other)),
+    let Read { values, context, receipt } = app.service.eventual().get(key, options).await?;
+    let mut response = read(&values);
+    add_context(&mut response, &context, values.len());
+    if receipt_wanted {
+        let dots = values.iter().map(|value| value.dot).collect();
+        add_receipt(&mut response, &app.service.status(), &receipt, dots, false);
     }
+    Ok(response)
 }
 
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let key = key_of(&uri)?;
     let Options { quorum: options, receipt } =
-        Options::of_write(&uri, &app.handle.status().settings, options::OF_PUTS)?;
+        Options::of_write(&uri, &app.service.status().settings, options::PUT)?;
     let basis = basis_of(&headers)?;
     let value = body::value(&app, &headers, body).await?;
-    write(&app, Request::Eventual(EventualRequest::Put { key, value, basis, options }), receipt)
-        .await
+    Ok(written(&app, app.service.eventual().put(key, value, basis, options).await?, receipt))
 }
 
 async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     let key = key_of(&uri)?;
     let Options { quorum: options, receipt } =
-        Options::of_write(&uri, &app.handle.status().settings, options::OF_DELETES)?;
+        Options::of_write(&uri, &app.service.status().settings, options::DELETE)?;
     let basis = basis_of(&headers)?;
-    write(&app, Request::Eventual(EventualRequest::Delete { key, basis, options }), receipt).await
+    Ok(written(&app, app.service.eventual().delete(key, basis, options).await?, receipt))
 }
 
-async fn write(app: &App, request: Request, receipt_wanted: bool) -> Result<Response, Failure> {
-    match app.handle.request(request).await.map_err(failure)? {
-        Reply::Eventual(EventualReply::Written { dot, context, siblings, receipt }) => {
-            let mut response =
-                Json(json!({ "dot": dot_text(dot), "siblings": siblings })).into_response();
-            add_context(&mut response, &context, siblings as usize);
-            if receipt_wanted {
-                add_receipt(&mut response, &app.handle.status(), &receipt, vec![dot], true);
-            }
-            Ok(response)
-        }
-        other => Err(Failure::unexpected(Style::Error, &other)),
+fn written(app: &App, written: Written, receipt_wanted: bool) -> Response {
+    let Written { dot, context, siblings, receipt } = written;
+    let mut response = Json(json!({ "dot": dot_text(dot), "siblings": siblings })).into_response();
+    add_context(&mut response, &context, siblings as usize);
+    if receipt_wanted {
+        add_receipt(&mut response, &app.service.status(), &receipt, vec![dot], true);
     }
+    response
 }
 
 fn read(values: &[ReadValue]) -> Response {
@@ -279,8 +257,4 @@ fn basis_of(headers: &HeaderMap) -> Result<Basis, Failure> {
 
 fn dot_text(dot: Dot) -> String {
     format!("{}:{}", dot.actor, dot.counter)
-}
-
-fn failure(error: RequestError) -> Failure {
-    Failure::of(Style::Error, &error)
 }

@@ -5,16 +5,12 @@ use axum::body::Body;
 use axum::extract::Path;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::id::NodeId;
-use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::ring::layout::Layout;
 use serde_json::{Value, json};
 
-use super::{eventual, moves};
-use crate::api::compat::items::peers;
+use super::moves;
+use crate::api::http::body;
 use crate::api::http::error::{Failure, Style};
-use crate::api::http::{body, query};
+use crate::api::http::query::Query;
 use crate::api::{Api, App, Operation};
 use crate::service::status::MemberList;
 
@@ -70,18 +66,8 @@ pub(crate) fn register(api: Api) -> Api {
 
 /// The members and their state, as this node sees them.
 pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
-    let view = app.handle.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
+    let view = app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
     Ok(Json(MemberList::of(&view)))
-}
-
-/// The member with this name.
-pub(crate) fn find(layout: Option<&Layout>, name: &str) -> Result<NodeId, Failure> {
-    let mut members = layout.into_iter().flat_map(|layout| &layout.members);
-    let found = members.find(|(_, member)| member.name == name);
-    found.map(|(node, _)| *node).ok_or_else(|| {
-        let message = format!("there is no member {name:?}; GET /v1/members lists all members");
-        Failure::new(Style::Error, StatusCode::NOT_FOUND, message)
-    })
 }
 
 async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
@@ -92,8 +78,8 @@ async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failu
         let message = "send {\"address\": \"HOST:PORT\"}; nothing was changed";
         return Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message));
     };
-    let peer = peers::join(&app, Style::Error, address).await?;
-    Ok(Json(json!({ "name": peer.name })).into_response())
+    let name = app.service.cluster().add_member(address).await?;
+    Ok(Json(json!({ "name": name })).into_response())
 }
 
 /// Whether a text has the form `HOST:PORT`.
@@ -102,28 +88,7 @@ pub(crate) fn is_address(text: &str) -> bool {
 }
 
 async fn remove(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, Failure> {
-    // Only an administrator may find out who is a member.
-    app.handle.check_administrator().map_err(|error| Failure::of(Style::Error, &error))?;
-    let force = force_of(&uri)?;
-    let node = find(app.handle.status().layout.as_ref(), &name)?;
-    let reply =
-        app.handle.request(Request::Admin(AdminRequest::RemoveMember { node, force })).await;
-    let reply = reply.map_err(|error| Failure::of(Style::Error, &error))?;
-    Ok(moves::answer(&app, &reply))
-}
-
-fn force_of(uri: &Uri) -> Result<bool, Failure> {
-    let mut force = false;
-    for (name, value) in query::pairs(uri) {
-        force = match (name.as_str(), value.as_slice()) {
-            ("force", b"1" | b"true") => true,
-            ("force", b"0" | b"false") => false,
-            ("force", _) => {
-                let message = "force must be 1 or 0; nothing was changed";
-                return Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message));
-            }
-            _ => return Err(eventual::unsupported_option(&name, "force")),
-        };
-    }
-    Ok(force)
+    let force = Query::parse(&uri, &["force"])?.flag("force")?.unwrap_or(false);
+    let progress = app.service.cluster().remove_member(&name, force).await?;
+    Ok(moves::answer(&app, progress))
 }

@@ -3,21 +3,21 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use kv_core::model::request::Reply;
 use kv_core::model::ring::layout::Layout;
 use serde_json::json;
 
 use crate::api::App;
+use crate::service::Progress;
 
 /// Answers a request for such a change: 200 when it is complete, 202 with what is still moving.
-pub(crate) fn answer(app: &App, reply: &Reply) -> Response {
-    let status = app.handle.status();
-    let (status, body) = match reply {
-        Reply::InProgress => {
+pub(crate) fn answer(app: &App, progress: Progress) -> Response {
+    let status = app.service.status();
+    let (status, body) = match progress {
+        Progress::Copying => {
             let moving = status.layout.as_ref().and_then(Layout::progress);
             (StatusCode::ACCEPTED, json!({ "done": false, "moving": moving }))
         }
-        _ => (StatusCode::OK, json!({ "done": true })),
+        Progress::Done => (StatusCode::OK, json!({ "done": true })),
     };
     (status, Json(body)).into_response()
 }

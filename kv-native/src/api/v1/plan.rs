@@ -3,21 +3,15 @@
 use axum::Json;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::cluster::preview::preview;
-use kv_core::model::id::Incarnation;
-use kv_core::model::message::cluster::ClusterCommand;
-use kv_core::model::ring::layout::Layout;
 use kv_core::model::ring::{Placement, WEIGHT_MAX};
 use serde_json::{Value, json};
 
-use super::{eventual, members};
+use super::members;
 use crate::api::http::error::{Failure, Style};
-use crate::api::http::query;
+use crate::api::http::query::Query;
 use crate::api::{Api, App, Body, Operation};
+use crate::service::cluster::MemberChange;
 use crate::service::status::zone_warning;
-
-/// Stands for the name of the node to add, which is not known yet. No member can have this name.
-const NEW_NODE: &str = "(new node)";
 
 /// Registers this path.
 pub(crate) fn register(api: Api) -> Api {
@@ -47,21 +41,9 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 async fn plan(app: App, uri: Uri) -> Result<Response, Failure> {
-    let view = app.handle.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
-    let Some(layout) = &view.layout else {
-        let message = "this node is not a member of a cluster yet; ask another node";
-        return Err(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message));
-    };
-    let command = command_of(layout, &uri)?;
-    let (after, shares) =
-        preview(layout, &command).map_err(|error| Failure::of(Style::Error, &error))?;
-    // A hash distributes the keys, so each partition has about as many as those of this node.
-    let counted = &view.repairs;
-    let keys_in = |partitions: u64| {
-        partitions.saturating_mul(counted.owned_keys).checked_div(counted.owned_partitions)
-    };
-    let members = after.members.iter().map(|(node, member)| {
-        let share = shares.get(node).copied().unwrap_or_default();
+    let plan = app.service.cluster().plan(change_of(&uri)?).await?;
+    let members = plan.members.iter().map(|planned| {
+        let (member, share) = (&planned.member, planned.share);
         json!({
             "name": member.name,
             "weight": member.placement.weight,
@@ -69,52 +51,34 @@ async fn plan(app: App, uri: Uri) -> Result<Response, Failure> {
             "partitions_before": share.before,
             "partitions_after": share.after,
             "partitions_to_copy": share.gained,
-            "keys_to_copy": keys_in(share.gained),
+            "keys_to_copy": planned.keys_to_copy,
         })
     });
     let body = json!({
-        "partitions": after.ring.partitions(),
+        "partitions": plan.layout.ring.partitions(),
         "members": members.collect::<Vec<Value>>(),
-        "warning": zone_warning(&after),
+        "warning": zone_warning(&plan.layout),
     });
     Ok(Json(body).into_response())
 }
 
 /// The change that the options describe.
-fn command_of(layout: &Layout, uri: &Uri) -> Result<ClusterCommand, Failure> {
-    let failure = |status, message: String| Failure::new(Style::Error, status, message);
-    let (mut added, mut removed, mut placement) = (None, None, Placement::default());
-    for (name, value) in query::pairs(uri) {
-        let value = String::from_utf8_lossy(&value).into_owned();
-        match name.as_str() {
-            "add" => added = Some(value),
-            "remove" => removed = Some(value),
-            "zone" => placement.zone = value,
-            "weight" => {
-                placement.weight = value.parse().map_err(|_| {
-                    let message = format!("weight must be a number from 1 to {WEIGHT_MAX}");
-                    failure(StatusCode::BAD_REQUEST, message)
-                })?;
-            }
-            _ => return Err(eventual::unsupported_option(&name, "add, weight, zone, remove")),
-        }
-    }
-    match (added, removed) {
+fn change_of(uri: &Uri) -> Result<MemberChange, Failure> {
+    let query = Query::parse(uri, &["add", "weight", "zone", "remove"])?;
+    let weight =
+        query.parsed("weight", format_args!("a number from 1 to {WEIGHT_MAX}"), |text| {
+            text.parse().ok()
+        })?;
+    match (query.text("add"), query.text("remove")) {
         (Some(address), None) if members::is_address(&address) => {
-            if layout.members.values().any(|member| member.address == address) {
-                let message = format!("the node at {address} is already a member");
-                return Err(failure(StatusCode::CONFLICT, message));
-            }
-            let (name, incarnation) = (NEW_NODE.to_owned(), Incarnation::default());
-            Ok(ClusterCommand::AddMember { name, incarnation, address, placement })
+            let weight = weight.unwrap_or(Placement::default().weight);
+            let placement = Placement { weight, zone: query.text("zone").unwrap_or_default() };
+            Ok(MemberChange::Add { address, placement })
         }
-        (None, Some(name)) => {
-            let node = members::find(Some(layout), &name)?;
-            Ok(ClusterCommand::RemoveMember { node, force: false })
-        }
+        (None, Some(name)) => Ok(MemberChange::Remove { name }),
         _ => {
-            let message = "specify either add=HOST:PORT or remove=NAME".to_owned();
-            Err(failure(StatusCode::BAD_REQUEST, message))
+            let message = "specify either add=HOST:PORT or remove=NAME";
+            Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message))
         }
     }
 }

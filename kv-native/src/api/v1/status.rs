@@ -8,7 +8,6 @@ use serde_json::json;
 
 use crate::api::http::error::{Failure, Style};
 use crate::api::{Api, App, Body, Operation};
-use crate::server::driver::Caller;
 use crate::service::status::{Ring, ServerStatus, Status};
 
 /// Registers these paths.
@@ -59,12 +58,12 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 async fn view(app: &App) -> Result<NodeView, Failure> {
-    app.handle.view().await.map_err(|error| Failure::of(Style::Error, &error))
+    app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))
 }
 
 pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
     let core = view(&app).await?.status();
-    let dormant = app.handle.status().dormant;
+    let dormant = app.service.status().dormant;
     let server =
         ServerStatus::of(&app.transport, &app.connections, &app.security, &app.audit_log, dormant);
     Ok(Json(Status { core, server }))
@@ -76,9 +75,9 @@ async fn ring(app: App) -> Result<Json<Ring>, Failure> {
 
 async fn health(app: App) -> Result<Response, Failure> {
     // Load balancers have no token.
-    let app = App { handle: app.handle.on_behalf_of(Caller::Node), ..app };
+    let app = App { service: app.service.as_node(), ..app };
     let view = view(&app).await?;
-    if !app.handle.status().is_member() {
+    if !app.service.status().is_member() {
         let message = match &view.waits_for {
             Some(reason) => format!("this node is not a member of a cluster yet; {reason}"),
             None => "this node was removed from its cluster; use another node".to_owned(),

@@ -9,27 +9,22 @@ mod batch;
 mod condition;
 mod header;
 mod keys;
-pub(crate) mod options;
+mod options;
 mod receipt;
-mod revisions;
 mod scan;
 mod session;
 mod watch;
 
 use axum::http::{HeaderValue, StatusCode, header as http_header};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::id::{Index, ShardId};
-use kv_core::model::request::strong::{Record, StrongReply, StrongRequest};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::time::Micros;
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::Record;
 use serde_json::{Map, Value, json};
 
+use crate::api::Api;
 use crate::api::http::error::{Failure, Style};
 use crate::api::http::query;
-use crate::api::{Api, App};
-
-/// The most shards that one request asks at once.
-const SHARDS_AT_ONCE: usize = 16;
+use crate::service::Error;
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {
@@ -38,46 +33,9 @@ pub(crate) fn register(api: Api) -> Api {
         .fold(api, |all, add| add(all))
 }
 
-/// Sends a request to the `strong` keyspace.
-async fn ask(
-    app: &App,
-    request: StrongRequest,
-    timeout: Option<Micros>,
-) -> Result<StrongReply, Failure> {
-    match app.handle.request(Request::Strong { request, timeout }).await {
-        Ok(Reply::Strong(reply)) => Ok(reply),
-        Ok(other) => Err(Failure::unexpected(Style::Error, &other)),
-        Err(error) => Err(Failure::of(Style::Error, &error)),
-    }
-}
-
-/// The failure for a reply that does not fit the request, which is a bug in this program.
-fn unexpected(reply: StrongReply) -> Failure {
-    Failure::unexpected(Style::Error, &Reply::Strong(reply))
-}
-
 /// The failure for an invalid request.
 fn bad_request(message: impl Into<String>) -> Failure {
     Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
-}
-
-/// All shards, in order.
-fn shards(app: &App) -> Result<Vec<ShardId>, Failure> {
-    let status = app.handle.status();
-    let count = status.layout.as_ref().map(|layout| layout.shards.len());
-    let count = count.and_then(|count| u32::try_from(count).ok()).ok_or_else(not_a_member)?;
-    Ok((0..count).map(ShardId).collect())
-}
-
-/// The shard of a key.
-fn shard_of(app: &App, key: &[u8]) -> Result<ShardId, Failure> {
-    let status = app.handle.status();
-    status.layout.as_ref().and_then(|layout| layout.shard_of(key)).ok_or_else(not_a_member)
-}
-
-fn not_a_member() -> Failure {
-    let message = "this node is not a member of a cluster yet; nothing was changed. GET /ready says what it is waiting for";
-    Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message)
 }
 
 /// A record with its key, in JSON. The key is percent-encoded, as in a path.
@@ -101,14 +59,14 @@ fn add_tag(response: &mut Response, revision: Index) {
     }
 }
 
-/// The answer if a condition is not met. `operation` is its number in a batch.
-fn condition_not_met(operation: Option<u32>, found: Option<Index>) -> Response {
-    let state = found.map_or_else(
-        || "the key does not exist".to_owned(),
-        |revision| format!("the key has revision {}", revision.0),
-    );
+/// The answer to a write that has failed. For a batch, it says which operation's condition is not met.
+fn write_failed(error: Error, is_batch: bool) -> Response {
+    let Error::ConditionNotMet { operation, found } = error else {
+        return Failure::from(error).into();
+    };
+    let operation = is_batch.then_some(operation);
     let which = operation.map(|at| format!("operation {at}: ")).unwrap_or_default();
-    let message = format!("{which}the condition is not met: {state}; nothing was changed");
+    let message = format!("{which}{error}");
     let mut body =
         json!({ "error": message, "outcome": "unchanged", "found": found.map(|at| at.0) });
     if let Some(at) = operation {

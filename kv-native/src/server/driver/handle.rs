@@ -124,8 +124,8 @@ impl Handle {
     }
 
     /// The same handle on behalf of another caller.
-    pub(crate) fn on_behalf_of(&self, caller: Caller) -> Self {
-        Self { caller, ..self.clone() }
+    pub(crate) fn on_behalf_of(self, caller: Caller) -> Self {
+        Self { caller, ..self }
     }
 
     /// A function by which worker threads report to the node.

@@ -4,17 +4,14 @@
 //! `causal-metadata` of the write that it has found, so it does not include what else the client had seen.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use kv_core::model::causality::CausalContext;
-use kv_core::model::error::{Code, Unavailable};
-use kv_core::model::request::Request;
-use kv_core::model::request::causal::{Access, CausalRequest, KeyReply};
+use kv_core::model::error::Code;
+use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -23,15 +20,16 @@ use serde_json::{Value, json};
 use super::shards;
 use crate::api;
 use crate::api::http::{body, query};
-use crate::api::v1::causal::{context, dot_text, failure, key_reply};
 use crate::api::{Api, App, Failure, Operation, Style};
-use crate::server::driver::Caller;
+use crate::service::causal::{CONTEXT_BYTES_MAX, dot_text};
 
 /// The most characters in a key.
 const KEY_CHARACTERS_MAX: usize = 50;
 
 /// How long a request waits for the writes that it depends on, or for a change of the shards.
 pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
+
+const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {
@@ -56,7 +54,7 @@ pub(crate) fn register(api: Api) -> Api {
 async fn serve(app: App, method: Method, uri: Uri, headers: HeaderMap, body: Body) -> Response {
     let key = query::rest_of_path(&uri, "/key-value-store/").into();
     let answer = async {
-        let wrapping = body::WRAPPING + context::TEXT_BYTES_MAX as u64;
+        let wrapping = body::WRAPPING + CONTEXT_BYTES_MAX as u64;
         let body = body::around_value(&app, wrapping, &headers, body).await?;
         carry_out(&app, &method, key, &body).await
     };
@@ -77,14 +75,16 @@ async fn carry_out(
     };
     let metadata = fields.get("causal-metadata").map_or("null", |text| text.get());
     let metadata: Option<String> =
-        serde_json::from_str(metadata).map_err(|_| context::invalid("is not a string"))?;
-    let context = context::decode(app, metadata.unwrap_or_default().as_bytes())?;
+        serde_json::from_str(metadata).map_err(|_| bad_request(NOT_A_STRING))?;
+    let causal = app.service.causal();
+    let context = causal.decode_context(metadata.unwrap_or_default().as_bytes())?;
     if method == Method::PUT {
         let value = fields.get("value").ok_or_else(|| bad_request("Value is missing"))?;
         if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
             return Err(bad_request("Key is too long"));
         }
-        let reply = ask(app, key, Access::Put(value.get().to_owned().into()), context).await?;
+        let put = Access::Put(value.get().to_owned().into());
+        let reply = causal.access_waiting(key, put, context, WAIT).await?;
         let (status, message) = match reply.existed {
             true => (StatusCode::OK, "Updated successfully"),
             false => (StatusCode::CREATED, "Added successfully"),
@@ -92,29 +92,16 @@ async fn carry_out(
         return Ok((status, Json(success(app, &reply, message, ("replaced", reply.existed))))
             .into_response());
     }
-    let mut reader = app.clone();
     if method == Method::DELETE {
-        // Whoever may delete a key may learn whether it exists.
-        let request = CausalRequest::Key {
-            key: key.clone(),
-            access: Access::Delete,
-            context: context.clone(),
+        let Some(reply) = causal.delete_existing(key, context, WAIT).await? else {
+            return Ok(absent(method));
         };
-        app.handle.check(&Request::Causal { request, timeout: None }).map_err(failure)?;
-        reader.handle = app.handle.on_behalf_of(Caller::Node);
-    }
-    let found = ask(&reader, key.clone(), Access::Get, context).await?;
-    let Some(value) = found.value() else {
-        let mut answer = error("Key does not exist", method);
-        answer["doesExist"] = false.into();
-        return Ok((StatusCode::NOT_FOUND, Json(answer)).into_response());
-    };
-    if method == Method::DELETE {
-        let reply = ask(app, key, Access::Delete, found.context).await?;
         return Ok(
             Json(success(app, &reply, "Deleted successfully", ("doesExist", true))).into_response()
         );
     }
+    let found = causal.access_waiting(key, Access::Get, context, WAIT).await?;
+    let Some(value) = found.value() else { return Ok(absent(method)) };
     let rest = success(app, &found, "Retrieved successfully", ("doesExist", true));
     // Other interfaces store any bytes.
     Ok(match serde_json::from_slice::<&RawValue>(value) {
@@ -131,23 +118,10 @@ struct Retrieved<T> {
     value: T,
 }
 
-/// Waits for a shard that is down as long as any request does, but for missing dependencies up to [`WAIT`].
-async fn ask(
-    app: &App,
-    key: Bytes,
-    access: Access,
-    context: CausalContext,
-) -> Result<KeyReply, Failure> {
-    let start = Instant::now();
-    shards::ensure_shards(app).await?;
-    let request = CausalRequest::Key { key, access, context };
-    let mut result =
-        app.handle.request(Request::Causal { request: request.clone(), timeout: None }).await;
-    if result.as_ref().is_err_and(|error| *error == Unavailable::DependenciesMissing.into()) {
-        let timeout = Some(Micros(WAIT.0.saturating_sub(start.elapsed().as_micros() as u64)));
-        result = app.handle.request_once(Request::Causal { request, timeout }).await;
-    }
-    key_reply(result)
+fn absent(method: &Method) -> Response {
+    let mut answer = error("Key does not exist", method);
+    answer["doesExist"] = false.into();
+    (StatusCode::NOT_FOUND, Json(answer)).into_response()
 }
 
 fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, bool)) -> Value {
@@ -155,7 +129,7 @@ fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, boo
     json!({
         "message": message,
         "version": version.map(|version| dot_text(version.dot)),
-        "causal-metadata": version.map(|version| context::encode(app, &version.context)),
+        "causal-metadata": version.map(|version| app.service.causal().encode_context(&version.context)),
         "shard-id": shards::id(app, reply.shard as usize),
         flag: value,
     })

@@ -68,7 +68,7 @@ fn path<S: NamedService>() -> String {
 
 async fn store(app: App, request: Request) -> Response {
     // The limit is the largest value allowed at the moment, with room for a key.
-    let limit = service::value_bytes_max(&app).saturating_add(body::WRAPPING);
+    let limit = app.service.value_bytes_max().saturating_add(body::WRAPPING);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     call(KvStoreServer::new(Served(app)).max_decoding_message_size(limit), request).await
 }
@@ -78,7 +78,7 @@ async fn cluster(app: App, request: Request) -> Response {
 }
 
 async fn check(app: App, request: Request) -> Response {
-    call(HealthServer::new(health::Served(app.handle)), request).await
+    call(HealthServer::new(health::Served(app.service)), request).await
 }
 
 async fn call<S>(mut service: S, request: Request) -> Response

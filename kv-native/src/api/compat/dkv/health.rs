@@ -12,11 +12,12 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::grpc;
-use crate::server::driver::{Handle, NodeStatus};
+use crate::server::driver::NodeStatus;
+use crate::service::Service;
 
 /// Implements the service.
 #[derive(Clone)]
-pub(super) struct Served(pub(super) Handle);
+pub(super) struct Served(pub(super) Service);
 
 #[async_trait]
 impl Health for Served {

@@ -80,7 +80,7 @@ struct ErrorBody<'a> {
 }
 
 async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>, Refused> {
-    let limit = service::value_bytes_max(&app);
+    let limit = app.service.value_bytes_max();
     // Base64 has four characters for three bytes.
     let room = limit.saturating_mul(4).div_ceil(3).saturating_add(body::WRAPPING);
     let body = body::up_to(room, &headers, body).await.map_err(|error| match error {

@@ -1,4 +1,4 @@
-//! `/peers` and `/healthcheck`: the members and their health, for programs written for another store.
+//! `/peers` and `/healthcheck` of the items API: the members and their health.
 //!
 //! A peer is named by its URL, but identified by the node that answers there. `0.0.0.0`, `localhost` and
 //! `127.0.0.1` with the same port are one node, and so are two host names of one node.
@@ -7,22 +7,16 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
-use kv_core::model::message::Hello;
-use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
 use serde_json::{Value, json};
 
+use super::failure;
 use crate::api::http::body;
 use crate::api::http::error::{Failure, Style};
 use crate::api::{Api, App, Operation};
-use crate::server::driver::{Control, NodeStatus};
-use crate::server::transport::DialError;
-
-const ALREADY_ADDED: &str = "This peer has already been added";
+use crate::server::driver::NodeStatus;
 
 /// Registers these paths.
 pub(crate) fn register(api: Api) -> Api {
@@ -70,19 +64,19 @@ pub(crate) fn register(api: Api) -> Api {
 
 async fn list(app: App) -> Result<Json<Value>, Failure> {
     check_view(&app)?;
-    let urls: Vec<String> = others(&app.handle.status()).into_keys().collect();
+    let urls: Vec<String> = others(&app.service.status()).into_keys().collect();
     Ok(Json(json!({ "peers": urls })))
 }
 
 fn check_view(app: &App) -> Result<(), Failure> {
-    app.handle.check_view().map_err(|error| Failure::of(Style::Detail, &error))
+    app.service.check_view().map_err(|error| Failure::of(Style::Detail, &error))
 }
 
 async fn health(app: App) -> Result<Json<Value>, Failure> {
     check_view(&app)?;
-    let status = app.handle.status();
+    let status = app.service.status();
     // A dormant link stays up when its peer dies, so gossip counts, too.
-    let view = app.handle.view().await.map_err(|error| Failure::of(Style::Detail, &error))?;
+    let view = app.service.view().await.map_err(|error| Failure::of(Style::Detail, &error))?;
     let linked = |node: NodeId| {
         let is_up = view.peers.iter().any(|peer| peer.node == node && peer.linked && peer.alive);
         if is_up { "success" } else { "failure" }
@@ -104,49 +98,9 @@ fn others(status: &NodeStatus) -> BTreeMap<String, NodeId> {
 async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let body = body::small(Style::Detail, &headers, body).await?;
     let address = address_of(&body)?;
-    join(&app, Style::Detail, &address).await?;
+    app.service.cluster().add_member(&address).await.map_err(failure)?;
     let message = "The peer has been successfully added.";
     Ok(Json(json!({ "message": message })).into_response())
-}
-
-/// Merges this node's cluster with that of the node at an address. Returns the hello of that node.
-pub(crate) async fn join(app: &App, style: Style, address: &str) -> Result<Hello, Failure> {
-    // Checked before dialling, so that nobody else can find out what runs where.
-    app.handle.check_administrator().map_err(|error| Failure::of(style, &error))?;
-    let known = || Failure::new(style, StatusCode::CONFLICT, ALREADY_ADDED);
-    let itself =
-        || Failure::new(style, StatusCode::BAD_REQUEST, "You cannot add yourself as a peer");
-    if app.own_addresses.iter().any(|own| normalized(own) == normalized(address)) {
-        return Err(itself());
-    }
-    let status = app.handle.status();
-    let members = status.layout.iter().flat_map(|layout| layout.members.values());
-    if members.into_iter().any(|member| normalized(&member.address) == normalized(address)) {
-        return Err(known());
-    }
-    let peer = match app.transport.dial(address, None).await {
-        Ok(peer) => peer,
-        Err(DialError::Myself) => return Err(itself()),
-        Err(error @ (DialError::Unreachable(_) | DialError::Refused(_))) => {
-            let message =
-                format!("{error}; nothing was recorded. Start a node there and try again");
-            return Err(Failure::new(style, StatusCode::BAD_GATEWAY, message));
-        }
-    };
-    if is_member(&app.handle.status(), peer.node) {
-        return Err(known());
-    }
-    let result =
-        app.handle.request(Request::Admin(AdminRequest::AddPeer { peer: peer.node })).await;
-    let Err(error) = result else { return Ok(peer) };
-    if matches!(error, RequestError::Conflict(_)) && !is_member(&app.handle.status(), peer.node) {
-        app.handle.control(Control::Unlink(peer.node));
-    }
-    Err(Failure::of(style, &error))
-}
-
-fn is_member(status: &NodeStatus, node: NodeId) -> bool {
-    status.layout.as_ref().is_some_and(|layout| layout.members.contains_key(&node))
 }
 
 /// The `HOST:PORT` in the body's `peer_url`.
@@ -179,16 +133,6 @@ fn host_and_port(url: &str) -> Option<String> {
     (!authority.host().is_empty()).then(|| format!("{}:{port}", authority.host()))
 }
 
-/// An address in which all names of this machine are the same.
-pub(crate) fn normalized(address: &str) -> String {
-    let Some((host, port)) = address.rsplit_once(':') else { return address.to_owned() };
-    let host = match host.to_ascii_lowercase().as_str() {
-        "0.0.0.0" | "localhost" | "127.0.0.1" | "[::]" | "[::1]" => "127.0.0.1".to_owned(),
-        other => other.to_owned(),
-    };
-    format!("{host}:{port}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -219,12 +163,5 @@ mod tests {
         assert!(address_of(b"{\"peer_url\": 5}").is_err());
         assert!(address_of(b"[]").is_err());
         assert!(address_of(b"{").is_err());
-    }
-
-    #[test]
-    fn all_names_of_this_machine_are_equivalent() {
-        assert_eq!(normalized("localhost:7101"), normalized("0.0.0.0:7101"));
-        assert_eq!(normalized("LOCALHOST:7101"), normalized("[::1]:7101"));
-        assert_ne!(normalized("localhost:7101"), normalized("localhost:7102"));
     }
 }

@@ -2,39 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
 use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::join_all;
-use kv_core::model::error::RequestError;
-use kv_core::model::request::eventual::{
-    Basis, EventualReply, EventualRequest, QuorumOptions, ScanRequest,
-};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::settings::Setting;
+use kv_core::model::request::eventual::ScanRequest;
 use serde_json::json;
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
 
 use super::{ANSWER_BYTES_MAX, Element, Found, Page, Pair, PairStore, Position, Wanted, too_much};
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::{Api, App, Body as RequestBody, Operation};
-use crate::server::driver::Handle;
-
-/// How many keys of long lists the node works on at the same time. The others wait, so that lists leave room
-/// for other requests.
-static KEYS_AT_ONCE: Semaphore = Semaphore::const_new(256);
-
-/// The most keys of a short list. Such lists do not wait for long ones.
-const SHORT: usize = 16;
-
-/// The pause before a key is tried again.
-const PAUSE: Duration = Duration::from_millis(100);
-/// How often a key is tried again because the node is busy.
-const BUSY_MAX: u32 = 50;
+use crate::service::Service;
+use crate::service::eventual::{Bulk, Read};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;
@@ -81,12 +62,12 @@ pub(crate) fn register(api: Api) -> Api {
         &[(200, "[{\"key\", \"value\": true or false}]"), SOME_UNKNOWN, MALFORMED],
     );
     let api = api
-        .on(set, async |app: App, body: Body| super::set(&Keyspace::of(&app), body).await)
+        .on(set, async |app: App, body: Body| super::set(&Keyspace::of(app), body).await)
         .on(fetch, async |app: App, body: Body| {
-            super::read(&Keyspace::of(&app), Wanted::Values, body).await
+            super::read(&Keyspace::of(app), Wanted::Values, body).await
         })
         .on(query, async |app: App, body: Body| {
-            super::read(&Keyspace::of(&app), Wanted::Presence, body).await
+            super::read(&Keyspace::of(app), Wanted::Presence, body).await
         });
     register_without_body(api)
 }
@@ -108,62 +89,29 @@ fn register_without_body(api: Api) -> Api {
         body: RequestBody::None,
         answers: &[(200, "{\"servers\": [\"HOST:PORT\"]}, the preferred one first")],
     };
-    api.on(list, async |app: App| super::list(Keyspace::of(&app)).await).on(find, locate)
+    api.on(list, async |app: App| super::list(Keyspace::of(app)).await).on(find, locate)
 }
 
 async fn locate(app: App, uri: Uri) -> Result<Response, Failure> {
-    app.handle.check_view().map_err(failure)?;
-    let key = super::key_to_locate(&uri)?.to_key();
-    let status = app.handle.status();
-    let mut servers = Vec::new();
-    if let Some(layout) = &status.layout {
-        for node in layout.owners(layout.ring.partition_of(&key)) {
-            servers.extend(layout.members.get(&node).map(|member| member.address.as_str()));
-        }
-    }
+    let servers = app.service.eventual().locate(&super::key_to_locate(&uri)?.to_key())?;
     Ok(Json(json!({ "servers": servers })).into_response())
 }
 
 /// The keyspace, for one request of a client.
 struct Keyspace {
-    handle: Handle,
-    /// Until then, keys are tried again while too few of their replicas can be reached.
-    patience: Instant,
+    service: Service,
+    bulk: Bulk,
 }
 
 impl Keyspace {
-    fn of(app: &App) -> Self {
-        let timeout = app.handle.status().settings.span(Setting::RequestTimeoutMs);
-        let patience = Instant::now() + Duration::from_micros(timeout.0);
-        Self { handle: app.handle.clone(), patience }
-    }
-
-    /// Sends a request for one key of a list with `length` keys. Tries again if it has changed nothing and
-    /// may succeed soon.
-    async fn ask(&self, request: Request, length: usize) -> Result<Reply, Failure> {
-        let mut busy = 0;
-        loop {
-            let turn = if length > SHORT { Some(KEYS_AT_ONCE.acquire().await) } else { None };
-            let result = self.handle.request_once(request.clone()).await;
-            drop(turn);
-            match result {
-                Err(RequestError::Unavailable(_)) if Instant::now() < self.patience => {}
-                Err(RequestError::Busy) if busy < BUSY_MAX => busy += 1,
-                result => return result.map_err(failure),
-            }
-            sleep(PAUSE).await;
-        }
+    fn of(app: App) -> Self {
+        Self { bulk: app.service.eventual().bulk(), service: app.service }
     }
 
     /// Stores a pair. Returns its key if that fails.
     async fn write(&self, pair: Pair, length: usize) -> Option<(Element, Failure)> {
-        let request = Request::Eventual(EventualRequest::Put {
-            key: pair.key.to_key(),
-            value: pair.value.to_value(),
-            basis: Basis::ReadFirst,
-            options: QuorumOptions::default(),
-        });
-        self.ask(request, length).await.err().map(|failure| (pair.key, failure))
+        let written = self.bulk.put(pair.key.to_key(), pair.value.to_value(), length).await;
+        written.err().map(|error| (pair.key, error.into()))
     }
 
     /// Reads a key. Returns nothing if it is absent. `taken` is the size of all values read so far.
@@ -173,21 +121,16 @@ impl Keyspace {
         length: usize,
         taken: &AtomicUsize,
     ) -> Option<(Element, Result<Element, Failure>)> {
-        let request = Request::Eventual(EventualRequest::Get {
-            key: key.to_key(),
-            options: QuorumOptions::default(),
-        });
-        let value = match self.ask(request, length).await {
+        let value = match self.bulk.get(key.to_key(), length).await {
             // The newest value comes first.
-            Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
+            Ok(Read { values, .. }) => {
                 let value = &values.first()?.value;
                 match taken.fetch_add(value.len(), Ordering::Relaxed) > ANSWER_BYTES_MAX {
                     true => Err(too_much()),
                     false => Ok(Element::of_value(value)),
                 }
             }
-            Ok(other) => Err(Failure::unexpected(Style::Error, &other)),
-            Err(failure) => Err(failure),
+            Err(error) => Err(error.into()),
         };
         Some((key, value))
     }
@@ -213,25 +156,12 @@ impl PairStore for Keyspace {
     async fn page(&self, from: Position) -> Result<Page, Failure> {
         let request =
             ScanRequest { after: from.after, limit: PAGE, values: true, ..ScanRequest::default() };
-        match self
-            .handle
-            .request(Request::Eventual(EventualRequest::Scan(request)))
-            .await
-            .map_err(failure)?
-        {
-            Reply::Eventual(EventualReply::Page { records, next }) => {
-                let pairs = records.iter().filter_map(|record| {
-                    let key = Element::of_key(&record.key)?;
-                    Some(Pair { key, value: Element::of_value(&record.values.first()?.value) })
-                });
-                let next = next.map(|key| Position { part: 0, after: Some(key) });
-                Ok(Page { pairs: pairs.collect(), next })
-            }
-            other => Err(Failure::unexpected(Style::Error, &other)),
-        }
+        let page = self.service.eventual().scan(request).await?;
+        let pairs = page.records.iter().filter_map(|record| {
+            let key = Element::of_key(&record.key)?;
+            Some(Pair { key, value: Element::of_value(&record.values.first()?.value) })
+        });
+        let next = page.next.map(|key| Position { part: 0, after: Some(key) });
+        Ok(Page { pairs: pairs.collect(), next })
     }
-}
-
-fn failure(error: RequestError) -> Failure {
-    Failure::of(Style::Error, &error)
 }

@@ -2,22 +2,22 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::settings::Setting;
+use kv_core::model::request::eventual::{Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::options::Options;
-use super::{CONTEXT, add_receipt, dot_text, failure, options, refuse_headers};
+use super::{add_receipt, dot_text, options, refuse_headers};
 use crate::api::http::body;
 use crate::api::http::error::{Failure, Style};
+use crate::api::http::names::CONTEXT;
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::{Api, App, Body as RequestBody, Operation as Endpoint};
+use crate::service::eventual::Written;
 
 /// Registers this path.
 pub(super) fn register(api: Api) -> Api {
@@ -68,30 +68,17 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     if headers.contains_key(CONTEXT) {
         let message =
             "a batch takes no KV-Context; nothing was changed. Give each operation its own context";
-        return Err(options::refused(message.into()));
+        return Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message));
     }
-    let status = app.handle.status();
-    let options = Options::of_write(&uri, &status.settings, options::OF_DELETES)?;
+    let status = app.service.status();
+    let options = Options::of_write(&uri, &status.settings, options::DELETE)?;
     let writes = parse(&body::batch(&app, &headers, body).await?, Operation::into_write)?;
-    let limit = status.settings.get(Setting::ValueBytesMax);
-    if limit < writes.iter().flat_map(|write| &write.value).map(|value| value.len() as u64).sum() {
-        return Err(body::too_large(Style::Error, limit));
+    let Written { dot, receipt, .. } = app.service.eventual().batch(writes, options.quorum).await?;
+    let mut response = Json(json!({ "dot": dot_text(dot) })).into_response();
+    if options.receipt {
+        add_receipt(&mut response, &status, &receipt, vec![dot], true);
     }
-    match app
-        .handle
-        .request(Request::Eventual(EventualRequest::Batch { writes, options: options.quorum }))
-        .await
-        .map_err(failure)?
-    {
-        Reply::Eventual(EventualReply::Written { dot, receipt, .. }) => {
-            let mut response = Json(json!({ "dot": dot_text(dot) })).into_response();
-            if options.receipt {
-                add_receipt(&mut response, &status, &receipt, vec![dot], true);
-            }
-            Ok(response)
-        }
-        other => Err(Failure::unexpected(Style::Error, &other)),
-    }
+    Ok(response)
 }
 
 impl Operation {

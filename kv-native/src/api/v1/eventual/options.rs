@@ -1,12 +1,11 @@
 //! The query parameters of reads and writes in the `eventual` keyspace.
 
-use axum::http::{StatusCode, Uri};
+use axum::http::Uri;
 use kv_core::model::request::eventual::QuorumOptions;
 use kv_core::model::settings::{Setting, Settings};
-use kv_core::model::time::Micros;
 
-use crate::api::http::error::{Failure, Style};
-use crate::api::http::query;
+use crate::api::http::error::Failure;
+use crate::api::http::query::Query;
 
 /// The parameters of a read, for the documentation.
 pub(super) const OF_READS: &[(&str, &str)] = &[N, R, PR, MODE, TIMEOUT, RECEIPT];
@@ -39,6 +38,14 @@ const TIMEOUT: (&str, &str) = ("timeout_ms", "how long to wait");
 const RECEIPT: (&str, &str) =
     ("receipt", "1: describe in KV-Receipt how the request was carried out");
 
+/// The options that a put supports.
+pub(super) const PUT: &[&str] =
+    &["n", "w", "dw", "pw", "r", "pr", "mode", "ttl_ms", "siblings_max", "timeout_ms", "receipt"];
+/// The options that a delete or a batch supports.
+pub(super) const DELETE: &[&str] =
+    &["n", "w", "dw", "pw", "r", "pr", "mode", "timeout_ms", "receipt"];
+const READ: &[&str] = &["n", "r", "pr", "mode", "timeout_ms", "receipt"];
+
 /// The parsed parameters of a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
@@ -51,37 +58,18 @@ pub(super) struct Options {
 impl Options {
     /// Parses the parameters of a read.
     pub(super) fn of_read(uri: &Uri) -> Result<Self, Failure> {
-        let mut options = Self::default();
-        for (name, value) in query::pairs(uri) {
-            options.set(&name, &String::from_utf8_lossy(&value), OF_READS)?;
-        }
-        Ok(options)
+        Self::of(&Query::parse(uri, READ)?)
     }
 
-    /// Parses the parameters of a write, which are [`OF_PUTS`] or [`OF_DELETES`].
+    /// Parses the parameters of a write, which are [`PUT`] or [`DELETE`].
     pub(super) fn of_write(
         uri: &Uri,
         settings: &Settings,
-        known: &[(&str, &str)],
+        known: &[&'static str],
     ) -> Result<Self, Failure> {
-        let mut options = Self::default();
-        let mut durable = None;
-        for (name, value) in query::pairs(uri) {
-            let value = String::from_utf8_lossy(&value);
-            match name.as_str() {
-                "w" => options.quorum.write_quorum = Some(nodes(&name, &value)?),
-                "dw" => durable = Some(nodes(&name, &value)?),
-                "pw" => options.quorum.owner_writes = Some(nodes(&name, &value)?),
-                "ttl_ms" if known == OF_PUTS => {
-                    options.quorum.ttl = Some(Micros::from_millis(positive(&name, &value)?));
-                }
-                "siblings_max" if known == OF_PUTS => {
-                    options.quorum.siblings_max = u32::try_from(positive(&name, &value)?).ok();
-                }
-                _ => options.set(&name, &value, known)?,
-            }
-        }
-        if let Some(durable) = durable {
+        let query = Query::parse(uri, known)?;
+        let mut options = Self::of(&query)?;
+        if let Some(durable) = query.count("dw")? {
             let default = u32::try_from(settings.get(Setting::WriteQuorum)).unwrap_or(u32::MAX);
             let quorum = options.quorum.write_quorum.unwrap_or(default);
             options.quorum.write_quorum = Some(quorum.max(durable));
@@ -89,67 +77,35 @@ impl Options {
         Ok(options)
     }
 
-    /// Sets a parameter that reads and writes have in common.
-    fn set(&mut self, name: &str, value: &str, known: &[(&str, &str)]) -> Result<(), Failure> {
-        let quorum = &mut self.quorum;
-        match name {
-            "n" => quorum.replicas = Some(nodes(name, value)?),
-            "r" => quorum.read_quorum = Some(nodes(name, value)?),
-            "pr" => quorum.owner_reads = Some(nodes(name, value)?),
-            "mode" => quorum.sloppy = Some(is_sloppy(value)?),
-            "timeout_ms" => quorum.timeout = Some(Micros::from_millis(positive(name, value)?)),
-            "receipt" => self.receipt = matches!(value, "1" | "true"),
-            _ => {
-                let known: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
-                return Err(unsupported(name, &known.join(", ")));
-            }
-        }
-        Ok(())
+    fn of(query: &Query) -> Result<Self, Failure> {
+        let quorum = QuorumOptions {
+            replicas: query.count("n")?,
+            read_quorum: query.count("r")?,
+            write_quorum: query.count("w")?,
+            owner_reads: query.count("pr")?,
+            owner_writes: query.count("pw")?,
+            timeout: query.millis("timeout_ms")?,
+            sloppy: query.parsed("mode", "strict or sloppy", |mode| match mode {
+                "strict" => Some(false),
+                "sloppy" => Some(true),
+                _ => None,
+            })?,
+            ttl: query.millis("ttl_ms")?,
+            siblings_max: query.count("siblings_max")?,
+        };
+        Ok(Self { quorum, receipt: query.flag("receipt")?.unwrap_or(false) })
     }
-}
-
-/// Parses a number of nodes. The node checks whether there are as many.
-pub(super) fn nodes(name: &str, value: &str) -> Result<u32, Failure> {
-    positive(name, value).map(|number| u32::try_from(number).unwrap_or(u32::MAX))
-}
-
-/// Parses a positive integer.
-pub(super) fn positive(name: &str, value: &str) -> Result<u64, Failure> {
-    value.parse().ok().filter(|number| *number > 0).ok_or_else(|| {
-        refused(format!("{name} must be a positive integer, not {value:?}; nothing was changed"))
-    })
-}
-
-/// Whether other nodes may stand in for owners that are down, according to the option `mode`.
-fn is_sloppy(mode: &str) -> Result<bool, Failure> {
-    match mode {
-        "strict" => Ok(false),
-        "sloppy" => Ok(true),
-        _ => Err(refused(format!(
-            "mode must be strict or sloppy, not {mode:?}; nothing was changed"
-        ))),
-    }
-}
-
-/// The failure for an option that the request does not support.
-pub(crate) fn unsupported(name: &str, known: &str) -> Failure {
-    refused(format!(
-        "the option {name:?} is not supported by this request; nothing was changed. Supported options: {known}"
-    ))
-}
-
-/// The failure for an invalid request.
-pub(super) fn refused(message: String) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
 }
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::time::Micros;
+
     use super::*;
 
     fn of_write(query: &str) -> Result<QuorumOptions, String> {
         let uri = format!("/v1/eventual/keys/k?{query}").parse().unwrap();
-        let options = Options::of_write(&uri, &Settings::default(), OF_PUTS);
+        let options = Options::of_write(&uri, &Settings::default(), PUT);
         options.map(|options| options.quorum).map_err(|failure| format!("{failure:?}"))
     }
 
@@ -176,7 +132,7 @@ mod tests {
     fn only_values_have_a_lifetime() {
         assert_eq!(of_write("ttl_ms=5").unwrap().ttl, Some(Micros(5_000)));
         let uri = Uri::from_static("/v1/eventual/keys/k?ttl_ms=5");
-        assert!(Options::of_write(&uri, &Settings::default(), OF_DELETES).is_err());
+        assert!(Options::of_write(&uri, &Settings::default(), DELETE).is_err());
     }
 
     #[test]

@@ -8,18 +8,15 @@ use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kv_core::model::request::eventual::{EventualReply, EventualRequest, Record, ScanRequest};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::time::Micros;
+use kv_core::model::request::eventual::{Record, ScanRequest};
 use serde_json::{Value, json};
 
-use super::{check_keyspace, failure, options};
-use crate::api::http::error::{Failure, Style};
+use super::check_keyspace;
+use crate::api::http::error::Failure;
 use crate::api::http::query;
+use crate::api::http::query::Query;
 use crate::api::{Api, App, Body, Operation};
-
-/// The default number of records in a page.
-const LIMIT: u32 = 1_000;
+use crate::service::eventual::Page;
 
 const OPTIONS: &[(&str, &str)] = &[
     ("prefix", "only keys with this prefix"),
@@ -57,43 +54,25 @@ async fn scan(app: App, uri: Uri) -> Result<Response, Failure> {
     check_keyspace(uri.path().split('/').nth(2).unwrap_or_default())?;
     let request = request_of(&uri)?;
     let has_values = request.values;
-    match app
-        .handle
-        .request(Request::Eventual(EventualRequest::Scan(request)))
-        .await
-        .map_err(failure)?
-    {
-        Reply::Eventual(EventualReply::Page { records, next }) => {
-            let records = records.iter().map(|record| record_json(record, has_values));
-            let records: Vec<Value> = records.collect();
-            let next = next.map(|key| query::encoded(&key));
-            Ok(Json(json!({ "records": records, "next": next })).into_response())
-        }
-        other => Err(Failure::unexpected(Style::Error, &other)),
-    }
+    let Page { records, next } = app.service.eventual().scan(request).await?;
+    let records = records.iter().map(|record| record_json(record, has_values));
+    let records: Vec<Value> = records.collect();
+    let next = next.map(|key| query::encoded(&key));
+    Ok(Json(json!({ "records": records, "next": next })).into_response())
 }
 
 fn request_of(uri: &Uri) -> Result<ScanRequest, Failure> {
-    let mut request = ScanRequest { limit: LIMIT, values: true, ..ScanRequest::default() };
-    for (name, value) in query::pairs(uri) {
-        let text = String::from_utf8_lossy(&value).into_owned();
-        match name.as_str() {
-            "prefix" => request.prefix = value.into(),
-            "after" => request.after = Some(value.into()),
-            "limit" => request.limit = options::nodes(&name, &text)?,
-            "values" => request.values = !matches!(text.as_str(), "0" | "false"),
-            "local" => request.local = matches!(text.as_str(), "1" | "true"),
-            "r" => request.read_quorum = Some(options::nodes(&name, &text)?),
-            "timeout_ms" => {
-                request.timeout = Some(Micros::from_millis(options::positive(&name, &text)?));
-            }
-            _ => {
-                let known: Vec<&str> = OPTIONS.iter().map(|(name, _)| *name).collect();
-                return Err(options::unsupported(&name, &known.join(", ")));
-            }
-        }
-    }
-    Ok(request)
+    let query =
+        Query::parse(uri, &["prefix", "after", "limit", "values", "local", "r", "timeout_ms"])?;
+    Ok(ScanRequest {
+        prefix: query.bytes("prefix").unwrap_or_default(),
+        after: query.bytes("after"),
+        limit: query.limit()?,
+        values: query.flag("values")?.unwrap_or(true),
+        local: query.flag("local")?.unwrap_or(false),
+        read_quorum: query.count("r")?,
+        timeout: query.millis("timeout_ms")?,
+    })
 }
 
 /// A key with its values, as clients get it.

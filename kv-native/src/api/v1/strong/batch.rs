@@ -7,20 +7,18 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::Index;
-use kv_core::model::request::strong::{
-    Action, Condition, StrongReply, StrongRequest, WriteOperation,
-};
-use kv_core::model::settings::Setting;
+use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::options::Options;
-use super::{ask, condition_not_met, header, receipt, session, unexpected};
+use super::{header, receipt, session, write_failed};
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::{Api, App, Body as RequestBody, Operation as Endpoint};
+use crate::service::strong::Written;
 
 /// Registers this path.
 pub(super) fn register(api: Api) -> Api {
@@ -116,13 +114,9 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
     let session = session::of(&app, &headers)?;
     let operations = operations_of(&body::batch(&app, &headers, body).await?)?;
-    let limit = app.handle.status().settings.get(Setting::ValueBytesMax);
-    if limit < operations.iter().map(value_bytes).sum() {
-        return Err(body::too_large(Style::Error, limit));
-    }
     let first = operations.first().map(|operation| operation.key.clone()).unwrap_or_default();
-    match ask(&app, StrongRequest::Write { operations, session }, options.timeout).await? {
-        StrongReply::Written { revision, replaced, .. } => {
+    match app.service.strong().write(operations, session, options.timeout).await {
+        Ok(Written { revision, replaced }) => {
             let replaced: Vec<_> = replaced.into_iter().map(|old| old.map(|old| old.0)).collect();
             let body = json!({ "revision": revision.0, "replaced": replaced });
             let mut response = Json(body).into_response();
@@ -131,15 +125,7 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
             }
             Ok(response)
         }
-        StrongReply::Unmet { operation, found } => Ok(condition_not_met(Some(operation), found)),
-        other => Err(unexpected(other)),
-    }
-}
-
-fn value_bytes(operation: &WriteOperation) -> u64 {
-    match &operation.action {
-        Action::Put { value, .. } => value.len() as u64,
-        Action::Delete | Action::Check => 0,
+        Err(error) => Ok(write_failed(error, true)),
     }
 }
 

@@ -10,11 +10,13 @@ use kv_core::model::request::strong::Condition;
 
 use super::{bad_request, header};
 use crate::api::http::error::Failure;
+use crate::api::http::headers::one;
+use crate::service::decimal;
 
 /// The condition that the headers of a write state.
 pub(super) fn of(headers: &HeaderMap) -> Result<Condition, Failure> {
-    let matches = header::one(headers, header::IF_MATCH)?;
-    let absent = header::one(headers, header::IF_NONE_MATCH)?;
+    let matches = one(headers, header::IF_MATCH)?;
+    let absent = one(headers, header::IF_NONE_MATCH)?;
     match (matches, absent) {
         (None, None) => Ok(Condition::Any),
         (Some("*"), None) => Ok(Condition::Present),
@@ -34,7 +36,7 @@ pub(super) fn of(headers: &HeaderMap) -> Result<Condition, Failure> {
 }
 
 fn revision_of(tag: &str) -> Option<Index> {
-    header::number(tag.strip_prefix('"')?.strip_suffix('"')?).map(Index)
+    decimal::parse(tag.strip_prefix('"')?.strip_suffix('"')?).map(Index)
 }
 
 #[cfg(test)]

@@ -36,23 +36,3 @@ pub(super) fn refuse(headers: &HeaderMap, known: &[&str]) -> Result<(), Failure>
         "the header {name} is not supported by this request; nothing was changed. {advice}"
     )))
 }
-
-/// The single value of a header; `None` if it is absent.
-pub(super) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Failure> {
-    let mut values = headers.get_all(name).iter();
-    let (first, second) = (values.next(), values.next());
-    match (first.map(|value| value.to_str()), second) {
-        (None, _) => Ok(None),
-        (Some(Ok(text)), None) => Ok(Some(text.trim())),
-        _ => Err(bad_request(format!(
-            "the header {name} must occur only once and contain only text; nothing was changed"
-        ))),
-    }
-}
-
-/// Parses a number of digits only, without leading zeros.
-pub(super) fn number(text: &str) -> Option<u64> {
-    let plain = text.bytes().all(|byte| byte.is_ascii_digit());
-    let canonical = plain && (text == "0" || !text.starts_with('0'));
-    text.parse().ok().filter(|_| canonical)
-}

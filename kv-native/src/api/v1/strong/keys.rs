@@ -6,19 +6,19 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header as http
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::id::Index;
-use kv_core::model::request::strong::{
-    Action, Condition, Record, SessionSeq, StrongReply, StrongRequest, WriteOperation,
-};
+use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
 use kv_core::model::time::Micros;
 use serde::Serialize;
 use serde_json::json;
 
 use super::options::Options;
-use super::{add_tag, ask, condition, condition_not_met, header, receipt, session, unexpected};
+use super::{add_tag, condition, header, receipt, session, write_failed};
 use crate::api::http::error::{Failure, Style};
+use crate::api::http::names::TTL;
 use crate::api::http::{body, query};
-use crate::api::v1::eventual::TTL;
 use crate::api::{Api, App, Body as RequestBody, Operation};
+use crate::service::Error;
+use crate::service::strong::Read;
 
 const PATH: &str = "/v1/strong/keys/{*key}";
 
@@ -121,22 +121,19 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     header::refuse(&headers, &header::OF_READS)?;
     let options = Options::of(&uri, &["read", "timeout_ms", "receipt"])?;
     let key = key_of(&uri);
-    let request = StrongRequest::Get { key: key.clone(), freshness: options.freshness };
-    match ask(&app, request, options.timeout).await? {
-        StrongReply::Value { record, revision } => {
-            let details = receipt::of_read(
-                options.freshness,
-                record.as_ref().map(|record| record.revision),
-                revision,
-            );
-            let mut response = read(record);
-            if options.receipt {
-                receipt::add(&mut response, &app, &key, details);
-            }
-            Ok(response)
-        }
-        other => Err(unexpected(other)),
+    let Read { record, applied } =
+        app.service.strong().get(key.clone(), options.freshness, options.timeout).await?;
+    let found = record.as_ref().map(|record| record.revision);
+    let mut response = read(record);
+    if options.receipt {
+        receipt::add(
+            &mut response,
+            &app,
+            &key,
+            receipt::of_read(options.freshness, found, applied),
+        );
     }
+    Ok(response)
 }
 
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
@@ -146,15 +143,15 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     let options = Options::of(&uri, &["ttl_ms", "timeout_ms", "receipt"])?;
     let write = Write::of(&app, &headers, &uri, &options)?;
     let value = body::value(&app, &headers, body).await?;
-    match write.carry_out(&app, Action::Put { value, ttl: options.ttl }).await? {
-        Outcome::Written { revision, replaced } => {
+    match write.carry_out(&app, Action::Put { value, ttl: options.ttl }).await {
+        Ok((revision, replaced)) => {
             let replaced = replaced.map(|old| old.0);
             let mut response = Json(Written { revision: revision.0, replaced }).into_response();
             add_tag(&mut response, revision);
             write.add_receipt(&mut response, &app, revision);
             Ok(response)
         }
-        Outcome::Unmet(found) => Ok(condition_not_met(None, found)),
+        Err(error) => Ok(write_failed(error, false)),
     }
 }
 
@@ -162,14 +159,14 @@ async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Fail
     header::refuse(&headers, &[header::IF_MATCH, header::SESSION, header::SEQ, header::ACK])?;
     let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
     let write = Write::of(&app, &headers, &uri, &options)?;
-    match write.carry_out(&app, Action::Delete).await? {
-        Outcome::Written { revision, replaced } => {
+    match write.carry_out(&app, Action::Delete).await {
+        Ok((revision, replaced)) => {
             let body = json!({ "revision": revision.0, "existed": replaced.is_some() });
             let mut response = Json(body).into_response();
             write.add_receipt(&mut response, &app, revision);
             Ok(response)
         }
-        Outcome::Unmet(found) => Ok(condition_not_met(None, found)),
+        Err(error) => Ok(write_failed(error, false)),
     }
 }
 
@@ -189,19 +186,6 @@ struct Write {
     receipt: bool,
 }
 
-/// The outcome of a write.
-enum Outcome {
-    /// It was carried out.
-    Written {
-        /// The revision that the write got.
-        revision: Index,
-        /// The revision of the value that it replaced.
-        replaced: Option<Index>,
-    },
-    /// The condition is not met. Holds the revision that is under the key, if there is one.
-    Unmet(Option<Index>),
-}
-
 impl Write {
     fn of(app: &App, headers: &HeaderMap, uri: &Uri, options: &Options) -> Result<Self, Failure> {
         Ok(Self {
@@ -213,17 +197,12 @@ impl Write {
         })
     }
 
-    async fn carry_out(&self, app: &App, action: Action) -> Result<Outcome, Failure> {
+    /// Returns the revision of the write, and that of the value that it replaced.
+    async fn carry_out(&self, app: &App, action: Action) -> Result<(Index, Option<Index>), Error> {
         let operation = WriteOperation { key: self.key.clone(), condition: self.condition, action };
-        let session = self.session.clone();
-        let request = StrongRequest::Write { operations: vec![operation], session };
-        match ask(app, request, self.timeout).await? {
-            StrongReply::Written { revision, replaced } => {
-                Ok(Outcome::Written { revision, replaced: replaced.first().copied().flatten() })
-            }
-            StrongReply::Unmet { found, .. } => Ok(Outcome::Unmet(found)),
-            other => Err(unexpected(other)),
-        }
+        let written =
+            app.service.strong().write(vec![operation], self.session.clone(), self.timeout).await?;
+        Ok((written.revision, written.replaced.first().copied().flatten()))
     }
 
     fn add_receipt(&self, response: &mut Response, app: &App, revision: Index) {

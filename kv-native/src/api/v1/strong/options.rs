@@ -2,83 +2,49 @@
 
 use axum::http::Uri;
 use bytes::Bytes;
-use kv_core::model::request::strong::{Freshness, PAGE_MAX};
+use kv_core::model::request::strong::Freshness;
 use kv_core::model::time::Micros;
 
-use super::{bad_request, header};
 use crate::api::http::error::Failure;
-use crate::api::http::query;
-use crate::api::v1::eventual::unsupported_option;
+use crate::api::http::query::Query;
 
 /// The parsed query parameters of a request.
-#[derive(Debug, Default)]
-pub(crate) struct Options {
+#[derive(Debug)]
+pub(super) struct Options {
     /// How fresh a read must be.
-    pub(crate) freshness: Freshness,
+    pub(super) freshness: Freshness,
     /// How long the request may take.
-    pub(crate) timeout: Option<Micros>,
+    pub(super) timeout: Option<Micros>,
     /// Whether to return a receipt, which says how the request was carried out.
-    pub(crate) receipt: bool,
+    pub(super) receipt: bool,
     /// The lifetime of the value.
-    pub(crate) ttl: Option<Micros>,
+    pub(super) ttl: Option<Micros>,
     /// The prefix of the keys to return.
-    pub(crate) prefix: Bytes,
-    /// Where to continue: a key or an event id, as the client sent it.
-    pub(crate) after: Option<Bytes>,
+    pub(super) prefix: Bytes,
+    /// The key after which a scan continues.
+    pub(super) after: Option<Bytes>,
     /// The most records to return.
-    pub(crate) limit: Option<u32>,
+    pub(super) limit: u32,
 }
 
 impl Options {
     /// Parses the options of a request. Refuses options that are not in `known`.
-    pub(crate) fn of(uri: &Uri, known: &[&str]) -> Result<Self, Failure> {
-        let mut options = Self::default();
-        for (name, value) in query::pairs(uri) {
-            if !known.contains(&name.as_str()) {
-                return Err(unsupported_option(&name, &known.join(", ")));
-            }
-            options.set(&name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn set(&mut self, name: &str, value: Vec<u8>) -> Result<(), Failure> {
-        let text = String::from_utf8_lossy(&value).into_owned();
-        let invalid = |what: &str| {
-            bad_request(format!("{name} must be {what}, not {text:?}; nothing was changed"))
-        };
-        let positive = || {
-            header::number(&text)
-                .filter(|number| *number > 0)
-                .ok_or_else(|| invalid("a positive integer"))
-        };
-        match name {
-            "read" => {
-                self.freshness = match text.as_str() {
-                    "linearizable" => Freshness::Linearizable,
-                    "stale" => Freshness::Stale,
-                    _ => return Err(invalid("linearizable or stale")),
-                };
-            }
-            "timeout_ms" => self.timeout = Some(Micros::from_millis(positive()?)),
-            "ttl_ms" => self.ttl = Some(Micros::from_millis(positive()?)),
-            "receipt" => {
-                self.receipt = match text.as_str() {
-                    "1" | "true" => true,
-                    "0" | "false" => false,
-                    _ => return Err(invalid("1 or 0")),
-                };
-            }
-            "limit" => {
-                let limit = u32::try_from(positive()?).ok().filter(|limit| *limit <= PAGE_MAX);
-                let expected = format!("an integer from 1 to {PAGE_MAX}");
-                self.limit = Some(limit.ok_or_else(|| invalid(&expected))?);
-            }
-            "prefix" => self.prefix = value.into(),
-            "after" => self.after = Some(value.into()),
-            _ => return Err(unsupported_option(name, "none")),
-        }
-        Ok(())
+    pub(super) fn of(uri: &Uri, known: &[&'static str]) -> Result<Self, Failure> {
+        let query = Query::parse(uri, known)?;
+        let freshness = query.parsed("read", "linearizable or stale", |text| match text {
+            "linearizable" => Some(Freshness::Linearizable),
+            "stale" => Some(Freshness::Stale),
+            _ => None,
+        });
+        Ok(Self {
+            freshness: freshness?.unwrap_or_default(),
+            timeout: query.millis("timeout_ms")?,
+            receipt: query.flag("receipt")?.unwrap_or(false),
+            ttl: query.millis("ttl_ms")?,
+            prefix: query.bytes("prefix").unwrap_or_default(),
+            after: query.bytes("after"),
+            limit: query.limit()?,
+        })
     }
 }
 
@@ -98,7 +64,7 @@ mod tests {
         let all =
             options("read=stale&timeout_ms=5&receipt=1&ttl_ms=7&prefix=%FF&after=a+b&limit=3");
         let all = all.unwrap();
-        assert_eq!((all.freshness, all.receipt, all.limit), (Freshness::Stale, true, Some(3)));
+        assert_eq!((all.freshness, all.receipt, all.limit), (Freshness::Stale, true, 3));
         assert_eq!((all.timeout, all.ttl), (Some(Micros(5_000)), Some(Micros(7_000))));
         assert_eq!((all.prefix.as_ref(), all.after.as_deref()), (&b"\xff"[..], Some(&b"a b"[..])));
         let none = options("").unwrap();

@@ -7,7 +7,7 @@ use kv_core::model::request::strong::Freshness;
 use serde_json::{Value, json};
 
 use crate::api::App;
-use crate::api::v1::eventual::RECEIPT;
+use crate::api::http::names::RECEIPT;
 
 /// The receipt of a read.
 pub(super) fn of_read(freshness: Freshness, found: Option<Index>, upto: Index) -> Value {
@@ -25,7 +25,7 @@ pub(super) fn of_write(revision: Index) -> Value {
 
 /// Adds a receipt, with the shard of the key, to an answer.
 pub(super) fn add(response: &mut Response, app: &App, key: &[u8], mut details: Value) {
-    let status = app.handle.status();
+    let status = app.service.status();
     let Some(layout) = &status.layout else { return };
     let Some(shard) = layout.shard_of(key) else { return };
     let replicas: Vec<String> = layout.holders(shard).map(|node| layout.name_of(node)).collect();

@@ -1,25 +1,20 @@
 //! Sessions of the `strong` keyspace: a write that is repeated in its session is carried out only once.
 //!
 //! A client opens a session and numbers its writes from 1. It may repeat a write with the same number at
-//! any node until it has an answer, and reports with `KV-Ack` which answers it has. The session token
-//! contains the name of the session in every shard, and is opaque to the client. If the cluster has users,
-//! the token is sealed for the user who opened the session, because the names can be guessed.
+//! any node until it has an answer, and reports with `KV-Ack` which answers it has.
 
 use axum::Json;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
-use futures_util::{StreamExt, TryStreamExt, stream};
-use kv_core::model::id::{Index, ShardId};
-use kv_core::model::request::strong::{
-    SESSION_TTL, SESSION_WINDOW, Session, SessionSeq, StrongReply, StrongRequest,
-};
+use kv_core::model::request::strong::{SESSION_TTL, SESSION_WINDOW, Session, SessionSeq};
 use serde_json::json;
 
 use super::options::Options;
-use super::{SHARDS_AT_ONCE, ask, bad_request, header, revisions, shards, unexpected};
+use super::{bad_request, header};
 use crate::api::http::error::Failure;
+use crate::api::http::headers::one;
 use crate::api::{Api, App, Body, Operation};
-use crate::server::auth::Identity;
+use crate::service::{Error, decimal};
 
 /// Registers this path.
 pub(super) fn register(api: Api) -> Api {
@@ -48,18 +43,9 @@ pub(super) fn register(api: Api) -> Api {
 async fn open(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     header::refuse(&headers, &[])?;
     let options = Options::of(&uri, &["timeout_ms"])?;
-    let app = &app;
-    let open = async |shard: ShardId| -> Result<Index, Failure> {
-        match ask(app, StrongRequest::OpenSession { shard }, options.timeout).await? {
-            StrongReply::Session(name) => Ok(name),
-            other => Err(unexpected(other)),
-        }
-    };
-    let names: Vec<Index> =
-        stream::iter(shards(app)?).map(open).buffered(SHARDS_AT_ONCE).try_collect().await?;
-    let text = revisions::text(&names);
+    let session = app.service.strong().open_session(options.timeout).await?;
     let body = json!({
-        "session": app.handle.user().map_or_else(|| text.clone(), |user| user.seal(&text)),
+        "session": session,
         "window": SESSION_WINDOW,
         "idle_ms": SESSION_TTL.as_millis(),
     });
@@ -68,13 +54,16 @@ async fn open(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failur
 
 /// The session and number of a write, from its headers.
 pub(super) fn of(app: &App, headers: &HeaderMap) -> Result<Option<SessionSeq>, Failure> {
-    parse(headers, app.handle.user())
+    parse(headers, |token| app.service.strong().session(token))
 }
 
-fn parse(headers: &HeaderMap, user: Option<&Identity>) -> Result<Option<SessionSeq>, Failure> {
-    let session = header::one(headers, header::SESSION)?;
-    let seq = header::one(headers, header::SEQ)?;
-    let acknowledged = header::one(headers, header::ACK)?;
+fn parse(
+    headers: &HeaderMap,
+    session_of: impl Fn(&str) -> Result<Session, Error>,
+) -> Result<Option<SessionSeq>, Failure> {
+    let session = one(headers, header::SESSION)?;
+    let seq = one(headers, header::SEQ)?;
+    let acknowledged = one(headers, header::ACK)?;
     let (session, seq) = match (session, seq, acknowledged) {
         (None, None, None) => return Ok(None),
         (Some(session), Some(seq), _) => (session, seq),
@@ -84,18 +73,9 @@ fn parse(headers: &HeaderMap, user: Option<&Identity>) -> Result<Option<SessionS
             ));
         }
     };
-    let text = match user {
-        Some(user) => user.open(session),
-        // The session was opened while the cluster served only users.
-        None => session.split('-').next(),
-    };
-    let revisions = text.and_then(revisions::parse).ok_or_else(|| {
-        bad_request(
-            "the KV-Session is invalid; nothing was changed. Send it exactly as POST /v1/strong/sessions returned it to this user, or open a new session if the password has changed",
-        )
-    })?;
+    let session = session_of(session)?;
     let number = |name: &str, text: &str, first: u64| {
-        header::number(text).filter(|number| first <= *number).ok_or_else(|| {
+        decimal::parse(text).filter(|number| first <= *number).ok_or_else(|| {
             bad_request(format!(
                 "{name} must be an integer of at least {first}, not {text:?}; nothing was changed"
             ))
@@ -108,20 +88,24 @@ fn parse(headers: &HeaderMap, user: Option<&Identity>) -> Result<Option<SessionS
             "KV-Ack {acknowledged} says that the client already has the answer to write {seq}; nothing was changed. Use a higher KV-Seq"
         )));
     }
-    Ok(Some(SessionSeq { session: Session(revisions), seq, acknowledged }))
+    Ok(Some(SessionSeq { session, seq, acknowledged }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use axum::http::{HeaderName, HeaderValue};
+    use kv_core::model::id::Index;
 
     fn parsed(headers: &[(&'static str, &'static str)]) -> Result<Option<SessionSeq>, Failure> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.append(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
-        parse(&map, None)
+        parse(&map, |token| match token {
+            "1" | "12.7" => Ok(Session(vec![Index(12), Index(7)])),
+            _ => Err(Error::InvalidSession),
+        })
     }
 
     #[test]

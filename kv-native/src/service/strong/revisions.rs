@@ -5,7 +5,7 @@
 
 use kv_core::model::id::Index;
 
-use super::header;
+use crate::service::decimal;
 
 /// Formats a list.
 pub(super) fn text(revisions: &[Index]) -> String {
@@ -14,7 +14,7 @@ pub(super) fn text(revisions: &[Index]) -> String {
 
 /// Parses a list; `None` if [`text`] cannot have written it.
 pub(super) fn parse(text: &str) -> Option<Vec<Index>> {
-    text.split('.').map(|number| header::number(number).map(Index)).collect()
+    text.split('.').map(|number| decimal::parse(number).map(Index)).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,40 @@
+//! A watch as server-sent events.
+//!
+//! The id of each event is the position of the watch. Browsers send the last one by themselves when they reconnect.
+//! A final event named `end` says why the stream ends.
+
+use axum::http::HeaderMap;
+use axum::response::sse::{self, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream;
+use serde::Serialize;
+
+use super::error::Failure;
+use super::headers;
+use super::query::Query;
+use crate::service::watch::{Event, Watch};
+
+/// Sends the events of a watch until it ends or the client leaves. `data` converts a change for JSON.
+pub(crate) fn respond<W: Watch, D: Serialize + 'static>(
+    watch: W,
+    data: fn(W::Change) -> D,
+) -> Response {
+    let events = stream::unfold(Some(watch), move |watch| async move {
+        let mut watch = watch?;
+        let event = sse::Event::default();
+        let event = match watch.next().await {
+            Ok(Event::Changed(change)) => event.id(watch.position()).json_data(data(change)),
+            Ok(Event::Progress) => Ok(event.id(watch.position()).comment("here")),
+            Err(error) => {
+                return Some((event.event("end").json_data(Failure::from(error).body()), None));
+            }
+        };
+        Some((event, Some(watch)))
+    });
+    Sse::new(events).into_response()
+}
+
+/// The id after which a client wants to continue: `Last-Event-ID`, or else the option `after`.
+pub(crate) fn last_id(headers: &HeaderMap, query: &Query) -> Result<Option<String>, Failure> {
+    Ok(headers::one(headers, "last-event-id")?.map(str::to_owned).or_else(|| query.text("after")))
+}

@@ -1,0 +1,92 @@
+//! Settings by name in JSON, which `/v1/settings` and `/config` share.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+use kv_core::model::settings::{Kind, Setting, Spec, TABLE};
+use serde_json::{Map, Value, json};
+
+use crate::api::App;
+use crate::api::http::body;
+use crate::api::http::error::{Failure, Style};
+use crate::service::Progress;
+
+/// Changes the settings that a body names.
+pub(crate) async fn change(
+    app: &App,
+    style: Style,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Progress, Failure> {
+    let body = body::small(style, headers, body).await?;
+    let changes = changes_of(&body)
+        .map_err(|message| Failure::new(style, StatusCode::BAD_REQUEST, message))?;
+    app.service.cluster().set(changes).await.map_err(|error| Failure::of_call(style, &error))
+}
+
+/// A value as JSON.
+pub(crate) fn value_json(spec: &Spec, value: u64) -> Value {
+    match spec.kind {
+        Kind::Switch => json!(value != 0),
+        Kind::Number { .. } | Kind::PowerOfTwo { .. } => json!(value),
+    }
+}
+
+/// The changes in a body. The error says what is wrong with it.
+fn changes_of(body: &[u8]) -> Result<Vec<(Setting, u64)>, String> {
+    let named: Map<String, Value> = serde_json::from_slice(body).map_err(|error| {
+        format!("the body must be a JSON object like {{\"read_quorum\": 1}}: {error}; nothing was changed")
+    })?;
+    let change = |(name, value): (String, Value)| {
+        let setting = Setting::of_name(&name).ok_or_else(|| {
+            let names: Vec<&str> = TABLE.iter().map(|spec| spec.name).collect();
+            let names = names.join(", ");
+            format!("there is no setting {name:?}; nothing was changed. The settings are {names}")
+        })?;
+        Ok((setting, number(setting.spec(), &value)?))
+    };
+    named.into_iter().map(change).collect()
+}
+
+fn number(spec: &Spec, value: &Value) -> Result<u64, String> {
+    match (spec.kind, value) {
+        (Kind::Switch, Value::Bool(on)) => Ok(u64::from(*on)),
+        (_, Value::Number(number)) if number.is_u64() => Ok(number.as_u64().unwrap_or_default()),
+        (Kind::Switch, _) => {
+            Err(format!("{} must be true or false, not {value}; nothing was changed", spec.name))
+        }
+        (Kind::Number { min, max }, _) => Err(format!(
+            "{} must be a whole number from {min} to {max}, not {value}; nothing was changed",
+            spec.name
+        )),
+        (Kind::PowerOfTwo { min, max }, _) => Err(format!(
+            "{} must be a power of two from {min} to {max}, not {value}; nothing was changed",
+            spec.name
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_need_a_known_name_and_a_valid_value() {
+        let changes = changes_of(br#"{"read_quorum": 1, "blocking_read_repair": false}"#).unwrap();
+        assert!(changes.contains(&(Setting::ReadQuorum, 1)));
+        assert!(changes.contains(&(Setting::BlockingReadRepair, 0)));
+        for (body, expected) in [
+            (r#"{"nonsense": 1}"#, "there is no setting \"nonsense\""),
+            (r#"{"read_quorum": -1}"#, "from 1 to 9, not -1"),
+            (r#"{"read_quorum": 1.5}"#, "from 1 to 9, not 1.5"),
+            (r#"{"read_quorum": "1"}"#, "from 1 to 9, not \"1\""),
+            (r#"{"blocking_read_repair": "yes"}"#, "must be true or false"),
+            ("[]", "must be a JSON object"),
+        ] {
+            let message = changes_of(body.as_bytes()).unwrap_err();
+            assert!(
+                message.contains(expected) && message.contains("nothing was changed"),
+                "{message}"
+            );
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The `causal` keyspace: reads and writes that come after everything in the client's context.
+
+mod context;
+mod shards;
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use kv_core::model::causality::{Actor, CausalContext, CausalDot};
+use kv_core::model::error::Unavailable;
+use kv_core::model::request::causal::{
+    Access, CausalPage, CausalReply, CausalRequest, CausalScan, KeyReply,
+};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
+
+use super::{Error, Service};
+pub(crate) use context::{CONTEXT_BYTES_MAX, InvalidContext};
+pub(crate) use shards::Shards;
+
+/// The calls of this keyspace.
+#[derive(Clone, Copy)]
+pub(crate) struct Causal<'a>(pub(super) &'a Service);
+
+impl Causal<'_> {
+    /// Reads, writes or deletes a key on a replica that has everything in the context.
+    pub(crate) async fn access(
+        self,
+        key: Bytes,
+        access: Access,
+        context: CausalContext,
+        timeout: Option<Micros>,
+    ) -> Result<KeyReply, Error> {
+        let request = CausalRequest::Key { key, access, context };
+        key_reply(self.0.handle.request(Request::Causal { request, timeout }).await?)
+    }
+
+    /// Like [`Self::access`], once the keyspace has shards. Waits for a shard that is down as long as any call
+    /// does, but for missing dependencies up to `wait`.
+    pub(crate) async fn access_waiting(
+        self,
+        key: Bytes,
+        access: Access,
+        context: CausalContext,
+        wait: Micros,
+    ) -> Result<KeyReply, Error> {
+        let (start, handle) = (Instant::now(), &self.0.handle);
+        self.ensure_shards().await?;
+        let request = CausalRequest::Key { key, access, context };
+        let mut result =
+            handle.request(Request::Causal { request: request.clone(), timeout: None }).await;
+        if result.as_ref().is_err_and(|error| *error == Unavailable::DependenciesMissing.into()) {
+            let timeout = Some(Micros(wait.0.saturating_sub(start.elapsed().as_micros() as u64)));
+            result = handle.request_once(Request::Causal { request, timeout }).await;
+        }
+        key_reply(result?)
+    }
+
+    /// Deletes a key, or returns `None` and writes nothing if it is absent. Waits like [`Self::access_waiting`].
+    pub(crate) async fn delete_existing(
+        self,
+        key: Bytes,
+        context: CausalContext,
+        wait: Micros,
+    ) -> Result<Option<KeyReply>, Error> {
+        // Whoever may delete a key may learn whether it exists.
+        let request = CausalRequest::Key {
+            key: key.clone(),
+            access: Access::Delete,
+            context: context.clone(),
+        };
+        self.0.handle.check(&Request::Causal { request, timeout: None })?;
+        let node = self.0.as_node();
+        let found = node.causal().access_waiting(key.clone(), Access::Get, context, wait).await?;
+        if found.value().is_none() {
+            return Ok(None);
+        }
+        self.access_waiting(key, Access::Delete, found.context, wait).await.map(Some)
+    }
+
+    /// Reads one page, as one replica has it.
+    pub(crate) async fn scan(
+        self,
+        scan: CausalScan,
+        timeout: Option<Micros>,
+    ) -> Result<CausalPage, Error> {
+        let request = CausalRequest::Scan(scan);
+        match self.0.handle.request(Request::Causal { request, timeout }).await? {
+            Reply::Causal(CausalReply::Page(page)) => Ok(page),
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+}
+
+/// The text by which clients know a write.
+pub(crate) fn dot_text(CausalDot { actor, counter }: CausalDot) -> String {
+    let Actor { generation, span, replica } = actor;
+    format!("{}.{}.{replica}:{counter}", generation.0, span.start)
+}
+
+fn key_reply(reply: Reply) -> Result<KeyReply, Error> {
+    match reply {
+        Reply::Causal(CausalReply::Key(reply)) => Ok(*reply),
+        other => Err(Error::unexpected(&other)),
+    }
+}

@@ -1,0 +1,137 @@
+//! Causal contexts as text, with a signature.
+//!
+//! A write passes its context on to all who read it. If a client could invent a context, it could make them wait
+//! for writes that do not exist. So nodes decode only contexts that their own cluster has signed. The key is
+//! derived from the cluster secret, so it changes with the secret. A cluster without one uses the random key in its
+//! layout.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kv_core::codec;
+use kv_core::model::causality::CausalContext;
+use kv_core::model::error::Unavailable;
+use kv_core::model::id::ClusterId;
+use kv_core::model::ring::layout::Layout;
+use ring::digest::SHA256_OUTPUT_LEN;
+use ring::hmac::{self, HMAC_SHA256, Key};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Causal;
+use crate::service::Error;
+
+/// The longest text of a context: enough for the largest cluster in ten generations that have not settled.
+pub(crate) const CONTEXT_BYTES_MAX: usize = 32 << 10;
+
+/// Why the text of a context is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InvalidContext {
+    /// It is longer than [`CONTEXT_BYTES_MAX`].
+    TooLarge,
+    /// It does not begin with the id of this cluster.
+    OtherCluster,
+    /// It has no valid signature.
+    Unsigned,
+}
+
+impl Causal<'_> {
+    /// The text of a context that this node has returned as a member.
+    pub(crate) fn encode_context(self, context: &CausalContext) -> String {
+        let status = self.0.status();
+        let Some(layout) = &status.layout else { return String::new() };
+        self.with_keys(layout, |keys| sign(context, layout.cluster, keys))
+    }
+
+    /// The context of a text. An empty text depends on nothing.
+    pub(crate) fn decode_context(self, text: &[u8]) -> Result<CausalContext, Error> {
+        if text.is_empty() {
+            return Ok(CausalContext::default());
+        }
+        let status = self.0.status();
+        let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
+        self.with_keys(layout, |keys| open(text, layout.cluster, keys))
+            .map_err(Error::InvalidContext)
+    }
+
+    fn with_keys<T>(self, layout: &Layout, run: impl FnOnce(&[Key]) -> T) -> T {
+        match self.0.shared.security.key_ring() {
+            Some(key_ring) => run(&key_ring.contexts),
+            None => run(&[Key::new(HMAC_SHA256, &layout.causal.context_key.0)]),
+        }
+    }
+}
+
+/// Encodes a context, and signs it with the first key.
+fn sign(context: &impl Serialize, cluster: ClusterId, keys: &[Key]) -> String {
+    let mut bytes = codec::encode(&(cluster, context));
+    let signature = keys.first().map(|key| hmac::sign(key, &bytes));
+    bytes.extend(signature.iter().flat_map(AsRef::as_ref));
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// Verifies that one of the keys has signed a text, and only then decodes it.
+fn open<T: DeserializeOwned>(
+    text: &[u8],
+    cluster: ClusterId,
+    keys: &[Key],
+) -> Result<T, InvalidContext> {
+    use InvalidContext::{OtherCluster, TooLarge, Unsigned};
+    if text.len() > CONTEXT_BYTES_MAX {
+        return Err(TooLarge);
+    }
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| Unsigned)?;
+    let (signed, signature) = bytes.split_last_chunk::<SHA256_OUTPUT_LEN>().ok_or(Unsigned)?;
+    if !keys.iter().any(|key| hmac::verify(key, signed, signature).is_ok()) {
+        return Err(if signed.starts_with(&codec::encode(&cluster)) {
+            Unsigned
+        } else {
+            OtherCluster
+        });
+    }
+    let (signer, context): (ClusterId, T) = codec::decode(signed).map_err(|_| Unsigned)?;
+    // Two clusters may have the same secret.
+    if signer == cluster { Ok(context) } else { Err(OtherCluster) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::{Deserialize, Deserializer};
+
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId(7);
+
+    fn keys<const N: usize>(secrets: [&str; N]) -> [Key; N] {
+        secrets.map(|secret| Key::new(HMAC_SHA256, secret.as_bytes()))
+    }
+
+    #[test]
+    fn a_context_without_a_valid_signature_is_never_decoded() {
+        struct MustNotDecode;
+        impl<'de> Deserialize<'de> for MustNotDecode {
+            fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+                panic!("unverified bytes have reached the decoder")
+            }
+        }
+        let own = keys(["own"]);
+        let error = |text: String| open::<MustNotDecode>(text.as_bytes(), CLUSTER, &own).err();
+        assert_eq!(error(sign(&5_u8, CLUSTER, &keys(["other"]))), Some(InvalidContext::Unsigned));
+        let genuine = URL_SAFE_NO_PAD.decode(sign(&5_u8, CLUSTER, &own)).unwrap();
+        for at in 0..genuine.len() {
+            let mut altered = genuine.clone();
+            altered[at] ^= 1;
+            assert!(error(URL_SAFE_NO_PAD.encode(altered)).is_some(), "{at}");
+            assert!(error(URL_SAFE_NO_PAD.encode(&genuine[..at])).is_some(), "{at}");
+        }
+    }
+
+    #[test]
+    fn a_context_is_valid_with_any_accepted_key_but_only_in_its_cluster() {
+        let text = sign(&5_u8, CLUSTER, &keys(["old"]));
+        assert_eq!(open(text.as_bytes(), CLUSTER, &keys(["new", "old"])), Ok(5_u8));
+        for secret in ["old", "other"] {
+            let opened = open::<u8>(text.as_bytes(), ClusterId(8), &keys([secret]));
+            assert_eq!(opened, Err(InvalidContext::OtherCluster));
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The shards of the `causal` keyspace, and its view: the members that are up and not hidden.
+
+use std::time::Duration;
+
+use kv_core::model::error::Unavailable;
+use kv_core::model::id::{Generation, NodeId};
+use kv_core::model::request::Request;
+use kv_core::model::request::causal::{CausalRequest, CausalScan, Cursor};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::ring::sharding::ShardingChange;
+use kv_core::model::time::Micros;
+
+use super::Causal;
+use crate::service::{Error, Progress};
+
+/// The pause between two attempts to choose the first shards.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The shards and the view at one moment.
+pub(crate) struct Shards {
+    layout: Layout,
+    /// The nodes in the view, with their addresses.
+    pub(crate) view: Vec<(NodeId, String)>,
+}
+
+impl Causal<'_> {
+    /// The current shards. Starts the keyspace if it has none yet.
+    pub(crate) async fn shards(self) -> Result<Shards, Error> {
+        self.0.check_view()?;
+        self.ensure_shards().await?;
+        let node = self.0.view().await?;
+        let layout = node.layout.ok_or(Unavailable::NoShards)?;
+        let with_address = |id: &NodeId| Some((*id, layout.members.get(id)?.address.clone()));
+        let view = node.causal_view.iter().filter_map(with_address).collect();
+        Ok(Shards { layout, view })
+    }
+
+    /// Counts the live keys in one of the shards. Whoever may see the shards may do so.
+    pub(crate) async fn count_keys(self, shards: &Shards, shard: usize) -> Result<usize, Error> {
+        let (span, node) = (shards.layout.causal.span(shard), self.0.as_node());
+        let (mut start, mut count) = (Cursor::at(span.start), 0);
+        while span.contains(start.partition) {
+            let scan = CausalScan { start, limit: u32::MAX, ..CausalScan::default() };
+            let page = node.causal().scan(scan, None).await?;
+            (start, count) = (page.next, count + page.records.len());
+        }
+        Ok(count)
+    }
+
+    /// Divides the view into `count` shards, and waits up to `wait` until they serve their keys.
+    pub(crate) async fn reshard(self, count: u32, wait: Micros) -> Result<Progress, Error> {
+        self.administer(CausalRequest::Reshard(count), wait).await
+    }
+
+    /// Changes the view or the replicas of a shard, and waits up to `wait` until keys are copied.
+    pub(crate) async fn change(
+        self,
+        change: ShardingChange,
+        wait: Micros,
+    ) -> Result<Progress, Error> {
+        self.administer(CausalRequest::Change(change), wait).await
+    }
+
+    /// Proposes the shards that the node was started with, until its cluster has some.
+    pub(crate) async fn choose_first_shards(self) {
+        while self.0.shared.first_shards.is_some() && self.ensure_shards().await.is_err() {
+            tokio::time::sleep(RETRY).await;
+        }
+    }
+
+    /// Starts the keyspace, unless it already has shards.
+    pub(super) async fn ensure_shards(self) -> Result<(), Error> {
+        let status = self.0.status();
+        let sharding = status.layout.as_ref().map(|layout| &layout.causal);
+        let change = match &self.0.shared.first_shards {
+            Some(begin) if sharding.is_none_or(|it| !it.chosen) => begin.clone(),
+            None if sharding.is_none_or(|it| it.shards.is_empty()) => {
+                ShardingChange::EndGeneration(Generation(0))
+            }
+            _ => return Ok(()),
+        };
+        let request = Request::Causal { request: CausalRequest::Change(change), timeout: None };
+        self.0
+            .as_node()
+            .handle
+            .request(request)
+            .await
+            .map(drop)
+            .map_err(|_| Unavailable::NoShards.into())
+    }
+
+    async fn administer(self, request: CausalRequest, wait: Micros) -> Result<Progress, Error> {
+        let request = Request::Causal { request, timeout: Some(wait) };
+        Progress::of(self.0.handle.request_logged(request).await?)
+    }
+}
+
+impl Shards {
+    /// How many shards there are. They are numbered from 0.
+    pub(crate) fn count(&self) -> usize {
+        self.layout.causal.shards.len()
+    }
+
+    /// The shard of which a node is a replica, if any.
+    pub(crate) fn shard_of(&self, node: NodeId) -> Option<usize> {
+        self.layout.causal.shard_of(node)
+    }
+
+    /// The node in the view that has this address.
+    pub(crate) fn node_at(&self, address: &str) -> Option<NodeId> {
+        self.view.iter().find(|(_, other)| other == address).map(|(node, _)| *node)
+    }
+
+    /// Whether an address is in the view, or was added for a node that has yet to join.
+    pub(crate) fn is_listed(&self, address: &str) -> bool {
+        let has_joined = self.layout.members.values().any(|member| member.address == address);
+        let was_added = self.layout.causal.view.contains(&(address.to_owned(), true));
+        self.node_at(address).is_some() || (was_added && !has_joined)
+    }
+}

@@ -1,0 +1,83 @@
+//! The administration of a cluster: its settings and its members.
+
+mod plan;
+mod ready;
+
+use kv_core::model::error::RequestError;
+use kv_core::model::id::NodeId;
+use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::Setting;
+
+use super::{Error, Progress, Service};
+use crate::server::config::normalized;
+use crate::server::driver::Control;
+use crate::server::transport::DialError;
+pub(crate) use plan::MemberChange;
+
+/// The calls that inspect and change settings and members.
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a>(pub(super) &'a Service);
+
+impl Cluster<'_> {
+    /// Changes settings, all or none.
+    pub(crate) async fn set(self, changes: Vec<(Setting, u64)>) -> Result<Progress, Error> {
+        self.request(AdminRequest::Set { changes }).await
+    }
+
+    /// Merges this node's cluster with that of the node at `HOST:PORT`. Returns the name of that node.
+    pub(crate) async fn add_member(self, address: &str) -> Result<String, Error> {
+        // Checked before dialling, so that nobody else can find out what runs where.
+        self.0.check_administrator()?;
+        let known = || Error::AlreadyMember { address: address.to_owned() };
+        let is_same = |other: &String| normalized(other) == normalized(address);
+        if self.0.own_addresses().iter().any(is_same) {
+            return Err(Error::OwnAddress);
+        }
+        if let Some(layout) = &self.0.status().layout
+            && layout.members.values().any(|member| is_same(&member.address))
+        {
+            return Err(known());
+        }
+        let peer = match self.0.shared.transport.dial(address, None).await {
+            Ok(peer) => peer,
+            Err(DialError::Myself) => return Err(Error::OwnAddress),
+            Err(error) => return Err(Error::Dial(error)),
+        };
+        if self.is_member(peer.node) {
+            return Err(known());
+        }
+        let result = self.request(AdminRequest::AddPeer { peer: peer.node }).await;
+        if matches!(result, Err(Error::Request(RequestError::Conflict(_))))
+            && !self.is_member(peer.node)
+        {
+            self.0.handle.control(Control::Unlink(peer.node));
+        }
+        result.map(|_| peer.name)
+    }
+
+    /// Removes a member once it has handed over its data. With `force`, removes it at once, and loses what only it
+    /// stores.
+    pub(crate) async fn remove_member(self, name: &str, force: bool) -> Result<Progress, Error> {
+        // Only an administrator may find out who is a member.
+        self.0.check_administrator()?;
+        let node = find(self.0.status().layout.as_ref(), name)?;
+        self.request(AdminRequest::RemoveMember { node, force }).await
+    }
+
+    pub(super) async fn request(self, request: AdminRequest) -> Result<Progress, Error> {
+        Progress::of(self.0.handle.request(Request::Admin(request)).await?)
+    }
+
+    fn is_member(self, node: NodeId) -> bool {
+        self.0.status().layout.as_ref().is_some_and(|layout| layout.members.contains_key(&node))
+    }
+}
+
+/// The member with this name.
+fn find(layout: Option<&Layout>, name: &str) -> Result<NodeId, Error> {
+    let mut members = layout.into_iter().flat_map(|layout| &layout.members);
+    let found = members.find(|(_, member)| member.name == name);
+    found.map(|(node, _)| *node).ok_or_else(|| Error::UnknownMember { name: name.to_owned() })
+}

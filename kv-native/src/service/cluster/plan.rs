@@ -1,0 +1,74 @@
+//! What adding or removing a member would copy.
+
+use kv_core::cluster::preview::{Share, preview};
+use kv_core::model::error::Unavailable;
+use kv_core::model::id::Incarnation;
+use kv_core::model::message::cluster::ClusterCommand;
+use kv_core::model::ring::Placement;
+use kv_core::model::ring::layout::{Layout, Member};
+
+use super::{Cluster, find};
+use crate::service::Error;
+
+/// Stands for the name of the node to add, which is not known yet. No member can have this name.
+const NEW_NODE: &str = "(new node)";
+
+/// A change to plan.
+pub(crate) enum MemberChange {
+    /// Adds the node at `HOST:PORT`.
+    Add { address: String, placement: Placement },
+    /// Removes the member with this name.
+    Remove { name: String },
+}
+
+/// The effect of a change on the `eventual` keyspace.
+pub(crate) struct Plan {
+    /// The layout after the change.
+    pub(crate) layout: Layout,
+    /// The effect on each of its members.
+    pub(crate) members: Vec<PlannedMember>,
+}
+
+/// The effect of a change on one member.
+pub(crate) struct PlannedMember {
+    /// Its name and placement.
+    pub(crate) member: Member,
+    /// How many partitions it stores before and after.
+    pub(crate) share: Share,
+    /// An estimate; `None` if this node has not counted its keys yet.
+    pub(crate) keys_to_copy: Option<u64>,
+}
+
+impl Cluster<'_> {
+    /// Works out the effect of a change without making it.
+    pub(crate) async fn plan(self, change: MemberChange) -> Result<Plan, Error> {
+        let view = self.0.view().await?;
+        let before = view.layout.as_ref().ok_or(Unavailable::NotMember)?;
+        let (layout, shares) = preview(before, &command_of(before, change)?)?;
+        // A hash distributes the keys, so each partition has about as many as those of this node.
+        let counted = &view.repairs;
+        let keys_in = |partitions: u64| {
+            partitions.saturating_mul(counted.owned_keys).checked_div(counted.owned_partitions)
+        };
+        let members = layout.members.iter().map(|(node, member)| {
+            let share = shares.get(node).copied().unwrap_or_default();
+            PlannedMember { member: member.clone(), share, keys_to_copy: keys_in(share.gained) }
+        });
+        Ok(Plan { members: members.collect(), layout })
+    }
+}
+
+fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, Error> {
+    match change {
+        MemberChange::Add { address, placement } => {
+            if layout.members.values().any(|member| member.address == address) {
+                return Err(Error::AlreadyMember { address });
+            }
+            let (name, incarnation) = (NEW_NODE.to_owned(), Incarnation::default());
+            Ok(ClusterCommand::AddMember { name, incarnation, address, placement })
+        }
+        MemberChange::Remove { name } => {
+            Ok(ClusterCommand::RemoveMember { node: find(Some(layout), &name)?, force: false })
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The `eventual` keyspace: reads and writes with quorums, where concurrent writes leave siblings.
+
+mod bulk;
+mod watch;
+
+use bytes::Bytes;
+use kv_core::model::request::eventual::{
+    Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, ReadValue, Receipt, Record,
+    ScanRequest,
+};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::version::{Context, Dot};
+
+use super::{Error, Service};
+pub(crate) use bulk::Bulk;
+
+/// The calls of this keyspace.
+#[derive(Clone, Copy)]
+pub(crate) struct Eventual<'a>(pub(super) &'a Service);
+
+/// The result of a read.
+pub(crate) struct Read {
+    /// The values that no other write has replaced, newest first. Empty if the key is absent.
+    pub(crate) values: Vec<ReadValue>,
+    /// A write with this context replaces these values.
+    pub(crate) context: Context,
+    /// Which replicas took part.
+    pub(crate) receipt: Box<Receipt>,
+}
+
+/// A write that is durable on a write quorum. For a batch, context and siblings are those of its first key.
+pub(crate) struct Written {
+    /// Identifies the write.
+    pub(crate) dot: Dot,
+    /// The context for the client's next write of the key.
+    pub(crate) context: Context,
+    /// How many values the key has now.
+    pub(crate) siblings: u32,
+    /// Which replicas took part.
+    pub(crate) receipt: Box<Receipt>,
+}
+
+/// Some keys with their values.
+pub(crate) struct Page {
+    /// Ordered by partition, then by key.
+    pub(crate) records: Vec<Record>,
+    /// The key after which to continue; `None` on the last page.
+    pub(crate) next: Option<Bytes>,
+}
+
+impl Eventual<'_> {
+    /// Reads all values of a key.
+    pub(crate) async fn get(self, key: Bytes, options: QuorumOptions) -> Result<Read, Error> {
+        Read::of(self.request(EventualRequest::Get { key, options }).await?)
+    }
+
+    /// Stores a value in place of those that `basis` names.
+    pub(crate) async fn put(
+        self,
+        key: Bytes,
+        value: Bytes,
+        basis: Basis,
+        options: QuorumOptions,
+    ) -> Result<Written, Error> {
+        self.0.check_value_bytes(value.len())?;
+        Written::of(self.request(EventualRequest::Put { key, value, basis, options }).await?)
+    }
+
+    /// Deletes the values that `basis` names.
+    pub(crate) async fn delete(
+        self,
+        key: Bytes,
+        basis: Basis,
+        options: QuorumOptions,
+    ) -> Result<Written, Error> {
+        Written::of(self.request(EventualRequest::Delete { key, basis, options }).await?)
+    }
+
+    /// Changes different keys of one partition, all or none.
+    pub(crate) async fn batch(
+        self,
+        writes: Vec<KeyWrite>,
+        options: QuorumOptions,
+    ) -> Result<Written, Error> {
+        let bytes = writes.iter().flat_map(|write| &write.value).map(Bytes::len).sum();
+        self.0.check_value_bytes(bytes)?;
+        Written::of(self.request(EventualRequest::Batch { writes, options }).await?)
+    }
+
+    /// Reads one page. Several pages together are not a snapshot.
+    pub(crate) async fn scan(self, scan: ScanRequest) -> Result<Page, Error> {
+        match self.request(EventualRequest::Scan(scan)).await? {
+            Reply::Eventual(EventualReply::Page { records, next }) => Ok(Page { records, next }),
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+
+    /// The addresses of the owners of a key, the preferred one first.
+    pub(crate) fn locate(self, key: &[u8]) -> Result<Vec<String>, Error> {
+        self.0.check_view()?;
+        let status = self.0.status();
+        let Some(layout) = &status.layout else { return Ok(Vec::new()) };
+        let owners = layout.owners(layout.ring.partition_of(key));
+        let members = owners.iter().filter_map(|node| layout.members.get(node));
+        Ok(members.map(|member| member.address.clone()).collect())
+    }
+
+    async fn request(self, request: EventualRequest) -> Result<Reply, Error> {
+        Ok(self.0.handle.request(Request::Eventual(request)).await?)
+    }
+}
+
+impl Read {
+    fn of(reply: Reply) -> Result<Self, Error> {
+        match reply {
+            Reply::Eventual(EventualReply::Read { values, context, receipt }) => {
+                Ok(Self { values, context, receipt })
+            }
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+}
+
+impl Written {
+    fn of(reply: Reply) -> Result<Self, Error> {
+        match reply {
+            Reply::Eventual(EventualReply::Written { dot, context, siblings, receipt }) => {
+                Ok(Self { dot, context, siblings, receipt })
+            }
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+}

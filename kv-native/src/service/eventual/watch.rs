@@ -1,0 +1,215 @@
+//! Watches of the `eventual` keyspace, across all members.
+//!
+//! Every member is asked repeatedly which of its keys have changed ([`kv_core::model::request::eventual::watch`]). These keys
+//! are then read, so an event shows what any client would read at that moment. Changes that follow each other
+//! closely may appear as one event. An event may also be repeated, for example after the client has reconnected.
+//!
+//! A member is asked again only once its events have been taken, so a slow client costs one answer per member.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join_all};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use kv_core::collections::Set;
+use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
+use kv_core::model::version::Dot;
+
+use super::Eventual;
+use crate::service::watch::{Event, Watch};
+use crate::service::{Error, Service};
+
+/// How long a member waits for a change. Its answer is then reported as progress.
+const WAIT: Micros = Micros::from_millis(10_000);
+/// The pause before an unreachable member is asked again.
+const RETRY: Duration = Duration::from_millis(500);
+/// How many keys are read at once.
+const READS: usize = 16;
+/// For how many keys the last event is remembered, because every owner reports each change.
+const REMEMBERED_MAX: usize = 4_096;
+
+/// The state of one client's watch.
+pub(crate) struct EventualWatch {
+    service: Service,
+    prefix: Bytes,
+    /// Everything before this was reported.
+    cursor: Cursor,
+    /// The members with an open request.
+    asked: BTreeSet<NodeId>,
+    /// The members whose last request has failed.
+    silent: Set<NodeId>,
+    requests: FuturesUnordered<BoxFuture<'static, Answered>>,
+    /// The answer whose keys are being read.
+    current: Option<(NodeId, ChangedKeys)>,
+    /// The writes in the last event of each key.
+    sent: BTreeMap<Bytes, Vec<Dot>>,
+    events: VecDeque<Event<Record>>,
+}
+
+/// The answer of a member.
+type Answered = (NodeId, Result<ChangedKeys, Error>);
+
+impl Eventual<'_> {
+    /// Watches the keys with a prefix, from now on or `after` a [`Watch::position`].
+    pub(crate) async fn watch(
+        self,
+        prefix: Bytes,
+        after: Option<&str>,
+    ) -> Result<EventualWatch, Error> {
+        let given = after.map(|text| Cursor::from_text(text).ok_or(Error::InvalidPosition));
+        let mut watch = EventualWatch {
+            service: self.0.clone(),
+            prefix,
+            cursor: Cursor::default(),
+            asked: BTreeSet::new(),
+            silent: Set::new(),
+            requests: FuturesUnordered::new(),
+            current: None,
+            sent: BTreeMap::new(),
+            events: VecDeque::from([Event::Progress]),
+        };
+        watch.start(given.transpose()?).await?;
+        Ok(watch)
+    }
+}
+
+impl Watch for EventualWatch {
+    /// A key with its new values, or with none if it was deleted.
+    type Change = Record;
+
+    async fn next(&mut self) -> Result<Event<Record>, Error> {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Ok(event);
+            }
+            let Some((member, mut changed)) = self.current.take() else {
+                self.wait().await.map_err(Error::interrupts_watch)?;
+                continue;
+            };
+            if changed.keys.is_empty() {
+                self.cursor.advance(member, &changed);
+                return self.is_complete().then_some(Event::Progress).ok_or(Error::ChangesMissed);
+            }
+            let rest = changed.keys.split_off(changed.keys.len().min(READS));
+            let keys = std::mem::replace(&mut changed.keys, rest);
+            self.read(keys).await.map_err(Error::interrupts_watch)?;
+            self.current = Some((member, changed));
+        }
+    }
+
+    fn position(&self) -> String {
+        self.cursor.to_text()
+    }
+}
+
+impl EventualWatch {
+    /// Begins at the client's cursor, if the members still know what came after it, or else at the present.
+    async fn start(&mut self, given: Option<Cursor>) -> Result<(), Error> {
+        self.cursor = given.clone().unwrap_or_default();
+        let ask = |member| {
+            self.ask(member, given.as_ref().map(|given| given.position(member)), Micros(0))
+        };
+        for (member, answer) in join_all(self.members().into_iter().map(ask)).await {
+            match answer {
+                Ok(changed) => self.cursor.advance(member, &changed),
+                Err(Error::Request(RequestError::Unavailable(_))) => {
+                    self.silent.insert(member);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if !self.is_complete() {
+            return Err(if given.is_some() { Error::ChangesMissed } else { Error::NoOwner });
+        }
+        if let Some(given) = given {
+            self.cursor = given;
+        }
+        Ok(())
+    }
+
+    /// Asks the members that have no open request, and waits for the next answer.
+    async fn wait(&mut self) -> Result<(), Error> {
+        let members = self.members();
+        if !self.service.status().is_member() {
+            return Err(Unavailable::Removed.into());
+        }
+        for member in members {
+            if self.asked.insert(member) {
+                let request = self.ask(member, Some(self.cursor.position(member)), WAIT);
+                let paced = request.then(async |answered| {
+                    if answered.1.is_err() {
+                        tokio::time::sleep(RETRY).await;
+                    }
+                    answered
+                });
+                self.requests.push(paced.boxed());
+            }
+        }
+        let (member, answer) = tokio::select! {
+            () = self.service.stopping() => return Err(Unavailable::Stopping.into()),
+            Some(answered) = self.requests.next() => answered,
+        };
+        self.asked.remove(&member);
+        self.silent.remove(&member);
+        match answer {
+            Ok(changed) => self.current = Some((member, changed)),
+            Err(error @ Error::Request(RequestError::Denied(_))) => return Err(error),
+            // The other owners of its keys report the same changes.
+            Err(_) => {
+                self.silent.insert(member);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads keys, and queues an event for each one whose values the client does not have yet.
+    async fn read(&mut self, keys: Vec<Bytes>) -> Result<(), Error> {
+        let get = |key| self.service.eventual().get(key, QuorumOptions::default());
+        let reads = join_all(keys.clone().into_iter().map(get)).await;
+        if self.sent.len() > REMEMBERED_MAX {
+            self.sent.clear();
+        }
+        for (key, read) in keys.into_iter().zip(reads) {
+            let values = read?.values;
+            let dots: Vec<Dot> = values.iter().map(|value| value.dot).collect();
+            if self.sent.insert(key.clone(), dots.clone()) != Some(dots) {
+                self.events.push_back(Event::Changed(Record { key, values }));
+            }
+        }
+        Ok(())
+    }
+
+    fn ask(
+        &self,
+        member: NodeId,
+        after: Option<FeedPosition>,
+        wait: Micros,
+    ) -> BoxFuture<'static, Answered> {
+        let handle = self.service.handle.clone();
+        let request = WatchRequest { member, prefix: self.prefix.clone(), after, wait };
+        let answer = async move {
+            match handle.watch(Request::Eventual(EventualRequest::Watch(request))).await? {
+                Reply::Eventual(EventualReply::Changed(changed)) => Ok(changed),
+                other => Err(Error::unexpected(&other)),
+            }
+        };
+        answer.map(move |answer| (member, answer)).boxed()
+    }
+
+    fn members(&self) -> Vec<NodeId> {
+        let status = self.service.status();
+        status.layout.iter().flat_map(|layout| layout.members.keys()).copied().collect()
+    }
+
+    fn is_complete(&self) -> bool {
+        let status = self.service.status();
+        status.layout.as_ref().is_some_and(|layout| self.cursor.is_complete(layout, &self.silent))
+    }
+}

@@ -1,0 +1,59 @@
+//! Sessions: a write that is repeated in its session is carried out only once.
+//!
+//! A session token contains the name of the session in every shard, and is opaque to the client. If the cluster
+//! has users, the token is sealed for the user who opened the session, because the names can be guessed.
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kv_core::model::id::Index;
+use kv_core::model::request::strong::{Session, StrongReply, StrongRequest};
+use kv_core::model::time::Micros;
+
+use super::{SHARDS_AT_ONCE, Strong, revisions};
+use crate::server::auth::Identity;
+use crate::service::Error;
+
+impl Strong<'_> {
+    /// Opens a session in every shard, and returns its token.
+    pub(crate) async fn open_session(self, timeout: Option<Micros>) -> Result<String, Error> {
+        let open = |shard| async move {
+            match self.request(StrongRequest::OpenSession { shard }, timeout).await? {
+                StrongReply::Session(name) => Ok(name),
+                other => Err(Error::unexpected(&other)),
+            }
+        };
+        let names: Vec<Index> =
+            stream::iter(self.shards()?).map(open).buffered(SHARDS_AT_ONCE).try_collect().await?;
+        let text = revisions::text(&names);
+        Ok(match self.0.handle.user() {
+            Some(user) => user.seal(&text),
+            None => text,
+        })
+    }
+
+    /// The session of a token that [`Self::open_session`] returned to the same caller.
+    pub(crate) fn session(self, token: &str) -> Result<Session, Error> {
+        parse(token, self.0.handle.user()).ok_or(Error::InvalidSession)
+    }
+}
+
+fn parse(token: &str, user: Option<&Identity>) -> Option<Session> {
+    let text = match user {
+        Some(user) => user.open(token),
+        // The session may have been opened while the cluster served only users.
+        None => token.split('-').next(),
+    };
+    revisions::parse(text?).map(Session)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_without_users_accepts_sessions_with_and_without_a_seal() {
+        for token in ["12.7", "12.7-c2VhbA"] {
+            assert_eq!(parse(token, None), Some(Session(vec![Index(12), Index(7)])));
+        }
+        assert_eq!(parse("x", None), None);
+    }
+}

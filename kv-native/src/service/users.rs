@@ -1,0 +1,92 @@
+//! Users, roles and tokens. Only administrators may make these calls, except for logging in.
+
+use std::sync::Arc;
+
+use kv_core::model::auth::{Auth, AuthChange, Grant};
+use kv_core::model::request::admin::AdminRequest;
+
+use super::{Error, Service};
+use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
+
+/// The calls for users, roles and tokens. A change returns when it is in effect on all members.
+#[derive(Clone, Copy)]
+pub(crate) struct Users<'a>(pub(super) &'a Service);
+
+impl Users<'_> {
+    /// Exchanges a password for a token that lasts for [`Lifetime::LOGIN`].
+    pub(crate) async fn login(self, name: &str, password: String) -> Result<String, Error> {
+        let hashed = self.auth().users.get(name).and_then(|user| user.password.clone());
+        let is_known = matches(password, hashed.clone()).await;
+        // The user may have a new password by now.
+        let auth = self.auth();
+        let user = auth.users.get(name).filter(|user| is_known && user.password == hashed);
+        Ok(sign(name, user.ok_or(Error::LoginFailed)?, Lifetime::LOGIN))
+    }
+
+    /// Creates a token for any user. The caller needs a token even while the cluster requires none.
+    pub(crate) fn create_token(self, name: &str, lifetime: Lifetime) -> Result<String, Error> {
+        self.0.handle.check_authenticated_administrator()?;
+        Ok(sign(name, self.auth().users.get(name).ok_or(Error::UnknownUser)?, lifetime))
+    }
+
+    /// All users and roles. This includes keys and password hashes, which no client may see.
+    pub(crate) fn list(self) -> Result<Arc<Auth>, Error> {
+        self.0.check_administrator()?;
+        Ok(self.auth())
+    }
+
+    /// Sets whether the cluster requires tokens.
+    pub(crate) async fn require_tokens(self, enabled: bool) -> Result<(), Error> {
+        if enabled && self.0.shared.security.key_ring().is_none() {
+            return Err(Error::NoSecret);
+        }
+        self.change(AuthChange::Enabled(enabled)).await
+    }
+
+    /// Creates or changes a user. What is `None` stays as it is. Returns whether the user is new.
+    pub(crate) async fn put_user(
+        self,
+        name: String,
+        password: Option<Password>,
+        roles: Option<Vec<String>>,
+    ) -> Result<bool, Error> {
+        let is_new = !self.list()?.users.contains_key(&name);
+        let password = match password {
+            Some(password) => Some(password.hashed().await.map_err(Error::System)?),
+            None => None,
+        };
+        let roles = roles.map(|roles| roles.into_iter().collect());
+        let key = new_key().map_err(Error::System)?;
+        self.change(AuthChange::User { name, password, key, roles, is_new }).await?;
+        Ok(is_new)
+    }
+
+    /// Removes a user, which revokes their tokens.
+    pub(crate) async fn remove_user(self, name: String) -> Result<(), Error> {
+        if !self.list()?.users.contains_key(&name) {
+            return Err(Error::UnknownUser);
+        }
+        self.change(AuthChange::RemoveUser(name)).await
+    }
+
+    /// Creates a role, or replaces its grants.
+    pub(crate) async fn put_role(self, name: String, grants: Vec<Grant>) -> Result<(), Error> {
+        self.change(AuthChange::Role { name, grants: Some(grants) }).await
+    }
+
+    /// Removes a role from the cluster and from all its users.
+    pub(crate) async fn remove_role(self, name: String) -> Result<(), Error> {
+        if !self.list()?.roles.contains_key(&name) {
+            return Err(Error::UnknownRole);
+        }
+        self.change(AuthChange::Role { name, grants: None }).await
+    }
+
+    async fn change(self, change: AuthChange) -> Result<(), Error> {
+        self.0.cluster().request(AdminRequest::ChangeAuth(change)).await.map(drop)
+    }
+
+    fn auth(self) -> Arc<Auth> {
+        self.0.status().layout.as_ref().map(|layout| Arc::clone(&layout.auth)).unwrap_or_default()
+    }
+}
