@@ -3,7 +3,7 @@
 #
 #   scripts/cluster-start.sh N [FIRST_PORT]
 #
-# It uses `kv mgmt`. KV_HOME selects the folder for data and logs, and KV the program.
+# It uses `kv mgmt`, which needs Linux. KV_HOME selects the folder for data and logs, and KV the program.
 set -eu
 
 die() {

@@ -79,8 +79,10 @@ pub(crate) fn keep_files_private() {
 /// limit.
 pub(crate) fn allow_many_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
+    // macOS reports no maximum, but guarantees only its `OPEN_MAX`.
+    let current = limit.maximum.or_else(|| limit.current.max(Some(10_240)));
     // If this fails, the limit stays as it is.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, ..limit });
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 

@@ -316,7 +316,8 @@ fn with_retries(mut act: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     act()
 }
 
-/// Waits until a file or folder is on the device.
+/// Waits until a file or folder is on the device. On macOS, that takes `F_FULLFSYNC`, which the standard
+/// library uses for both kinds of sync.
 pub(super) fn wait_for_device(file: &File, sync: fn(&File) -> io::Result<()>) -> io::Result<()> {
     #[cfg(test)]
     super::tests::waiting_for(file);
@@ -325,6 +326,9 @@ pub(super) fn wait_for_device(file: &File, sync: fn(&File) -> io::Result<()>) ->
 
 #[cfg(test)]
 mod tests {
+    // Other systems lack the devices that this test uses.
+    #![cfg(target_os = "linux")]
+
     use super::*;
 
     #[test]

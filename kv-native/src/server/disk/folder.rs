@@ -22,6 +22,8 @@ use rustix::io::{Errno, retry_on_intr};
 use super::file::{OpenFile, lock, wait_for_device};
 
 const LOCK_FILE: &str = "lock";
+/// How file systems refuse an operation that they lack. The first two differ on macOS, but not on Linux.
+const UNSUPPORTED: [Errno; 4] = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS, Errno::INVAL];
 
 /// An open data folder, which no other process can change.
 #[derive(Debug)]
@@ -189,7 +191,7 @@ fn allocate(file: &File, room: u64) -> io::Result<()> {
     match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, room)) {
         Ok(()) => file.set_len(room),
         // This file system cannot reserve room, so zeros are written.
-        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => write_zeros(file, room),
+        Err(error) if UNSUPPORTED.contains(&error) => write_zeros(file, room),
         Err(error) => Err(error.into()),
     }
 }
