@@ -51,4 +51,14 @@ pub use world::{TraceEntry, World};
 
 /// A stamp of the sources of the simulator and of the core. Recordings and share links carry it, because
 /// only the same sources repeat a run exactly.
-pub const BUILD: &str = env!("KV_BUILD");
+pub const BUILD: &str = {
+    // Eight digits from the stamp of each crate.
+    const DIGITS: [[u8; 8]; 2] = [
+        *kv_core::BUILD.as_bytes().first_chunk().unwrap(),
+        *env!("KV_BUILD").as_bytes().first_chunk().unwrap(),
+    ];
+    match str::from_utf8(DIGITS.as_flattened()) {
+        Ok(stamp) => stamp,
+        Err(_) => panic!("a stamp consists of hexadecimal digits"),
+    }
+};
