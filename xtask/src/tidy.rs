@@ -7,6 +7,7 @@
 //! | files and functions are short | `tidy/sizes.rs` |
 //! | every file begins with a description | `tidy/openings.rs` |
 //! | tests named in documents exist | `tidy/test_names.rs` |
+//! | links and source paths in documents exist | `tidy/links.rs` |
 //! | no forbidden words, such as unfinished work, clocks in the core, local paths | `tidy/words.rs` |
 //!
 //! Each finding names the place, the rule and what to do. Exceptions are listed in the table of their rule,
@@ -14,6 +15,7 @@
 
 mod crates;
 mod levels;
+mod links;
 mod openings;
 mod rust;
 mod sizes;
@@ -50,10 +52,12 @@ struct Source {
 
 /// Checks every rule and prints all findings.
 pub(crate) fn run() -> Result<()> {
-    let sources = sources()?;
+    let files = files()?;
+    let sources: Vec<Source> = files.iter().filter_map(|path| Source::read(path)).collect();
     let mut findings = crates::check(&workspace::metadata()?)?;
     findings.extend(words::check(&sources, &words::machine_paths(workspace::root())));
     findings.extend(test_names::check(&sources));
+    findings.extend(links::check(&sources, &files));
     for source in &sources {
         findings.extend(openings::check(source));
         findings.extend(levels::check(source)?);
@@ -70,24 +74,28 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// Reads all files that git tracks or does not ignore, so that violations are found before they are
+/// Lists all files that git tracks or does not ignore, so that violations are found before they are
 /// committed.
-fn sources() -> Result<Vec<Source>> {
+fn files() -> Result<Vec<String>> {
     let mut git = Command::new("git");
     git.current_dir(workspace::root());
     let list = shell::output(git.args(["ls-files", "--cached", "--others", "--exclude-standard"]))
         .context("tidy needs the list of files from git")?;
-    let mut sources = Vec::new();
-    for path in list.lines() {
-        // Git still lists deleted files. Files that are not text, such as images, are skipped.
-        if let Ok(text) = fs::read_to_string(workspace::root().join(path)) {
-            sources.push(Source { path: path.to_owned(), text });
-        }
-    }
-    Ok(sources)
+    // Git still lists deleted files.
+    Ok(list
+        .lines()
+        .filter(|path| workspace::root().join(path).exists())
+        .map(String::from)
+        .collect())
 }
 
 impl Source {
+    /// Reads a file; `None` if it is not text.
+    fn read(path: &str) -> Option<Self> {
+        let text = fs::read_to_string(workspace::root().join(path)).ok()?;
+        Some(Self { path: path.to_owned(), text })
+    }
+
     fn finding(&self, line: usize, rule: &'static str, text: impl Into<String>) -> Finding {
         Finding { file: self.path.clone(), line, rule, text: text.into() }
     }

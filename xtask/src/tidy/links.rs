@@ -1,0 +1,129 @@
+//! Checks that the files and headings that documents refer to exist, and that the manual's index is complete.
+
+use super::{Finding, Source};
+
+/// The index of the manual.
+const INDEX: &str = "docs/README.md";
+/// Code with one of these endings names a source file.
+const ENDINGS: [&str; 7] = [".rs", ".ts", ".js", ".svelte", ".sh", ".toml", ".yml"];
+
+/// Checks all documents. `files` are the paths of all files of the project, including images.
+pub(super) fn check(sources: &[Source], files: &[String]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for document in sources.iter().filter(|source| source.path.ends_with(".md")) {
+        for (number, line) in prose(document) {
+            for link in links(line).filter(|link| !is_valid(link, document, sources, files)) {
+                let text = format!("the target of `{link}` does not exist; correct the link");
+                findings.push(document.finding(number, "links", text));
+            }
+            let code = line.split('`').skip(1).step_by(2);
+            for path in code.filter(|code| is_missing_source(code, files)) {
+                let text = format!("`{path}` does not exist; correct the path");
+                findings.push(document.finding(number, "links", text));
+            }
+        }
+        if is_missing_from_index(document, sources) {
+            findings.push(document.finding(1, "links", format!("add this page to {INDEX}")));
+        }
+    }
+    findings
+}
+
+/// The lines outside of code blocks, with their numbers.
+fn prose(document: &Source) -> impl Iterator<Item = (usize, &str)> {
+    let mut in_block = false;
+    (1..).zip(document.text.lines()).filter(move |(_, line)| {
+        in_block ^= line.trim_start().starts_with("```");
+        !in_block
+    })
+}
+
+/// The targets of the relative links and images in a line.
+fn links(line: &str) -> impl Iterator<Item = &str> {
+    let rests = ["](", " src=\"", " srcset=\""].into_iter().flat_map(move |opening| {
+        line.split('`').step_by(2).flat_map(move |text| text.split(opening).skip(1))
+    });
+    rests.filter_map(|rest| rest.split([')', '"']).next()).filter(|link| !link.contains(':'))
+}
+
+fn is_valid(link: &str, document: &Source, sources: &[Source], files: &[String]) -> bool {
+    let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let Some(path) = resolve(&document.path, path) else { return false };
+    if anchor.is_empty() {
+        return files.iter().any(|file| *file == path || file.starts_with(&format!("{path}/")));
+    }
+    let mut lines = sources.iter().filter(|source| source.path == path).flat_map(prose);
+    lines.any(|(_, line)| line.starts_with('#') && anchor_of(line) == anchor)
+}
+
+/// The path from the workspace's root; `None` if it leaves the workspace.
+fn resolve(document: &str, relative: &str) -> Option<String> {
+    let mut parts: Vec<&str> = document.split('/').collect();
+    if !relative.is_empty() {
+        parts.pop();
+    }
+    for part in relative.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => _ = parts.pop()?,
+            name => parts.push(name),
+        }
+    }
+    Some(parts.join("/"))
+}
+
+/// The anchor that GitHub gives a heading.
+fn anchor_of(heading: &str) -> String {
+    let text = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+    text.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+}
+
+/// Whether code names a source file or folder that does not exist. The first folders may be left out.
+fn is_missing_source(code: &str, files: &[String]) -> bool {
+    let is_path = code.starts_with(char::is_alphabetic)
+        && code.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    let is_source = ENDINGS.iter().any(|ending| code.ends_with(ending))
+        || code.split('/').skip(1).any(|folder| ["src", "tests"].contains(&folder));
+    let part = format!("/{}/", code.trim_end_matches('/'));
+    is_path && is_source && !files.iter().any(|file| format!("/{file}/").contains(&part))
+}
+
+fn is_missing_from_index(document: &Source, sources: &[Source]) -> bool {
+    let Some(name) = document.path.strip_prefix("docs/") else { return false };
+    let index = sources.iter().filter(|source| source.path == INDEX);
+    let mut listed = index.flat_map(prose).flat_map(|(_, line)| links(line));
+    document.path != INDEX && !name.contains('/') && !listed.any(|link| link == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::source;
+    use super::*;
+
+    /// The number of findings for an index with this text.
+    fn count(index: &str) -> usize {
+        let sources = [source(INDEX, index), source("docs/a.md", "## Run `kv`: how?")];
+        check(&sources, &["docs/a.md", "a.png", "kv/src/raft/log.rs"].map(String::from)).len()
+    }
+
+    #[test]
+    fn links_and_paths_must_exist() {
+        for (right, wrong) in [
+            ("[`kv`](../kv/src/)", "[`kv`](kv/src/)"),
+            ("[a](a.md#run-kv-how)", "[a](a.md#run)"),
+            ("# Top\n[a](#top)", "[a](#run-kv-how)"),
+            ("<img src=\"../a.png\">", "<img src=\"../../a.png\">"),
+            ("`raft/log.rs`", "`aft/log.rs`"),
+            ("`kv/src/raft/`", "`kv/src/paxos/`"),
+            ("[a](https://example.org/b.md)\n```\n[b](b.md)\n```", "```\n```\n[b](b.md)"),
+        ] {
+            assert_eq!(count(&format!("[a](a.md)\n{right}")), 0, "{right}");
+            assert_eq!(count(&format!("[a](a.md)\n{wrong}")), 1, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_index_must_list_every_page() {
+        assert_eq!(count("# Manual"), 1);
+    }
+}
