@@ -4,24 +4,32 @@
 #   docker run -v kv-data:/data -p 127.0.0.1:7101:7101 kv --name a
 #
 # Always pass the same --name with the same data. compose.yaml starts a cluster of three nodes.
+#
+# For the page and three nodes in one container:
+#
+#   docker run --rm -p 127.0.0.1:7700:7700 -p 127.0.0.1:7101-7103:7101-7103 --entrypoint kv kv play
 
 FROM rust:1.95-slim-bookworm AS build
+# Node.js and npm, which build the page.
+COPY --from=node:22-bookworm-slim /usr/local /usr/local
+RUN rustup target add wasm32-unknown-unknown wasm32v1-none
 WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY kv-core kv-core
 COPY kv-native kv-native
-# These are not built, but Cargo needs every member of the workspace.
 COPY kv-wasm kv-wasm
-COPY tests tests
+COPY web web
 COPY xtask xtask
-RUN cargo build --release --locked --package kv-native --bin kv
+# The tests are not built, but Cargo needs every member of the workspace.
+COPY tests tests
+RUN cargo xtask dist
 
 FROM debian:bookworm-slim
 RUN useradd --system --uid 10001 --user-group --no-create-home kv \
     && install --directory --owner=kv --group=kv /secret \
     && install --directory --owner=kv --group=kv /data
-COPY --from=build /src/target/release/kv /usr/local/bin/kv
+COPY --from=build /src/target/dist/kv /usr/local/bin/kv
 USER kv
 ENV KV_LISTEN=0.0.0.0:7101
 ENV KV_DATA=/data
@@ -29,6 +37,8 @@ ENV KV_DATA=/data
 # accept these. Publish the port only on 127.0.0.1, as above: anyone who reaches it can read and change
 # everything.
 ENV KV_PLAIN_HTTP_FROM=private
+ENV KV_PLAY_ALL_ADDRESSES=true
+ENV KV_PLAY_DATA=/data/play
 VOLUME ["/data"]
 EXPOSE 7101
 HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["kv", "status"]

@@ -14,7 +14,7 @@ build:
 	cargo build --release --package kv-native
 
 install:
-	cargo install --path kv-native && ln -sf kv "$${CARGO_HOME:-$$HOME/.cargo}/bin/dkv"
+	cargo xtask install && ln -sf kv "$${CARGO_HOME:-$$HOME/.cargo}/bin/dkv"
 
 run_proxy:
 	$(proxy)

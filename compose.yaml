@@ -5,8 +5,7 @@
 # the links between the nodes.
 #
 # `docker compose --profile proxy up --build` also starts a proxy in front of the nodes, at
-# http://127.0.0.1:8080. With `--profile page`, the page is at http://127.0.0.1:7700; `cargo xtask play`
-# builds it.
+# http://127.0.0.1:8080. With `--profile page`, the page is at http://127.0.0.1:7700.
 
 x-node: &node
   build: .
@@ -51,10 +50,11 @@ services:
       # The check of the image is for nodes.
       disable: true
   page:
-    image: nginx:stable-alpine
+    build: .
+    image: kv
     profiles: ["page"]
-    ports: ["127.0.0.1:7700:80"]
-    volumes: ["./web/dist:/usr/share/nginx/html:ro"]
+    entrypoint: ["kv", "play"]
+    ports: ["127.0.0.1:7700:7700"]
 
 volumes:
   secret:

@@ -1,8 +1,7 @@
-//! Compiles the definition of the gRPC services (`proto/`): to Rust, and to the descriptors that the
-//! reflection service shows. The messages can be written as JSON too, as proto3 lays it down.
+//! Chooses the page that `kv` embeds, and compiles the definition of the gRPC services.
 
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use protox::prost::Message;
@@ -14,9 +13,49 @@ const JSON: &str = "#[derive(serde::Serialize, serde::Deserialize)] \
                     #[serde(default, rename_all = \"camelCase\")]";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=proto");
-    let files = protox::compile(["dkv/v0/dkv.proto"], ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
+    println!("cargo::rustc-env=KV_PAGE_FOLDER={}", page_folder(&out)?.display());
+    compile_services(&out)
+}
+
+/// The folder that `KV_EMBED_PAGE` names, or the page of a packaged crate, or else an empty folder.
+///
+/// An ordinary build does not look for a page. It could find an outdated one, and would have to compile this
+/// crate again whenever the page changes.
+fn page_folder(out: &Path) -> Result<PathBuf, Box<dyn Error>> {
+    println!("cargo::rerun-if-env-changed=KV_EMBED_PAGE");
+    let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
+    // Only `cargo package` writes this file.
+    let is_packaged = root.join("Cargo.toml.orig").exists();
+    let folder = match env::var_os("KV_EMBED_PAGE") {
+        Some(folder) => root.join(folder),
+        None if is_packaged && root.join("page").exists() => root.join("page"),
+        None => {
+            if env::var("PROFILE")? == "release" {
+                println!(
+                    "cargo::warning=this build has no page; `cargo xtask install` adds it, and needs Node.js"
+                );
+            }
+            let empty = out.join("no-page");
+            fs::create_dir_all(&empty)?;
+            return Ok(empty);
+        }
+    };
+    if !folder.join("index.html").is_file() {
+        let folder = folder.display();
+        return Err(
+            format!("there is no page in {folder}; build kv with `cargo xtask dist`").into()
+        );
+    }
+    println!("cargo::rerun-if-changed={}", folder.display());
+    Ok(folder)
+}
+
+/// Compiles `proto/` to Rust, and to the descriptors that the reflection service shows. The messages can also
+/// be written as proto3 JSON.
+fn compile_services(out: &Path) -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed=proto");
+    let files = protox::compile(["dkv/v0/dkv.proto"], ["proto"])?;
     fs::write(out.join("dkv.v0.bin"), files.encode_to_vec())?;
     tonic_prost_build::configure()
         .build_client(false)

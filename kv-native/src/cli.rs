@@ -46,7 +46,7 @@ struct Cli {
 #[derive(Subcommand, Debug)]
 enum Command {
     /// Start three nodes on this machine and serve the playground page
-    Play(PlayArgs),
+    Play(play::PlayArgs),
     /// Start a node
     Node(NodeArgs),
     /// Start a proxy: one address in front of several nodes, for requests with many keys
@@ -304,23 +304,6 @@ pub(crate) enum StorageCommand {
     },
 }
 
-/// Options of `kv play`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct PlayArgs {
-    /// Folder containing the built page [default: web/dist, if it exists]
-    #[arg(long, env = "KV_PAGE", value_name = "DIR")]
-    pub(crate) page: Option<PathBuf>,
-    /// Port to serve the page on
-    #[arg(long, env = "KV_PLAY_PORT", value_name = "PORT", default_value_t = 7700)]
-    pub(crate) port: u16,
-    /// Port of the first node; the other two nodes use the next two ports
-    #[arg(long, env = "KV_PLAY_NODES", value_name = "PORT", default_value_t = 7101)]
-    pub(crate) nodes: u16,
-    /// Folder for the data and logs of the nodes; it is kept when they stop
-    #[arg(long, env = "KV_PLAY_DATA", value_name = "DIR", default_value = "kv-data/play")]
-    pub(crate) data: PathBuf,
-}
-
 /// The node that a client command asks, and how to reach it.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AtArgs {
@@ -413,11 +396,11 @@ pub(crate) struct WatchArgs {
     pub(crate) prefix: String,
 }
 
-/// Runs the command line of this process.
+/// Runs the command line of this process. `page` holds the files that `kv play` serves, and may be empty.
 #[must_use]
-pub fn main() -> ExitCode {
+pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
     let result = match Cli::parse_from(arguments(std::env::args_os())).command {
-        Command::Play(args) => play::run(&args),
+        Command::Play(args) => play::run(&args, page),
         Command::Node(args) => serve::run(&args),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale } => client::get(&key, stale),

@@ -349,7 +349,8 @@ pub fn command<S: AsRef<str>>(arguments: &[S]) -> Command {
     command_of(kv(), arguments)
 }
 
-fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
+/// Like [`command`], for another build of `kv`.
+pub fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars() {
         let aliases = ["PORT", "SOCKET_ADDRESS", "VIEW", "SHARD_COUNT", "SHARD_FORMAT"];

@@ -6,8 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, command, eventually, free_port};
 use saphyr::{LoadableYamlNode, Yaml};
+
+use crate::play::{Play, with_embedded_page};
 
 /// The instructions of a Dockerfile.
 const INSTRUCTIONS: [&str; 18] = [
@@ -70,7 +73,7 @@ fn exec_form(arguments: &str) -> Vec<String> {
     serde_json::from_str(list).expect("the exec form is JSON")
 }
 
-/// The environment variables that the image sets for a node.
+/// The environment variables that the image sets.
 fn variables(stage: &Stage) -> BTreeMap<&str, &str> {
     all(stage, "ENV").into_iter().map(|pair| pair.split_once('=').expect("NAME=VALUE")).collect()
 }
@@ -81,8 +84,8 @@ fn copied(stage: &Stage) -> Vec<&str> {
     own.flat_map(|it| it.rsplit_once(' ').expect("a target").0.split_whitespace()).collect()
 }
 
-fn node_help() -> String {
-    let output = command(&["node", "--help"]).output().unwrap();
+fn help(subcommand: &str) -> String {
+    let output = command(&[subcommand, "--help"]).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -174,11 +177,14 @@ fn the_image_is_built_from_existing_files() {
         assert!(is_copied, "the workspace needs {member}");
     }
 
+    assert!(copied.contains(&"web"), "the page needs its sources");
+    assert_eq!(all(build, "RUN").last(), Some(&"cargo xtask dist"), "kv must contain the page");
+
     // Cargo accepts the workspace as it is copied into the image.
     let folder = tempfile::tempdir().unwrap();
-    for source in &copied {
+    for source in copied.iter().filter(|source| **source != "web") {
         let mut copy = Command::new("cp");
-        copy.arg("-r").arg(root().join(source)).arg(folder.path().join(source));
+        copy.arg("-R").arg(root().join(source)).arg(folder.path().join(source));
         assert!(copy.status().unwrap().success(), "{source}");
     }
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -194,7 +200,7 @@ fn the_image_is_built_from_existing_files() {
     let from = all(build, "FROM")[0].rsplit_once(" AS ").unwrap().1;
     let copied_to_run = all(run, "COPY");
     let target = all(build, "WORKDIR")[0];
-    let binary = format!("--from={from} {target}/target/release/kv /usr/local/bin/kv");
+    let binary = format!("--from={from} {target}/target/dist/kv /usr/local/bin/kv");
     assert_eq!(copied_to_run, [binary], "the second stage must copy only the program");
 }
 
@@ -202,7 +208,7 @@ fn the_image_is_built_from_existing_files() {
 fn the_image_runs_a_node_as_an_unprivileged_user() {
     let stages = stages();
     let run = stages.last().unwrap();
-    let (last, help) = (all(run, "ENTRYPOINT"), node_help());
+    let (last, help) = (all(run, "ENTRYPOINT"), help("node") + &help("play"));
     assert_eq!(exec_form(last[0]), ["kv", "node"]);
     let user = all(run, "USER")[0];
     assert!(!["root", "0"].contains(&user));
@@ -211,7 +217,7 @@ fn the_image_runs_a_node_as_an_unprivileged_user() {
 
     let variables = variables(run);
     for name in variables.keys() {
-        assert!(help.contains(&format!("[env: {name}=")), "kv node does not know {name}");
+        assert!(help.contains(&format!("[env: {name}=")), "kv does not know {name}");
     }
     let data = variables["KV_DATA"];
     assert_eq!(exec_form(all(run, "VOLUME")[0]), [data]);
@@ -234,9 +240,27 @@ fn the_image_runs_a_node_as_an_unprivileged_user() {
 }
 
 #[test]
+fn play_is_reachable_from_outside_with_the_variables_of_the_image() {
+    let stages = stages();
+    let mut image = variables(stages.last().unwrap());
+    let data = image.insert("KV_PLAY_DATA", "play").unwrap();
+    assert!(Path::new(data).starts_with(image["KV_DATA"]), "the user must own {data}");
+    image.insert("KV_DATA", ".");
+    let play = Play::spawn(with_embedded_page().envs(image)).running();
+    // A published port does not lead to 127.0.0.1. Only Linux has further loopback addresses.
+    let host = if cfg!(target_os = "linux") { "127.0.0.2" } else { "127.0.0.1" };
+    call("GET", &format!("http://{host}:{}/", play.page), &[], None).is(200).unwrap();
+    for port in play.nodes..play.nodes + 3 {
+        call("PUT", &format!("http://{host}:{port}/items/a"), &[], Some(br#"{"value":1}"#))
+            .is(200)
+            .unwrap();
+    }
+}
+
+#[test]
 fn each_service_lists_the_addresses_of_all_nodes() {
     let Compose { nodes: services, secret, proxy, volumes } = compose();
-    let (stages, help) = (stages(), node_help());
+    let (stages, help) = (stages(), help("node"));
     let image = variables(stages.last().unwrap());
     assert_eq!(services.len(), 3);
     for service in &services {

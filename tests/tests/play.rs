@@ -2,52 +2,56 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use kv_tests::http::{Answer, call};
-use kv_tests::process::{command, eventually, free_ports, send_signal};
+use kv_tests::process::{command, command_of, eventually, free_ports, send_signal};
 use serde_json::json;
+use tempfile::TempDir;
 
-struct Play {
+/// A small page.
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/page");
+
+/// `kv play` of a program that contains [`PAGE`].
+pub(crate) fn with_embedded_page() -> Command {
+    command_of(Path::new(env!("CARGO_BIN_EXE_kv-with-page")), &["play"])
+}
+
+/// A `kv play` process, with its working folder and the ports of its page and first node.
+pub(crate) struct Play {
     child: Child,
-    page: u16,
-    nodes: u16,
+    pub(crate) folder: TempDir,
+    pub(crate) page: u16,
+    pub(crate) nodes: u16,
 }
 
 impl Play {
-    /// Starts `kv play` and waits until everything is running.
-    fn start(folder: &Path) -> Self {
-        let play = Self::spawn(folder);
-        eventually("it prints its greeting", || {
-            let output = fs::read_to_string(folder.join("output")).unwrap();
-            if output.contains("Ctrl-C stops everything") { Ok(()) } else { Err(output) }
-        });
-        play
+    /// Starts a `kv play` command in an empty folder, on free ports.
+    pub(crate) fn spawn(command: &mut Command) -> Self {
+        Self::spawn_in(tempfile::tempdir().unwrap(), command)
     }
 
-    fn spawn(folder: &Path) -> Self {
-        let page_folder = folder.join("page");
-        fs::create_dir_all(page_folder.join("assets")).unwrap();
-        fs::write(page_folder.join("index.html"), "<!doctype html><title>page</title>").unwrap();
-        fs::write(page_folder.join("assets/kv-1a2b.wasm"), b"\0asm").unwrap();
-        fs::write(page_folder.join("assets/kv-1a2b.wasm.br"), "small").unwrap();
+    /// Waits until everything is running.
+    pub(crate) fn running(self) -> Self {
+        eventually("it prints its greeting", || {
+            let output = self.output();
+            if output.contains("Ctrl-C stops everything") { Ok(()) } else { Err(output) }
+        });
+        self
+    }
+
+    fn spawn_in(folder: TempDir, command: &mut Command) -> Self {
         let page = free_ports(4);
         let nodes = page + 1;
-        let arguments = [
-            "play",
-            "--page",
-            &page_folder.display().to_string(),
-            "--data",
-            &folder.join("data").display().to_string(),
-            "--port",
-            &page.to_string(),
-            "--nodes",
-            &nodes.to_string(),
-        ]
-        .map(str::to_owned);
-        let output = fs::File::create(folder.join("output")).unwrap();
-        let child = command(&arguments).stdin(Stdio::null()).stderr(output).spawn().unwrap();
-        Self { child, page, nodes }
+        command.args(["--port", &page.to_string(), "--nodes", &nodes.to_string()]);
+        let output = fs::File::create(folder.path().join("output")).unwrap();
+        let child =
+            command.current_dir(&folder).stdin(Stdio::null()).stderr(output).spawn().unwrap();
+        Self { child, folder, page, nodes }
+    }
+
+    fn output(&self) -> String {
+        fs::read_to_string(self.folder.path().join("output")).unwrap()
     }
 
     fn node(&self, index: u16, path: &str) -> String {
@@ -80,30 +84,18 @@ impl Drop for Play {
 
 #[test]
 fn play_serves_the_page_and_a_cluster_until_it_is_stopped() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut play = Play::start(folder.path());
+    let mut play = Play::spawn(&mut command(&["play", "--page", PAGE])).running();
     let put = json!({ "value": "bar" }).to_string();
     call("PUT", &play.node(0, "/items/foo"), &[], Some(put.as_bytes())).is(200).unwrap();
     for index in 1..3 {
         let read = call("GET", &play.node(index, "/items/foo"), &[], None);
         assert_eq!(read.json(), json!({ "value": "bar" }));
     }
-    let page = play.page("/").is(200).unwrap();
-    assert!(page.header("content-type").starts_with("text/html"));
-    assert_eq!(page.header("cache-control"), "no-cache");
-    let wasm = play.page("/assets/kv-1a2b.wasm").is(200).unwrap();
-    assert_eq!(wasm.header("content-type"), "application/wasm");
-    assert!(wasm.header("cache-control").contains("immutable"));
-    let url = format!("http://127.0.0.1:{}/assets/kv-1a2b.wasm", play.page);
-    let compressed = call("GET", &url, &[("Accept-Encoding", "gzip, br")], None);
-    assert_eq!((compressed.header("content-encoding"), &*compressed.text()), ("br", "small"));
-    assert_eq!(compressed.header("content-type"), "application/wasm");
-    assert_eq!(play.page("/nothing").status, 404);
+    assert_serves_the_page(&play);
 
     // A second `kv play` does not affect the first.
     let ports = ["--port", &play.page.to_string(), "--nodes", &play.nodes.to_string()];
-    let page_folder = folder.path().join("page").display().to_string();
-    let again = [&["play", "--page", &page_folder], &ports[..]].concat();
+    let again = [&["play", "--page", PAGE], &ports[..]].concat();
     let output = command(&again).output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{error}");
@@ -119,8 +111,7 @@ fn play_serves_the_page_and_a_cluster_until_it_is_stopped() {
 
 #[test]
 fn the_nodes_stop_when_play_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut play = Play::start(folder.path());
+    let mut play = Play::spawn(&mut command(&["play", "--page", PAGE])).running();
     let put = json!({ "value": "kept" }).to_string();
     call("PUT", &play.node(1, "/items/foo"), &[], Some(put.as_bytes())).is(200).unwrap();
     play.child.kill().unwrap();
@@ -130,8 +121,7 @@ fn the_nodes_stop_when_play_is_killed() {
 
 #[test]
 fn one_signal_is_enough_while_the_nodes_are_starting() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut play = Play::spawn(folder.path());
+    let mut play = Play::spawn(&mut with_embedded_page());
     // The page is served before the nodes have formed a cluster.
     eventually("the page is served", || play.page("/").is(200).map(|_| ()));
     send_signal(play.child.id(), "INT");
@@ -140,4 +130,45 @@ fn one_signal_is_enough_while_the_nodes_are_starting() {
         other => Err(format!("{other:?}")),
     });
     play.wait_stopped();
+}
+
+#[test]
+fn the_embedded_page_is_served_in_an_empty_folder() {
+    assert_serves_the_page(&Play::spawn(&mut with_embedded_page()).running());
+}
+
+#[test]
+fn a_build_without_the_page_says_so_and_serves_no_leftover_page() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir_all(folder.path().join("web/dist")).unwrap();
+    fs::write(folder.path().join("web/dist/index.html"), "outdated").unwrap();
+    let play = Play::spawn_in(folder, &mut command(&["play"])).running();
+    assert!(play.output().contains("missing from this build"), "{}", play.output());
+    assert_ne!(play.page("/").text(), "outdated");
+    call("GET", &play.node(0, "/health"), &[], None).is(200).unwrap();
+}
+
+#[test]
+fn ports_that_cannot_work_are_refused() {
+    for option in ["--nodes=65535", "--nodes=0", "--port=0"] {
+        assert_eq!(command(&["play", option]).output().unwrap().status.code(), Some(2), "{option}");
+    }
+}
+
+fn assert_serves_the_page(play: &Play) {
+    let page = play.page("/").is(200).unwrap();
+    assert!(page.header("content-type").starts_with("text/html"));
+    assert_eq!(page.header("cache-control"), "no-cache");
+    let wasm = play.page("/assets/kv-1a2b.wasm").is(200).unwrap();
+    assert_eq!(wasm.header("content-type"), "application/wasm");
+    assert!(wasm.header("cache-control").contains("immutable"));
+    let url = format!("http://127.0.0.1:{}/assets/kv-1a2b.wasm", play.page);
+    let compressed = call("GET", &url, &[("Accept-Encoding", "gzip, br")], None);
+    assert_eq!((compressed.header("content-encoding"), &*compressed.text()), ("br", "small"));
+    assert_eq!(compressed.header("content-type"), "application/wasm");
+    assert_eq!(page.text(), include_str!("../page/index.html"));
+    assert_eq!(wasm.text(), "plain");
+    for path in ["/nothing", "/assets/", "/output", "/%2e%2e/Cargo.toml"] {
+        assert_eq!(play.page(path).status, 404, "{path}");
+    }
 }

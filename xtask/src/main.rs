@@ -10,6 +10,7 @@
 )]
 
 mod bench;
+mod dist;
 mod lint;
 mod no_std;
 mod page;
@@ -39,6 +40,16 @@ struct Args {
 enum Command {
     /// Build everything, then start three nodes and the page at http://127.0.0.1:7700.
     Play,
+    /// Install kv with its page, beside Cargo's other programs.
+    Install,
+    /// Build kv with its page as one file, target/dist/kv.
+    Dist,
+    /// Pack and check the crates kv-core, kv-sim and kv-native, the last with the page.
+    Package {
+        /// Also upload them to the registry.
+        #[arg(long)]
+        publish: bool,
+    },
     /// Export the page as static files, for any file server and any path.
     Page {
         /// Where to put it. Earlier releases in this folder are kept, so that their share links keep working.
@@ -81,6 +92,9 @@ fn main() -> ExitCode {
     let is_timed = matches!(command, Command::Test(_) | Command::Soak(_) | Command::Lint);
     let outcome = match command {
         Command::Play => play::run(),
+        Command::Install => dist::install(),
+        Command::Dist => dist::build(),
+        Command::Package { publish } => dist::package(publish),
         Command::Page { folder } => page::export(&folder),
         Command::Test(options) => test::run(&options),
         Command::Soak(options) => soak::run(&options),
@@ -100,6 +114,23 @@ fn main() -> ExitCode {
         Err(error) => {
             eprintln!("\nerror: {error:#}");
             ExitCode::FAILURE
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_commands_in_the_readme_exist() {
+        let commands: Vec<_> =
+            include_str!("../../README.md").split("cargo xtask").skip(1).collect();
+        assert!(!commands.is_empty());
+        for rest in commands {
+            let command = rest.split(['`', '#', '\n']).next().unwrap();
+            let words = ["xtask"].into_iter().chain(command.split_whitespace());
+            assert!(Args::try_parse_from(words).is_ok(), "cargo xtask{command}");
         }
     }
 }

@@ -69,12 +69,26 @@ pub(crate) fn page() -> Result<PathBuf> {
     Ok(workspace::root().join("web/dist"))
 }
 
+/// Builds the WASM package and the page, and returns the folder of the page.
+pub(crate) fn build() -> Result<PathBuf> {
+    setup::check_node()?;
+    package(&Wasm::ensure()?)?;
+    page()
+}
+
+/// Like [`build`], but without Node.js it only says what is missing.
+pub(crate) fn build_if_possible() -> Result<Option<PathBuf>> {
+    if let Err(error) = setup::check_node() {
+        eprintln!("warning: kv will work, but have no page: {error}");
+        return Ok(None);
+    }
+    build().map(Some)
+}
+
 /// `cargo xtask page`: builds the page and exports it to a folder.
 pub(crate) fn export(folder: &Path) -> Result<()> {
     let folder = std::path::absolute(folder)?;
-    setup::check_node()?;
-    package(&Wasm::ensure()?)?;
-    page()?;
+    build()?;
     shell::step("export the page", "earlier releases stay below core/", || {
         shell::run(workspace::npm("web").args(["run", "--silent", "export", "--"]).arg(&folder))
     })

@@ -14,7 +14,6 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, bail};
 
 use crate::page::{self, Profile};
-use crate::setup::{self, Wasm};
 use crate::{shell, workspace};
 
 /// The number of nodes that `kv play` starts, at successive ports.
@@ -24,15 +23,15 @@ const NODES: u16 = 3;
 pub(crate) fn run() -> Result<()> {
     let page_port = free_port("KV_PLAY_PORT", 7700, 1)?;
     free_port("KV_PLAY_NODES", 7101, NODES)?;
-    setup::check_node()?;
     println!("==> build kv in the background: the nodes and the client (about four minutes, once)");
     let mut kv =
         Background::start(shell::in_background(&page::build_kv(Profile::Play)).arg("--quiet"))?;
-    page::package(&Wasm::ensure()?)?;
-    let page = page::page()?;
+    let page = page::build_if_possible()?;
     let mut preview = None;
-    if kv.0.try_wait()?.is_none() {
-        preview = Some(Background::start(&mut serve(&page, page_port))?);
+    if let Some(page) = &page
+        && kv.0.try_wait()?.is_none()
+    {
+        preview = Some(Background::start(&mut serve(page, page_port))?);
         println!(
             "==> the page is ready at http://127.0.0.1:{page_port}; the nodes start when kv is built"
         );
@@ -42,8 +41,10 @@ pub(crate) fn run() -> Result<()> {
     }
     drop(preview);
     let kv = page::kv_path(Profile::Play)?;
-    println!("==> kv play: three nodes and the page, until Ctrl-C");
-    let error = exec(shell::command(&kv, workspace::root()).args(["play", "--page"]).arg(page));
+    println!("==> kv play: runs until Ctrl-C");
+    let mut play = shell::command(&kv, workspace::root());
+    play.arg("play").envs(page.map(|page| ("KV_PAGE", page)));
+    let error = exec(&mut play);
     Err(error).with_context(|| format!("{} cannot be started", kv.display()))
 }
 

@@ -4,24 +4,23 @@
 //! this process ends, however it ends, because then the pipe to their standard input closes. Their data and
 //! logs stay in one folder, and the next start continues from there.
 
+mod embedded;
+mod page;
+
 use std::fs::File;
 use std::net::TcpListener as Probe;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::Request;
-use axum::http::{HeaderValue, header};
-use axum::middleware::{self, Next};
-use axum::response::Response;
-use tokio::net::TcpListener;
+use clap::builder::FalseyValueParser;
+use clap::{Args, value_parser};
+use include_dir::Dir;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tower_http::services::ServeDir;
 
-use super::{Exit, PlayArgs, say};
+use super::{Exit, say};
 
 const NODES: u16 = 3;
 /// How long the nodes may take to form a cluster.
@@ -31,18 +30,50 @@ const STOP_WAIT: Duration = Duration::from_secs(5);
 /// How many lines of a node's log are shown when it ends.
 const LOG_LINES: usize = 3;
 
-/// Runs `kv play` until SIGINT or SIGTERM.
-pub(crate) fn run(args: &PlayArgs) -> Result<(), Exit> {
+/// Options of `kv play`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PlayArgs {
+    /// Folder with a built page, to serve instead of the one in this program
+    #[arg(long, env = "KV_PAGE", value_name = "DIR")]
+    page: Option<PathBuf>,
+    /// Port to serve the page on
+    #[arg(long, env = "KV_PLAY_PORT", value_name = "PORT", default_value_t = 7700)]
+    #[arg(value_parser = value_parser!(u16).range(1..))]
+    port: u16,
+    /// Port of the first node; the other two nodes use the next two ports
+    #[arg(long, env = "KV_PLAY_NODES", value_name = "PORT", default_value_t = 7101)]
+    #[arg(value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - NODES)))]
+    nodes: u16,
+    /// Folder for the data and logs of the nodes; it is kept when they stop
+    #[arg(long, env = "KV_PLAY_DATA", value_name = "DIR", default_value = "kv-data/play")]
+    data: PathBuf,
+    /// Listen on all addresses, as a container must; KV_PLAIN_HTTP_FROM still decides whom the nodes serve
+    #[arg(long, env = "KV_PLAY_ALL_ADDRESSES", value_parser = FalseyValueParser::new())]
+    all_addresses: bool,
+}
+
+impl PlayArgs {
+    /// Where the page and the nodes listen.
+    fn host(&self) -> &'static str {
+        if self.all_addresses { "0.0.0.0" } else { "127.0.0.1" }
+    }
+}
+
+/// Runs `kv play` until SIGINT or SIGTERM. `embedded` is empty if the program was built without the page.
+pub(crate) fn run(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Exit> {
     super::serve::keep_files_private();
     let runtime = tokio::runtime::Runtime::new()
         .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))?;
-    runtime.block_on(play(args))
+    runtime.block_on(play(args, embedded))
 }
 
-async fn play(args: &PlayArgs) -> Result<(), Exit> {
-    let page = page_folder(args)?;
+async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Exit> {
+    let page = page::choose(args.page.as_deref(), embedded)?;
     let page_port = page.as_ref().map(|_| args.port);
-    check_ports(page_port.into_iter().chain((0..NODES).map(|index| args.nodes + index)))?;
+    check_ports(
+        args.host(),
+        page_port.into_iter().chain((0..NODES).map(|index| args.nodes + index)),
+    )?;
     let no_signals = |error| Exit::failed(format!("cannot handle signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
@@ -52,8 +83,8 @@ async fn play(args: &PlayArgs) -> Result<(), Exit> {
     for index in 1..=NODES {
         nodes.push(PlayNode::start(args, index, &report_end)?);
     }
-    if let Some(page) = &page {
-        serve_page(page, args.port).await?;
+    if let Some(page) = page {
+        page::serve(page, args.host(), args.port).await?;
     }
     // A signal during the start ends the start, and then everything.
     let started = tokio::select! {
@@ -69,7 +100,7 @@ async fn play(args: &PlayArgs) -> Result<(), Exit> {
         }
     };
     if running {
-        say(&welcome(args, page.is_some()));
+        say(&welcome(args, page_port.is_some()));
     }
     while running {
         tokio::select! {
@@ -86,30 +117,12 @@ async fn play(args: &PlayArgs) -> Result<(), Exit> {
     Ok(())
 }
 
-/// The folder of the page; `None` if there is no page and none was asked for.
-fn page_folder(args: &PlayArgs) -> Result<Option<PathBuf>, Exit> {
-    let folder = args.page.clone().unwrap_or_else(|| PathBuf::from("web/dist"));
-    if folder.join("index.html").is_file() {
-        return Ok(Some(folder));
-    }
-    if args.page.is_none() {
-        say(
-            "kv: there is no page, because web/dist does not exist; build it with cargo xtask play",
-        );
-        return Ok(None);
-    }
-    Err(Exit::failed(format!(
-        "there is no page in {}; build it with cargo xtask play, or choose its folder with --page DIR",
-        folder.display()
-    )))
-}
-
 /// Checks that all ports are free before any node starts.
-fn check_ports(ports: impl Iterator<Item = u16>) -> Result<(), Exit> {
+fn check_ports(host: &str, ports: impl Iterator<Item = u16>) -> Result<(), Exit> {
     for port in ports {
-        Probe::bind(("127.0.0.1", port)).map_err(|error| {
+        Probe::bind((host, port)).map_err(|error| {
             Exit::failed(format!(
-                "cannot use port {port} on 127.0.0.1: {error}; stop the program using it (is kv play running already?), or choose other ports with --port and --nodes"
+                "cannot use port {port} on {host}: {error}; stop the program using it (is kv play running already?), or choose other ports with --port and --nodes"
             ))
         })?;
     }
@@ -158,19 +171,17 @@ impl PlayNode {
         let cluster: Vec<String> =
             (1..=NODES).map(|other| format!("n{other}@{}", address(args, other))).collect();
         let data = args.data.join(&name);
+        let mut options = format!("node --name {name} --cluster {}", cluster.join(","));
+        if args.all_addresses {
+            options.push_str(&format!(" --listen {}:{}", args.host(), args.nodes + index - 1));
+        }
         let mut command = Command::new(&program);
-        command.args(["node", "--name", &name, "--cluster", &cluster.join(",")]);
-        command.arg("--data").arg(&data);
+        command.args(options.split(' ')).arg("--data").arg(&data);
         // These nodes must not inherit variables that configure another node.
         for variable in ["KV_LISTEN", "KV_ADVERTISE", "KV_JOIN", "PORT"] {
             command.env_remove(variable);
         }
-        let restart = format!(
-            "{} node --name {name} --data {} --cluster {}",
-            program.display(),
-            data.display(),
-            cluster.join(",")
-        );
+        let restart = format!("{} {options} --data {}", program.display(), data.display());
         // Ctrl-C reaches only this process, which then stops the nodes.
         command.process_group(0);
         command.arg("--with-parent").stdin(Stdio::piped()).stdout(Stdio::null());
@@ -276,38 +287,14 @@ async fn stop(mut nodes: Vec<PlayNode>) {
     }
 }
 
-async fn serve_page(folder: &Path, port: u16) -> Result<(), Exit> {
-    let listener = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| {
-        Exit::failed(format!("cannot use port {port}: {error}; choose another with --port"))
-    })?;
-    // The build puts compressed copies beside each file.
-    let files = ServeDir::new(folder).precompressed_br().precompressed_gzip();
-    let router = Router::new().fallback_service(files).layer(middleware::from_fn(caching));
-    tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, router).await {
-            say(&format!("kv: the server for the page failed: {error}"));
-        }
-    });
-    Ok(())
-}
-
-/// Built assets have a hash of their content in their names, so browsers may keep them forever. Everything
-/// else is revalidated, so that a new build shows at once.
-async fn caching(request: Request, next: Next) -> Response {
-    let immutable = request.uri().path().contains("/assets/");
-    let mut response = next.run(request).await;
-    let value = match response.status().is_success() && immutable {
-        true => "public, max-age=31536000, immutable",
-        false => "no-cache",
-    };
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static(value));
-    response
-}
-
 fn welcome(args: &PlayArgs, page: bool) -> String {
     let mut text = String::from("\n  kv is running.\n\n");
     if page {
-        text.push_str(&format!("  The page    http://127.0.0.1:{}\n", args.port));
+        let from = args.page.as_ref().map(|folder| format!("  (from {})", folder.display()));
+        let from = from.unwrap_or_default();
+        text.push_str(&format!("  The page    http://127.0.0.1:{}{from}\n", args.port));
+    } else {
+        text.push_str("  The page    is missing from this build; cargo xtask install adds it, and needs Node.js\n");
     }
     for index in 1..=NODES {
         let label = if index == 1 { "The nodes" } else { "" };

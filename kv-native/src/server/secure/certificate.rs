@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     fn file(name: &str) -> std::path::PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/certificates").join(name)
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates").join(name)
     }
 
     #[test]

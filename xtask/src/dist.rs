@@ -1,0 +1,67 @@
+//! `cargo xtask dist`, `install` and `package`: kv with its page, as one file or as crates.
+//!
+//! Each command builds the page first, so none embeds an old one. `kv-native/build.rs` says how the page gets
+//! into the program.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use crate::page::{self, Profile};
+use crate::{shell, workspace};
+
+/// Names the folder of the page for the build script of kv-native.
+const EMBED_PAGE: &str = "KV_EMBED_PAGE";
+
+/// Builds `target/dist/kv`.
+pub(crate) fn build() -> Result<()> {
+    let page = page::build()?;
+    shell::step("build kv", "one file with the server, the client and the page", || {
+        shell::run(page::build_kv(Profile::Release).arg("--locked").env(EMBED_PAGE, page))
+    })?;
+    // The next release build replaces Cargo's file with one that has no page.
+    let folder = workspace::target_folder()?.join("dist");
+    remove(&folder)?;
+    fs::create_dir(&folder)?;
+    fs::copy(page::kv_path(Profile::Release)?, folder.join("kv"))?;
+    println!("\nThe program is {}", folder.join("kv").display());
+    Ok(())
+}
+
+/// Installs `kv` in Cargo's folder for programs. Without Node.js, it has no page.
+pub(crate) fn install() -> Result<()> {
+    let page = page::build_if_possible()?;
+    shell::step("install kv", "one file, beside Cargo's other programs", || {
+        let mut cargo = workspace::cargo();
+        cargo.args(["install", "--locked", "--path", "kv-native"]);
+        shell::run(cargo.envs(page.map(|page| (EMBED_PAGE, page))))
+    })
+}
+
+/// Packs the public crates and builds them from their archives. With `publish`, also uploads them.
+pub(crate) fn package(publish: bool) -> Result<()> {
+    if publish {
+        let mut git = shell::command("git", workspace::root());
+        let changes = shell::output(git.args(["status", "--porcelain"]))?;
+        ensure!(changes.is_empty(), "nothing was published; first commit these files:\n{changes}");
+    }
+    let page = page::build()?;
+    let copy = workspace::root().join("kv-native/page");
+    remove(&copy)?;
+    shell::run(shell::command("cp", workspace::root()).arg("-R").arg(page).arg(&copy))?;
+    let packed = shell::step("pack the crates", "kv-native carries the page", || {
+        let mut cargo = workspace::cargo();
+        // Cargo takes the copy of the page for an uncommitted change.
+        cargo.args([if publish { "publish" } else { "package" }, "--allow-dirty"]);
+        shell::run(cargo.args(["-p", "kv-core", "-p", "kv-sim", "-p", "kv-native"]))
+    });
+    packed.and(remove(&copy))
+}
+
+fn remove(folder: &Path) -> Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    Ok(())
+}
