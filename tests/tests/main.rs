@@ -23,6 +23,7 @@ mod node_crashes;
 mod parity;
 mod play;
 mod proxy;
+mod readme;
 mod replace;
 mod scaling;
 mod security;
