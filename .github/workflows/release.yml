@@ -1,0 +1,77 @@
+# For a tag such as v0.1.0: builds kv with its page for each platform, and drafts a release with these files.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+env:
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  binary:
+    strategy:
+      matrix:
+        include:
+          # A program needs a C library at least as new as the one that it was built with.
+          - { os: ubuntu-22.04, platform: linux-x86_64 }
+          - { os: ubuntu-22.04-arm, platform: linux-arm64 }
+          - { os: macos-15, platform: macos-arm64 }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo xtask dist
+        env:
+          CARGO_PROFILE_RELEASE_DEBUG: "false"
+      - name: Check the version, and play in an empty folder
+        run: |
+          kv=$PWD/target/dist/kv
+          "$kv" --version | grep --fixed-strings --word-regexp "${GITHUB_REF_NAME#v}"
+          cd "$(mktemp -d)"
+          "$kv" play &
+          trap 'kill $!' EXIT
+          for address in 127.0.0.1:7700 127.0.0.1:7101/ready; do
+            curl --fail --retry 6 --retry-all-errors --output response "$address"
+          done
+      - run: tar -czf "kv-$GITHUB_REF_NAME-${{ matrix.platform }}.tar.gz" LICENSE -C target/dist kv
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.platform }}
+          path: kv-*.tar.gz
+
+  crates:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo xtask package
+
+  draft:
+    needs: [test, binary, crates]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          merge-multiple: true
+      - run: sha256sum kv-*.tar.gz >SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes kv-*.tar.gz SHA256SUMS
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}

@@ -1,0 +1,54 @@
+# Runs the checks and tests on every change.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  # The release workflow begins with this one.
+  workflow_call:
+
+permissions:
+  contents: read
+
+env:
+  # The oldest version that kv supports. Newer ones bring new lints.
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-directories: ~/.cache/kv
+      - name: Allow network namespaces, and choose the browser that fits the installed driver
+        if: runner.os == 'Linux'
+        run: |
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+          echo "KV_CHROMIUM=$(command -v google-chrome)" >>"$GITHUB_ENV"
+      - name: Choose the browser
+        if: runner.os == 'macOS'
+        run: echo "KV_CHROMIUM=/Applications/Google Chrome.app/Contents/MacOS/Google Chrome" >>"$GITHUB_ENV"
+      - run: .ci/run
+
+  # kv does not run on Windows, but xtask must compile there to point to WSL.
+  windows:
+    runs-on: windows-2025
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: cargo check --locked --package xtask
