@@ -2,7 +2,7 @@
 //!
 //! One rule gives this guarantee, whatever the shards are and whoever knows them: a replica serves a request
 //! only if it has everything in the request's context that concerns the key's partition ([`serve`]). Until
-//! then, the request waits ([`routing`]). All else only makes sure that the wait ends:
+//! then, the request waits ([`forward`]). All else only makes sure that the wait ends:
 //!
 //! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
 //!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).
@@ -18,7 +18,7 @@
 mod broadcast;
 mod changes;
 mod copy;
-mod routing;
+mod forward;
 mod serve;
 mod stable;
 mod state;
@@ -31,7 +31,7 @@ use crate::collections::{Map, Set};
 use crate::model::causality::{Actor, Span};
 use crate::model::id::{BootCount, LogPosition, NodeId, RequestId};
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::message::{Message, Token};
+use crate::model::message::{CorrelationId, Message};
 use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
@@ -42,7 +42,7 @@ use crate::replay_window::ReplayWindow;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::TimerTable;
-use routing::{Operation, Origin};
+use forward::{Operation, Origin};
 use state::State;
 
 /// The maximum number of requests that wait on a node.
@@ -51,7 +51,7 @@ pub const OPERATIONS_MAX: usize = 10_000;
 /// How many of these are reserved for changes of the sharding.
 const CHANGES_MAX: usize = 100;
 
-/// How often a node repeats its questions and checks deadlines while anything waits.
+/// How often a node repeats its requests and checks deadlines while anything waits.
 const BUSY_TICK: Micros = Micros::from_millis(100);
 
 /// How often a replica otherwise asks another one what it has missed.
@@ -99,7 +99,7 @@ pub struct Causal {
     state_at: LogPosition,
     /// The log position from which on the progress of this replica may be reported.
     progress_at: LogPosition,
-    operations: Map<Token, Operation>,
+    operations: Map<CorrelationId, Operation>,
     changes: Map<RequestId, changes::Pending>,
     proposals: Vec<ShardingChange>,
     /// The latest writes of each replica of the shard.
@@ -111,7 +111,7 @@ pub struct Causal {
     /// The members from which this node is copying.
     copies: Map<NodeId, copy::Copying>,
     stability: stable::Stability,
-    last_token: Token,
+    last_correlation: CorrelationId,
     replay_window: ReplayWindow,
     timers: TimerTable<2>,
 }
@@ -120,8 +120,8 @@ impl Causal {
     /// Creates the machine of a node that has just been opened.
     #[must_use]
     pub fn new(me: NodeId, boot: BootCount) -> Self {
-        // Each boot has tokens of its own, so that late answers to an earlier boot match nothing.
-        Self { me, last_token: boot.0 << 40, ..Self::default() }
+        // Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
+        Self { me, last_correlation: boot.0 << 40, ..Self::default() }
     }
 
     /// Starts a client's request.
@@ -149,26 +149,30 @@ impl Causal {
     ) {
         let current = Some(self.state.generation).filter(|_| self.ready);
         match message {
-            CausalMessage::Forward { token, request, timeout } => {
-                let folder = env.layout.members.get(&from).map(|member| member.incarnation);
-                if folder.is_some_and(|folder| self.replay_window.note(from, folder, token)) {
-                    self.start(env, Origin::Member(from, token), *request, timeout);
+            CausalMessage::Forward { correlation, request, timeout } => {
+                let incarnation = env.layout.members.get(&from).map(|member| member.incarnation);
+                if incarnation.is_some_and(|incarnation| {
+                    self.replay_window.note(from, incarnation, correlation)
+                }) {
+                    self.start(env, Origin::Member(from, correlation), *request, timeout);
                 }
             }
-            CausalMessage::Answer { token, result } => self.on_answer(env, from, token, result),
+            CausalMessage::Answer { correlation, result } => {
+                self.on_answer(env, from, correlation, result)
+            }
             CausalMessage::Updates(updates) => self.on_updates(env, updates),
             CausalMessage::Have(generation, seen) if Some(generation) == current => {
                 self.stability.note_durable(from, seen.at(self.span().start));
                 self.on_have(env, from, *seen);
             }
             CausalMessage::Behind => self.copy_from(env, from),
-            CausalMessage::Copy { token, generation, start, seen }
+            CausalMessage::Copy { correlation, generation, start, seen }
                 if Some(generation) == current =>
             {
-                self.on_copy(env, from, token, &start, &seen);
+                self.on_copy(env, from, correlation, &start, &seen);
             }
-            CausalMessage::Page { token, updates, next, seen } => {
-                self.on_page(env, (from, token), &updates, next, *seen);
+            CausalMessage::Page { correlation, updates, next, seen } => {
+                self.on_page(env, (from, correlation), &updates, next, *seen);
             }
             CausalMessage::Stable(generation, writes) if Some(generation) == current => {
                 self.stability.note_stable(&writes);
@@ -263,9 +267,9 @@ impl Causal {
         self.timers.set_by(TICK_TIMER, now.mono + BUSY_TICK);
     }
 
-    fn new_token(&mut self) -> Token {
-        self.last_token += 1;
-        self.last_token
+    fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
     }
 }
 

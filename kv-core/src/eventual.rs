@@ -2,11 +2,11 @@
 //!
 //! The partition of a key determines its owners. A read asks all of them, waits for R answers, merges
 //! these and repairs stale replicas ([`read`]). A write is coordinated by an owner. It names the write
-//! with a dot from a durable lease ([`lease`]), writes to its own log first, sends the merged object to
+//! with a dot that is never used again ([`counters`]), writes to its own log first, sends the merged object to
 //! the other owners, and waits until W nodes have it on disk ([`mod@write`]).
 //!
 //! Owners answer the coordinators' messages ([`replica`]). An owner that can no longer read a key gets
-//! it back from the others ([`restore`], [`recovery`]). When the owners change, members hand their objects
+//! it back from the others ([`repair`]). When the owners change, members hand their objects
 //! over to the new ones ([`handoff`]).
 //!
 //! What an owner has missed reaches it in three ways: coordinators remember the writes that it missed
@@ -25,18 +25,17 @@
 
 mod anti_entropy;
 mod batch;
+mod counters;
 mod expiry;
 mod feed;
 mod handoff;
 mod hints;
-mod lease;
 mod merkle;
 mod operation;
 mod partition_clock;
 mod read;
-mod recovery;
+mod repair;
 mod replica;
-mod restore;
 mod scan;
 mod throttle;
 mod write;
@@ -50,7 +49,7 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
@@ -64,7 +63,7 @@ use crate::storage::{Store, Unreadable};
 use crate::timers::earliest;
 
 pub use anti_entropy::{ComparisonView, RepairView};
-pub use lease::{Leases, parse_lease, parse_lease_key};
+pub use counters::{Counters, parse_reservation, parse_reservation_key};
 use operation::{Intent, Operation, Origin, Phase, StandIns};
 pub use partition_clock::{PartitionClocks, parse_clock_key};
 
@@ -104,15 +103,15 @@ pub struct Env<'a, D> {
 pub struct Eventual {
     me: NodeId,
     actor: Incarnation,
-    leases: Leases,
-    operations: Map<Token, Box<Operation>>,
+    counters: Counters,
+    operations: Map<CorrelationId, Box<Operation>>,
     /// The total size of the values that these operations write, in bytes.
     bytes: u64,
-    deadlines: Set<(Mono, Token)>,
-    clients: Map<RequestId, Token>,
-    last_token: Token,
+    deadlines: Set<(Mono, CorrelationId)>,
+    clients: Map<RequestId, CorrelationId>,
+    last_correlation: CorrelationId,
     /// The keys that this node cannot read and is restoring from other replicas.
-    restoring: Map<Bytes, restore::Restoring>,
+    restoring: Map<Bytes, repair::key::Restoring>,
     handoff: Option<handoff::HandOff>,
     hints: hints::Hints,
     trees: merkle::Trees,
@@ -120,8 +119,8 @@ pub struct Eventual {
     comparisons: anti_entropy::Comparisons,
     /// The forwarded requests that this node has already carried out.
     replay_window: ReplayWindow,
-    scans: Map<Token, scan::Scan>,
-    recoveries: recovery::Recoveries,
+    scans: Map<CorrelationId, scan::Scan>,
+    recoveries: repair::partition::Recoveries,
     feed: feed::Feed,
     /// The bytes that hinted handoff and anti-entropy have sent and received.
     repair_bytes: u64,
@@ -129,27 +128,27 @@ pub struct Eventual {
 }
 
 impl Eventual {
-    /// Creates the machine of a node that has just been opened, with the leases and clocks found in its data
+    /// Creates the machine of a node that has just been opened, with the counters and clocks found in its data
     /// folder.
     #[must_use]
     pub fn new(
         me: NodeId,
         actor: Incarnation,
         boot: BootCount,
-        leases: Leases,
+        counters: Counters,
         clocks: PartitionClocks,
     ) -> Self {
         Self {
             me,
             actor,
-            leases,
+            counters,
             operations: Map::new(),
             bytes: 0,
             deadlines: Set::new(),
             clients: Map::new(),
-            // Each boot begins with tokens of its own, so that late answers to an earlier boot match
+            // Each boot begins with correlation ids of its own, so that late answers to an earlier boot match
             // nothing.
-            last_token: boot.0 << 40,
+            last_correlation: boot.0 << 40,
             restoring: Map::new(),
             handoff: None,
             hints: hints::Hints::default(),
@@ -158,7 +157,7 @@ impl Eventual {
             comparisons: anti_entropy::Comparisons::default(),
             replay_window: ReplayWindow::default(),
             scans: Map::new(),
-            recoveries: recovery::Recoveries::default(),
+            recoveries: repair::partition::Recoveries::default(),
             feed: feed::Feed::new(actor, boot),
             repair_bytes: 0,
             repair_throttle: throttle::Throttle::default(),
@@ -193,8 +192,8 @@ impl Eventual {
 
     /// Forgets a client that no longer waits. A write that has begun continues.
     pub fn cancel(&mut self, id: RequestId) {
-        if let Some(token) = self.clients.remove(&id)
-            && let Some(operation) = self.operations.get_mut(&token)
+        if let Some(correlation) = self.clients.remove(&id)
+            && let Some(operation) = self.operations.get_mut(&correlation)
         {
             operation.origin = Origin::Nobody;
         }
@@ -210,32 +209,36 @@ impl Eventual {
         message: EventualMessage,
     ) {
         match message {
-            EventualMessage::Store { token, epoch, key, object } => {
-                self.on_store(env, from, token, epoch, &[(key, object)]);
+            EventualMessage::Store { correlation, epoch, key, object } => {
+                self.on_store(env, from, correlation, epoch, &[(key, object)]);
             }
-            EventualMessage::StoreBatch { token, epoch, objects } => {
-                self.on_store(env, from, token, epoch, &objects);
+            EventualMessage::StoreBatch { correlation, epoch, objects } => {
+                self.on_store(env, from, correlation, epoch, &objects);
             }
-            EventualMessage::Stored { token, refused } => self.on_stored(env, from, token, refused),
-            EventualMessage::Fetch { token, epoch, key } => {
-                self.on_fetch(env, from, token, epoch, &key)
+            EventualMessage::Stored { correlation, refused } => {
+                self.on_stored(env, from, correlation, refused)
             }
-            EventualMessage::Fetched { token, object, seen } => {
-                self.on_fetched(env, from, token, object, seen);
+            EventualMessage::Fetch { correlation, epoch, key } => {
+                self.on_fetch(env, from, correlation, epoch, &key)
             }
-            EventualMessage::Forward { token, request, timeout, .. } => {
-                self.on_forward(env, from, token, *request, timeout);
+            EventualMessage::Fetched { correlation, object, seen } => {
+                self.on_fetched(env, from, correlation, object, seen);
             }
-            EventualMessage::Forwarded { token, result } => {
-                self.on_forwarded(env, token, result.map(|reply| *reply));
+            EventualMessage::Forward { correlation, request, timeout, .. } => {
+                self.on_forward(env, from, correlation, *request, timeout);
             }
-            EventualMessage::HandOff { token, epoch, objects } => {
-                self.on_hand_off(env, from, token, epoch, &objects);
+            EventualMessage::Forwarded { correlation, result } => {
+                self.on_forwarded(env, correlation, result.map(|reply| *reply));
+            }
+            EventualMessage::HandOff { correlation, epoch, objects } => {
+                self.on_hand_off(env, from, correlation, epoch, &objects);
             }
             EventualMessage::HandOffClock { epoch, versions } => {
                 self.on_clock(env, from, epoch, versions)
             }
-            EventualMessage::HandedOff { token } => self.on_handed_off(env, from, token),
+            EventualMessage::HandedOff { correlation } => {
+                self.on_handed_off(env, from, correlation)
+            }
             EventualMessage::AntiEntropy(message) => self.on_anti_entropy(env, from, message),
             EventualMessage::Scanning(message) => self.on_scanning(env, from, message),
         }
@@ -244,22 +247,22 @@ impl Eventual {
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.hints.interrupt();
-        let forwarded: Vec<Token> = self
+        let forwarded: Vec<CorrelationId> = self
             .operations
             .iter()
             .filter(|(_, operation)| matches!(operation.phase, Phase::Forward { to } if to == peer))
-            .map(|(&token, _)| token)
+            .map(|(&correlation, _)| correlation)
             .collect();
-        for token in forwarded {
-            self.finish(env, token, Err(Unknown::LinkLost.into()));
+        for correlation in forwarded {
+            self.finish(env, correlation, Err(Unknown::LinkLost.into()));
         }
     }
 
     /// Repeats to a peer what may have been lost with its previous link.
     pub fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         let open = self.operations.iter().filter(|(_, operation)| !operation.answered);
-        for token in open.map(|(&token, _)| token).collect::<Vec<_>>() {
-            self.repeat_questions(env, token, peer);
+        for correlation in open.map(|(&correlation, _)| correlation).collect::<Vec<_>>() {
+            self.repeat_requests(env, correlation, peer);
         }
         self.repeat_scans(env, peer);
         self.comparisons.prefer(peer, env.now.mono + anti_entropy::CONFIRMATION);
@@ -282,14 +285,14 @@ impl Eventual {
         self.hints = hints::Hints::default();
         self.trees = merkle::Trees::new(0);
         self.comparisons = anti_entropy::Comparisons::default();
-        self.recoveries = recovery::Recoveries::default();
+        self.recoveries = repair::partition::Recoveries::default();
     }
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
     pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let tokens: Vec<Token> = self.operations.keys().copied().collect();
-        for token in tokens {
-            self.follow_layout(env, token);
+        let correlations: Vec<CorrelationId> = self.operations.keys().copied().collect();
+        for correlation in correlations {
+            self.follow_layout(env, correlation);
         }
         self.follow_layout_in_scans(env);
         self.follow_move(env);
@@ -310,12 +313,12 @@ impl Eventual {
 
     /// Ends operations that have timed out, and continues the work in the background.
     pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        while let Some(&(deadline, token)) = self.deadlines.first() {
+        while let Some(&(deadline, correlation)) = self.deadlines.first() {
             if deadline > env.now.mono {
                 break;
             }
-            self.expire(env, token);
-            self.deadlines.remove(&(deadline, token));
+            self.expire(env, correlation);
+            self.deadlines.remove(&(deadline, correlation));
         }
         self.continue_scans(env);
         self.feed.answer_watches(env);
@@ -360,37 +363,39 @@ impl Eventual {
         seen.is_some_and(|seen| seen.covers(dot)) || object.is_some_and(|object| object.knows(dot))
     }
 
-    fn new_token(&mut self) -> Token {
-        self.last_token += 1;
-        self.last_token
+    fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
     }
 
     fn on_forward<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         request: EventualRequest,
         timeout: Micros,
     ) {
-        let folder = env.layout.members.get(&from).map(|member| member.incarnation);
-        if !folder.is_some_and(|folder| self.replay_window.note(from, folder, token)) {
+        let incarnation = env.layout.members.get(&from).map(|member| member.incarnation);
+        if !incarnation
+            .is_some_and(|incarnation| self.replay_window.note(from, incarnation, correlation))
+        {
             return; // A duplicate. The first request was carried out, and is answered once.
         }
-        self.start(env, Origin::Peer { node: from, token, timeout }, request);
+        self.start(env, Origin::Peer { node: from, correlation, timeout }, request);
     }
 
     fn on_forwarded<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
-        let Some(operation) = self.operations.get(&token) else {
-            return self.feed.pass_on(env, token, result);
+        let Some(operation) = self.operations.get(&correlation) else {
+            return self.feed.pass_on(env, correlation, result);
         };
         if let Phase::Forward { .. } = operation.phase {
-            self.finish(env, token, result);
+            self.finish(env, correlation, result);
         }
     }
 
@@ -404,32 +409,32 @@ impl Eventual {
             Ok(_) => return self.refuse(env, origin, RequestError::Busy),
             Err(error) => return self.refuse(env, origin, error),
         };
-        let token = self.new_token();
+        let correlation = self.new_correlation();
         if let Origin::Client(id) = origin {
-            self.clients.insert(id, token);
+            self.clients.insert(id, correlation);
         }
-        self.deadlines.insert((operation.deadline, token));
+        self.deadlines.insert((operation.deadline, correlation));
         self.bytes += operation.bytes();
         let writes = operation.intent.writes();
         let forwards = !writes.is_empty() && !self.may_coordinate(env, &operation);
         let is_batch = writes.len() > 1;
         let reads_first = operation.intent.reads_first();
-        self.operations.insert(token, operation);
+        self.operations.insert(correlation, operation);
         if forwards {
-            self.forward(env, token, request);
+            self.forward(env, correlation, request);
         } else if !reads_first {
-            self.begin_write(env, token, None);
+            self.begin_write(env, correlation, None);
         } else if is_batch {
-            self.read_contexts(env, token);
+            self.read_contexts(env, correlation);
         } else {
-            self.begin_read(env, token);
+            self.begin_read(env, correlation);
         }
     }
 
     /// Answers a request that was not started.
     fn refuse<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, error: RequestError) {
         match origin {
-            Origin::Batch { token, .. } => self.finish(env, token, Err(error)),
+            Origin::Batch { correlation, .. } => self.finish(env, correlation, Err(error)),
             _ => operation::deliver(env, origin, None, LogPosition::START, Err(error)),
         }
     }
@@ -456,18 +461,23 @@ impl Eventual {
         owners.iter().find(is_available).copied()
     }
 
-    fn forward<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, request: EventualRequest) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn forward<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        request: EventualRequest,
+    ) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if let Origin::Peer { .. } = operation.origin {
-            return self.finish(env, token, Err(Unavailable::NotOwner.into()));
+            return self.finish(env, correlation, Err(Unavailable::NotOwner.into()));
         }
         let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
             let stand_in = StandIns::choose(env, operation.partition).nodes().next();
             stand_in.filter(|_| operation.allows_stand_in_as_coordinator())
         });
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let Some(to) = target else {
-            self.finish(env, token, Err(Unavailable::NoOwner.into()));
+            self.finish(env, correlation, Err(Unavailable::NoOwner.into()));
             return;
         };
         operation.phase = Phase::Forward { to };
@@ -475,33 +485,33 @@ impl Eventual {
         let partition = operation.partition;
         let epoch = env.layout.epoch;
         let message =
-            EventualMessage::Forward { token, epoch, request: Box::new(request), timeout };
+            EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
         env.out.send(to, Some(partition), LogPosition::START, message);
     }
 
     /// Continues an operation under a new layout. A read starts again with the current readers. A write
     /// is sent to the current writers that have not confirmed it.
-    fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         match operation.phase {
             Phase::Read | Phase::Repair(_) if !operation.answered => {
-                let Some(operation) = self.operations.remove(&token) else { return };
-                self.deadlines.remove(&(operation.deadline, token));
-                let before = token;
-                let token = self.new_token();
+                let Some(operation) = self.operations.remove(&correlation) else { return };
+                self.deadlines.remove(&(operation.deadline, correlation));
+                let before = correlation;
+                let correlation = self.new_correlation();
                 if let Origin::Client(id) = operation.origin {
-                    self.clients.insert(id, token);
+                    self.clients.insert(id, correlation);
                 }
                 if let Some(restoring) = self.restoring.get_mut(&operation.key)
-                    && restoring.token == before
+                    && restoring.correlation == before
                 {
-                    restoring.token = token;
+                    restoring.correlation = correlation;
                 }
-                self.deadlines.insert((operation.deadline, token));
-                self.operations.insert(token, operation);
-                self.begin_read(env, token);
+                self.deadlines.insert((operation.deadline, correlation));
+                self.operations.insert(correlation, operation);
+                self.begin_read(env, correlation);
             }
-            Phase::Write(_) => self.resend_write(env, token),
+            Phase::Write(_) => self.resend_write(env, correlation),
             Phase::Read | Phase::Repair(_) | Phase::Forward { .. } | Phase::Contexts => {}
         }
     }
@@ -510,12 +520,12 @@ impl Eventual {
     fn finish<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let for_batch = match operation.origin {
-            Origin::Batch { token, write } => Some((token, write, result.clone())),
+            Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
             _ => None,
         };
         operation.answer(env, result);
@@ -524,40 +534,40 @@ impl Eventual {
             self.clients.remove(&id);
         }
         if !awaits_readers {
-            self.forget(token);
+            self.forget(correlation);
         }
         if let Some((batch, write, result)) = for_batch {
             self.on_context(env, batch, write, result);
         }
     }
 
-    fn forget(&mut self, token: Token) {
-        if let Some(operation) = self.operations.remove(&token) {
-            self.deadlines.remove(&(operation.deadline, token));
+    fn forget(&mut self, correlation: CorrelationId) {
+        if let Some(operation) = self.operations.remove(&correlation) {
+            self.deadlines.remove(&(operation.deadline, correlation));
             self.bytes -= operation.bytes();
             if matches!(operation.intent, Intent::Restore)
                 && self
                     .restoring
                     .get(&operation.key)
-                    .is_some_and(|restoring| restoring.token == token)
+                    .is_some_and(|restoring| restoring.correlation == correlation)
             {
                 self.restoring.remove(&operation.key);
             }
         }
     }
 
-    fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if operation.answered {
-            self.repair_late_answers(env, token);
+            self.repair_late_answers(env, correlation);
             if is_injected(Bug::AnsweredNeverRemoved) {
                 return;
             }
         } else {
             let error = operation.timeout_error();
-            self.finish(env, token, Err(error));
+            self.finish(env, correlation, Err(error));
         }
-        self.forget(token);
+        self.forget(correlation);
     }
 }
 

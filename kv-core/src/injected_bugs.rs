@@ -25,7 +25,7 @@ pub enum Bug {
     DuplicateReplyCounts,
     /// A write that may still take effect is reported as failed.
     UnknownReportedAsFailed,
-    /// After a restart, dots are counted from the start of the lease again.
+    /// After a restart, dots are counted from the start of the reservation again.
     DotsReused,
     /// A request reads its quorum from the settings again, although they may have changed since it began.
     SettingsReadTwice,

@@ -7,6 +7,7 @@ pub mod causality;
 pub mod error;
 pub mod event;
 pub mod id;
+mod keyspace;
 pub mod message;
 pub mod request;
 pub mod ring;
@@ -14,3 +15,5 @@ pub mod settings;
 pub mod status;
 pub mod time;
 pub mod version;
+
+pub use keyspace::Keyspace;

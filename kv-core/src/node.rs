@@ -14,12 +14,12 @@
 
 mod admin;
 mod adoption;
-pub mod entry;
+pub mod describe;
+mod dispatch;
 mod groups;
 pub mod metadata;
 mod opening;
 mod queues;
-mod route;
 mod status;
 mod view;
 
@@ -497,7 +497,7 @@ impl Node {
     fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut impl Disk) {
         let node = peer.node;
         if node == self.cluster.hello().node {
-            self.out.dropped(node, DropReason::Nonsense);
+            self.out.dropped(node, DropReason::ProtocolViolation);
             return;
         }
         self.out.event(if up { EventKind::LinkUp(node) } else { EventKind::LinkDown(node) });

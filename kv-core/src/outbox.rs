@@ -276,24 +276,25 @@ mod tests {
     fn messages_of_a_flow_stay_in_order() {
         let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
         outbox.release(at(5));
-        for (to, token, after) in [(2, 1, at(10)), (2, 2, LogPosition::START), (3, 3, at(5))] {
-            let message = Message::Eventual(EventualMessage::HandedOff { token });
+        for (to, correlation, after) in [(2, 1, at(10)), (2, 2, LogPosition::START), (3, 3, at(5))]
+        {
+            let message = Message::Eventual(EventualMessage::HandedOff { correlation });
             outbox.send(NodeId(to), None, after, message);
         }
-        assert_eq!(poll_tokens(&mut outbox), [3]);
+        assert_eq!(poll_correlations(&mut outbox), [3]);
         outbox.release(at(10));
-        assert_eq!(poll_tokens(&mut outbox), [1, 2]);
+        assert_eq!(poll_correlations(&mut outbox), [1, 2]);
     }
 
-    fn poll_tokens(outbox: &mut Outbox) -> Vec<u64> {
+    fn poll_correlations(outbox: &mut Outbox) -> Vec<u64> {
         let sent = core::iter::from_fn(|| outbox.poll()).filter_map(|output| match output {
             Output::Send { envelope, .. } => Some(envelope.message),
             _ => None,
         });
-        let token = |message| match message {
-            Message::Eventual(EventualMessage::HandedOff { token }) => Some(token),
+        let correlation = |message| match message {
+            Message::Eventual(EventualMessage::HandedOff { correlation }) => Some(correlation),
             _ => None,
         };
-        sent.filter_map(token).collect()
+        sent.filter_map(correlation).collect()
     }
 }

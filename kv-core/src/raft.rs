@@ -46,8 +46,8 @@ pub mod log;
 mod persist;
 mod progress;
 mod quorum;
-mod routing;
 mod snapshot;
+mod step;
 mod view;
 
 use alloc::collections::VecDeque;

@@ -11,7 +11,7 @@
 //! up to a position that comes with the value. One sync therefore covers everything appended before it.
 //!
 //! The store numbers batches, and single changes too. The number of a batch is its sequence number (`seq`),
-//! and the number of a change is its revision. These are not the revisions of the `strong` keyspace.
+//! and the number of a change is its serial number (`serial`).
 //!
 //! Read in this order: `batch`, `record`, `log`, `recovery`; `memtable`, `range_tombstones`; `table` and its
 //! submodules; `merge`, `compaction`; `root`; `store` and its submodules.

@@ -3,7 +3,7 @@
 //! Each key belongs to a shard ([`Layout::shard_of`]), and each shard is replicated by its own Raft group.
 //!
 //! Any node accepts any request. It carries out the request itself, or asks one node that can
-//! ([`routing`]). A write becomes an entry of the shard's log, and is answered once the entry is applied to
+//! ([`forward`]). A write becomes an entry of the shard's log, and is answered once the entry is applied to
 //! the shard's state ([`state`]). Any replica can answer a read, after it has applied everything that was
 //! committed when the read arrived ([`reading`]). A watch waits until a matching key changes
 //! ([`watching`]). If a client numbers its writes, each of them is carried out at most once ([`sessions`]).
@@ -27,12 +27,12 @@
 mod clock;
 mod command;
 mod feed;
+mod forward;
 mod full_disk;
 mod operation;
 mod placement;
 mod reading;
 mod recovery;
-mod routing;
 mod sessions;
 mod shard;
 mod snapshot;
@@ -50,7 +50,7 @@ use self::shard::ShardReplica;
 pub use self::store_key::{describe_key, value_of};
 use crate::collections::{Map, Set};
 use crate::model::id::{BootCount, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongMessage;
 use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
@@ -93,21 +93,21 @@ pub struct Env<'a, D> {
 pub struct Strong {
     me: NodeId,
     replicas: Map<ShardId, ShardReplica>,
-    operations: Map<Token, Box<Operation>>,
+    operations: Map<CorrelationId, Box<Operation>>,
     /// The total size of the writes in `operations`.
     bytes: u64,
     /// How many of the operations are watches.
     watches: usize,
     /// When each operation times out.
-    deadlines: Set<(Mono, Token)>,
+    deadlines: Set<(Mono, CorrelationId)>,
     /// When each waiting operation is tried again.
-    retries: Set<(Mono, Token)>,
-    clients: Map<RequestId, Token>,
-    /// The questions sent to other nodes, each with the operation that it is for.
-    questions: Map<Token, Token>,
-    last_token: Token,
+    retries: Set<(Mono, CorrelationId)>,
+    clients: Map<RequestId, CorrelationId>,
+    /// The requests sent to other nodes, each with the operation that it is for.
+    attempts: Map<CorrelationId, CorrelationId>,
+    last_correlation: CorrelationId,
     last_round: u64,
-    /// The questions from other nodes that were accepted.
+    /// The requests from other nodes that were accepted.
     replay_window: ReplayWindow,
     /// The messages to send at the end of the turn.
     outgoing: Map<NodeId, Vec<StrongMessage>>,
@@ -159,9 +159,9 @@ impl Strong {
             deadlines: Set::new(),
             retries: Set::new(),
             clients: Map::new(),
-            questions: Map::new(),
-            // Start at a different number in each boot, so that a late answer cannot match a new question.
-            last_token: boot.0 << 40,
+            attempts: Map::new(),
+            // Start at a different number in each boot, so that a late answer cannot match a new request.
+            last_correlation: boot.0 << 40,
             last_round: 0,
             replay_window: ReplayWindow::default(),
             outgoing: Map::new(),
@@ -280,7 +280,7 @@ impl Strong {
         self.start(env, Origin::Client(id), request, timeout);
     }
 
-    /// Handles questions and answers from another member.
+    /// Handles requests and answers from another member.
     pub fn on_messages<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
@@ -290,15 +290,18 @@ impl Strong {
         self.now = env.now.mono;
         for message in messages {
             match message {
-                StrongMessage::Ask { token, request, timeout } => {
-                    let folder = env.layout.members.get(&from).map(|member| member.incarnation);
-                    // A question that arrives twice is carried out only once.
-                    if folder.is_some_and(|folder| self.replay_window.note(from, folder, token)) {
-                        self.start(env, Origin::Peer(from, token), *request, Some(timeout));
+                StrongMessage::Forward { correlation, request, timeout } => {
+                    let incarnation =
+                        env.layout.members.get(&from).map(|member| member.incarnation);
+                    // A request that arrives twice is carried out only once.
+                    if incarnation.is_some_and(|incarnation| {
+                        self.replay_window.note(from, incarnation, correlation)
+                    }) {
+                        self.start(env, Origin::Peer(from, correlation), *request, Some(timeout));
                     }
                 }
-                StrongMessage::Answer { token, result } => {
-                    self.on_answer(env, from, token, result.map(|reply| *reply));
+                StrongMessage::Answer { correlation, result } => {
+                    self.on_answer(env, from, correlation, result.map(|reply| *reply));
                 }
             }
         }
@@ -306,14 +309,14 @@ impl Strong {
 
     /// Handles a client that no longer waits. A write that has begun continues.
     pub fn cancel(&mut self, id: RequestId) {
-        let Some(token) = self.clients.remove(&id) else { return };
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(correlation) = self.clients.remove(&id) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         operation.origin = Origin::Nobody;
         if let StrongRequest::Watch { shard, prefix, .. } = &operation.request {
             if let Some(replica) = self.replicas.get_mut(shard) {
-                replica.watches.remove(prefix, token);
+                replica.watches.remove(prefix, correlation);
             }
-            self.forget(token);
+            self.forget(correlation);
         }
     }
 
@@ -328,7 +331,7 @@ impl Strong {
         self.deadlines.clear();
         self.retries.clear();
         self.clients.clear();
-        self.questions.clear();
+        self.attempts.clear();
         self.outgoing.clear();
     }
 
@@ -338,7 +341,7 @@ impl Strong {
         if self.has_turn_timer {
             return Some(self.now);
         }
-        let first = |set: &Set<(Mono, Token)>| set.first().map(|(at, _)| *at);
+        let first = |set: &Set<(Mono, CorrelationId)>| set.first().map(|(at, _)| *at);
         let waiting = earliest(first(&self.deadlines), first(&self.retries));
         earliest(waiting, earliest(self.next_step(), self.tick_at))
     }
@@ -349,17 +352,17 @@ impl Strong {
         self.now = env.now.mono;
         self.turn_ended |= core::mem::take(&mut self.has_turn_timer);
         let now = env.now.mono;
-        while let Some(&(at, token)) = self.retries.first()
+        while let Some(&(at, correlation)) = self.retries.first()
             && at <= now
         {
             self.retries.pop_first();
-            self.try_again(env, token);
+            self.try_again(env, correlation);
         }
-        while let Some(&(at, token)) = self.deadlines.first()
+        while let Some(&(at, correlation)) = self.deadlines.first()
             && at <= now
         {
             self.deadlines.pop_first();
-            self.expire(env, token);
+            self.expire(env, correlation);
         }
         self.make_snapshots(env.store, &*env.disk);
     }

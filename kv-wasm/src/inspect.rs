@@ -4,7 +4,7 @@
 //! 64-bit numbers that are not counts appear as text.
 
 use kv_core::collections::Set;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Kind, TABLE};

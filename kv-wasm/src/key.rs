@@ -1,7 +1,7 @@
 //! A key of any keyspace on all nodes: who stores which value, and whether that is current.
 
 use kv_core::model::id::ShardId;
-use kv_core::model::{auth, ring};
+use kv_core::model::{self, ring};
 use kv_core::text;
 use kv_sim::{ClientOperation, World};
 use serde::{Deserialize, Serialize};
@@ -48,11 +48,11 @@ pub struct KeyObject {
 }
 
 impl Key {
-    pub(crate) fn new(keyspace: auth::Keyspace, name: String) -> Self {
+    pub(crate) fn new(keyspace: model::Keyspace, name: String) -> Self {
         let keyspace = match keyspace {
-            auth::Keyspace::Eventual => Keyspace::Eventual,
-            auth::Keyspace::Causal => Keyspace::Causal,
-            auth::Keyspace::Strong => Keyspace::Strong,
+            model::Keyspace::Eventual => Keyspace::Eventual,
+            model::Keyspace::Causal => Keyspace::Causal,
+            model::Keyspace::Strong => Keyspace::Strong,
         };
         Self { keyspace, name }
     }
@@ -68,14 +68,14 @@ impl KeyObject {
         match key.keyspace {
             Keyspace::Eventual => Self::on_ring(world, key, names),
             Keyspace::Causal => {
-                let replicas = world.replicas(auth::Keyspace::Causal, name);
+                let replicas = world.replicas(model::Keyspace::Causal, name);
                 let rank = |node: &u16| world.causal_version(*node, name).map(|one| one.rank());
                 let newest = replicas.iter().copied().max_by_key(rank);
                 let value = |node| Some(text::of_bytes(&world.causal_value(node, name)?));
                 Self::in_shard(world, key, &replicas, newest, &value)
             }
             Keyspace::Strong => {
-                let replicas = world.replicas(auth::Keyspace::Strong, name);
+                let replicas = world.replicas(model::Keyspace::Strong, name);
                 let committed = |node: &u16| {
                     let view = world.view(*node)?;
                     let shard = view.layout?.shard_of(name);

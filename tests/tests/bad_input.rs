@@ -257,7 +257,7 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
         from: NodeId::of_name("n2"),
         incarnation: Incarnation(1),
         to: NodeId::of_name("n1"),
-        message: Message::Eventual(EventualMessage::HandedOff { token: 1 }),
+        message: Message::Eventual(EventualMessage::HandedOff { correlation: 1 }),
     };
     let mut other_version = encode_frame(&hello("outsider"));
     other_version[0] = 99;

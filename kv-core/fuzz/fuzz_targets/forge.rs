@@ -36,7 +36,7 @@ pub(crate) struct Root {
     next_table: u64,
     log_start: (FileId, u64),
     flushed_seq: u64,
-    revision: u64,
+    serial: u64,
     marks: BTreeMap<u64, u64>,
     suspects: Vec<Suspect>,
     damaged: Vec<FileId>,

@@ -8,7 +8,7 @@ pub mod command;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::id::{FileId, Index};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};

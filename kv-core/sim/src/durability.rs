@@ -32,7 +32,7 @@ use kv_core::collections::Map;
 use kv_core::model::id::GroupId;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
-use kv_core::model::message::{Envelope, Message, Token};
+use kv_core::model::message::{CorrelationId, Envelope, Message};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Dot, Object};
@@ -47,8 +47,8 @@ use raft::Sent;
 #[derive(Clone, Debug)]
 pub(crate) struct DurabilityChecker {
     partitions: u16,
-    /// The unanswered requests between nodes, by receiver, sender and token.
-    requests: Map<(u16, u16, Token), OpenRequest>,
+    /// The unanswered requests between nodes, by receiver, sender and correlation id.
+    requests: Map<(u16, u16, CorrelationId), OpenRequest>,
     sent: Sent,
     images: Map<u16, Image>,
     violation: Option<Violation>,
@@ -115,23 +115,23 @@ impl DurabilityChecker {
     ) {
         let (as_request, as_answer) = ((to, from.node), (from.node, to));
         match message {
-            EventualMessage::Fetch { token, key, .. } => {
-                self.remember(as_request, *token, || OpenRequest::Fetch(key.clone()));
+            EventualMessage::Fetch { correlation, key, .. } => {
+                self.remember(as_request, *correlation, || OpenRequest::Fetch(key.clone()));
             }
-            EventualMessage::Fetched { token, object: Ok(Some(object)), .. } => {
-                if let Some(OpenRequest::Fetch(key)) = self.take_request(as_answer, *token) {
+            EventualMessage::Fetched { correlation, object: Ok(Some(object)), .. } => {
+                if let Some(OpenRequest::Fetch(key)) = self.take_request(as_answer, *correlation) {
                     self.check_versions(from, "returns", &key, dots(object));
                 }
             }
-            EventualMessage::Store { token, key, object, .. } => {
-                self.remember(as_request, *token, || {
+            EventualMessage::Store { correlation, key, object, .. } => {
+                self.remember(as_request, *correlation, || {
                     OpenRequest::Store([(key.clone(), object.clone())].into())
                 });
                 let own = |dot: &Dot| dot.actor == envelope.incarnation && from.owns(key);
                 self.check_versions(from, "sends", key, dots(object).filter(own));
             }
-            EventualMessage::HandOff { token, objects, .. } => {
-                self.remember(as_request, *token, || OpenRequest::Store(objects.clone()));
+            EventualMessage::HandOff { correlation, objects, .. } => {
+                self.remember(as_request, *correlation, || OpenRequest::Store(objects.clone()));
                 for (key, object) in objects {
                     self.check_versions(from, "hands off", key, dots(object));
                 }
@@ -141,23 +141,25 @@ impl DurabilityChecker {
                     self.check_versions(from, "compares", key, dots(object));
                 }
             }
-            EventualMessage::Stored { token, refused: None }
-            | EventualMessage::HandedOff { token } => {
-                if let Some(OpenRequest::Store(objects)) = self.take_request(as_answer, *token) {
+            EventualMessage::Stored { correlation, refused: None }
+            | EventualMessage::HandedOff { correlation } => {
+                if let Some(OpenRequest::Store(objects)) =
+                    self.take_request(as_answer, *correlation)
+                {
                     for (key, object) in &objects {
                         self.check_versions(from, "confirms", key, dots(object));
                     }
                 }
             }
-            EventualMessage::Forward { token, request, .. } => {
+            EventualMessage::Forward { correlation, request, .. } => {
                 if let EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } =
                     &**request
                 {
-                    self.remember(as_request, *token, || OpenRequest::Write(key.clone()));
+                    self.remember(as_request, *correlation, || OpenRequest::Write(key.clone()));
                 }
             }
-            EventualMessage::Forwarded { token, result: Ok(reply) } => {
-                if let Some(OpenRequest::Write(key)) = self.take_request(as_answer, *token) {
+            EventualMessage::Forwarded { correlation, result: Ok(reply) } => {
+                if let Some(OpenRequest::Write(key)) = self.take_request(as_answer, *correlation) {
                     self.replied(&key, reply, from);
                 }
             }
@@ -177,25 +179,25 @@ impl DurabilityChecker {
     fn remember(
         &mut self,
         (receiver, sender): (u16, u16),
-        token: Token,
+        correlation: CorrelationId,
         request: impl FnOnce() -> OpenRequest,
     ) {
-        // Token 0 is shared by all read repairs, whose answers nobody waits for.
-        if token == 0 {
+        // Correlation id 0 is shared by all read repairs, whose answers nobody waits for.
+        if correlation == 0 {
             return;
         }
         if self.requests.len() >= REQUESTS_MAX {
             self.requests.clear();
         }
-        self.requests.insert((receiver, sender, token), request());
+        self.requests.insert((receiver, sender, correlation), request());
     }
 
     fn take_request(
         &mut self,
         (receiver, sender): (u16, u16),
-        token: Token,
+        correlation: CorrelationId,
     ) -> Option<OpenRequest> {
-        self.requests.remove(&(receiver, sender, token))
+        self.requests.remove(&(receiver, sender, correlation))
     }
 
     /// Checks that these writes of a key, or later ones that replaced them, are durable on the sender's disk.

@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::{Map, Set};
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::storage::disk::memory::MemoryDisk;

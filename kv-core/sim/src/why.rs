@@ -18,7 +18,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use kv_core::collections::Set;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::event::raft::RaftEvent;
 use kv_core::model::event::{Cause, EventKind};
 use kv_core::model::id::NodeId;

@@ -15,21 +15,21 @@ use alloc::vec::Vec;
 use super::{BUSY_TICK, Causal, Env, MESSAGE_BYTES, send, stored};
 use crate::model::causality::Seen;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Unreadable};
 
-/// The pause before a question is repeated grows by one tick each time, up to this many.
+/// The pause before a request is repeated grows by one tick each time, up to this many.
 const PAUSE_TICKS_MAX: u64 = 8;
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Copying {
     /// Names the current page.
-    token: Token,
+    correlation: CorrelationId,
     start: Cursor,
     /// What the source had at the first page.
     theirs: Option<Seen>,
@@ -58,8 +58,8 @@ impl Causal {
         start: Cursor,
         theirs: Option<Seen>,
     ) {
-        let token = self.new_token();
-        self.copies.insert(source, Copying { token, start, theirs, ..Copying::default() });
+        let correlation = self.new_correlation();
+        self.copies.insert(source, Copying { correlation, start, theirs, ..Copying::default() });
         self.ask_for_pages(env);
     }
 
@@ -68,13 +68,13 @@ impl Causal {
             if copying.due <= env.now.mono && env.reachable.contains(source) {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
                 copying.due = env.now.mono + Micros(BUSY_TICK.0 * copying.attempts);
-                let question = CausalMessage::Copy {
-                    token: copying.token,
+                let request = CausalMessage::Copy {
+                    correlation: copying.correlation,
                     generation: self.state.generation,
                     start: copying.start.clone(),
                     seen: Box::new(self.state.seen.clone()),
                 };
-                send(env.out, *source, LogPosition::START, question);
+                send(env.out, *source, LogPosition::START, request);
             }
         }
     }
@@ -83,7 +83,7 @@ impl Causal {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         start: &Cursor,
         theirs: &Seen,
     ) {
@@ -92,19 +92,27 @@ impl Causal {
         let page = self.read(env, |env| page(env, start, actor.span.end, false, &lacks));
         if let Ok((updates, next)) = page {
             let seen = Box::new(self.state.seen.clone());
-            send(env.out, from, self.state_at, CausalMessage::Page { token, updates, next, seen });
+            send(
+                env.out,
+                from,
+                self.state_at,
+                CausalMessage::Page { correlation, updates, next, seen },
+            );
         }
     }
 
     pub(super) fn on_page<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        (from, token): (NodeId, Token),
+        (from, correlation): (NodeId, CorrelationId),
         updates: &[Arc<Update>],
         next: Cursor,
         seen: Seen,
     ) {
-        let Some(copying) = self.copies.get(&from).filter(|it| it.token == token) else { return };
+        let Some(copying) = self.copies.get(&from).filter(|it| it.correlation == correlation)
+        else {
+            return;
+        };
         let theirs = copying.theirs.clone().unwrap_or(seen);
         let is_last = !self.span().contains(next.partition);
         let mut state = self.state.clone();
@@ -124,7 +132,7 @@ impl Causal {
         self.resume(env);
     }
 
-    /// Repeats unanswered questions, and draws the conclusions from the copies that have ended.
+    /// Repeats unanswered requests, and draws the conclusions from the copies that have ended.
     pub(super) fn continue_copies<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         let Some(actor) = self.actor else { return };
         self.ask_for_pages(env);

@@ -102,7 +102,7 @@ impl Causal {
             match read().or_else(|_| read()) {
                 Ok(Some((Ok(state), _))) => self.state = state,
                 Ok(None) => self.state = empty.clone(),
-                Err(fault) if is_passing(&fault) => return false,
+                Err(fault) if is_transient(&fault) => return false,
                 Ok(Some((Err(_), _))) | Err(_) => {
                     self.state = empty.clone();
                     self.give_up_claims(env);
@@ -194,7 +194,7 @@ impl Causal {
     ) -> Result<T, RequestError> {
         read(env).or_else(|_| read(env)).map_err(|fault| {
             env.out.event(EventKind::Unreadable { file: fault.file, offset: fault.offset });
-            if !is_passing(&fault) {
+            if !is_transient(&fault) {
                 self.on_damage(env);
             }
             fault.into()
@@ -254,6 +254,6 @@ fn remove_all_but(span: Span) -> Batch {
 }
 
 /// Whether a read failed only for lack of resources, such as file descriptors.
-fn is_passing(fault: &Unreadable) -> bool {
+fn is_transient(fault: &Unreadable) -> bool {
     matches!(fault.error, Some(DiskError::Exhausted(_)))
 }

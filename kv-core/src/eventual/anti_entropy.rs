@@ -10,7 +10,7 @@
 //!
 //! After DeCandia et al., "Dynamo" (2007), section 4.7.
 //!
-//! A partition that this node cannot read completely is recovered first ([`super::recovery`]).
+//! A partition that this node cannot read completely is recovered first ([`super::repair::partition`]).
 
 mod view;
 
@@ -136,9 +136,9 @@ impl Eventual {
     pub(super) fn seen(&self, partition: PartitionId) -> Clock {
         let learned = self.clocks.get(partition);
         let mut seen = learned.map(|(clock, _)| clock.clone()).unwrap_or_default();
-        let counter = self.leases.used(partition);
+        let counter = self.counters.used(partition);
         if counter > 0 {
-            let actor = self.leases.actor(partition, self.actor);
+            let actor = self.counters.actor(partition, self.actor);
             seen.advance(Dot { actor, counter }, Stamp::default());
         }
         seen
@@ -148,7 +148,7 @@ impl Eventual {
     /// was ever removed, because then the objects alone say enough.
     pub(super) fn learned(&self, partition: PartitionId) -> (Clock, LogPosition) {
         match self.clocks.get(partition) {
-            Some((_, at)) => (self.seen(partition), at.max(self.leases.position(partition))),
+            Some((_, at)) => (self.seen(partition), at.max(self.counters.position(partition))),
             None => (Clock::default(), LogPosition::START),
         }
     }
@@ -284,9 +284,9 @@ impl Eventual {
                 self.on_buckets(env, from, partition, &hashes);
             }
             AntiEntropy::Versions(versions) => self.on_versions(env, from, versions),
-            AntiEntropy::Missing { token, keys } => {
+            AntiEntropy::Missing { correlation, keys } => {
                 self.send_objects(env, from, &keys);
-                self.on_missing(env, from, token, keys.is_empty());
+                self.on_missing(env, from, correlation, keys.is_empty());
             }
             AntiEntropy::Objects(objects) => {
                 // What cannot be stored now is found again in the next comparison.
@@ -425,7 +425,7 @@ impl Eventual {
         };
         let outlines = objects.into_iter().map(|(key, object)| (key, object.outline()));
         let versions = Versions {
-            token: UNAWAITED,
+            correlation: UNAWAITED,
             partition,
             seen: self.seen(partition),
             objects: outlines.collect(),
@@ -478,7 +478,7 @@ impl Eventual {
     /// for what this one lacks.
     fn on_versions<D: Disk>(&mut self, env: &mut Env<'_, D>, from: NodeId, versions: Versions) {
         let Some((mine, end)) = self.counterparts(env, &versions) else { return };
-        let Versions { token, partition, seen: their_seen, objects, .. } = versions;
+        let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
         let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
         let theirs: Map<Bytes, Object> =
             objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
@@ -503,8 +503,8 @@ impl Eventual {
             report_repairs(env, from, &sent);
             self.send_repair(env, from, Some(partition), after, AntiEntropy::Objects(sent));
         }
-        if !missing.is_empty() || token != UNAWAITED {
-            let message = AntiEntropy::Missing { token, keys: missing };
+        if !missing.is_empty() || correlation != UNAWAITED {
+            let message = AntiEntropy::Missing { correlation, keys: missing };
             self.send_repair(env, from, Some(partition), after, message);
         }
     }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::operation::{Intent, Origin, Phase};
 use super::{Env, Eventual};
 use crate::model::error::{Invalid, RequestError};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::request::check_sizes;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::storage::disk::Disk;
@@ -47,15 +47,23 @@ pub(super) fn check<'a, D>(
 
 impl Eventual {
     /// Reads all keys of a batch that have no context, in parallel.
-    pub(super) fn read_contexts<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn read_contexts<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         operation.phase = Phase::Contexts;
         let options = operation.options(env.now.mono);
         let writes = operation.intent.writes().iter().enumerate();
         let unread = writes.filter(|(_, write)| write.basis == Basis::ReadFirst);
         let keys: Vec<_> = unread.map(|(number, write)| (number, write.key.clone())).collect();
         for (write, key) in keys {
-            self.start(env, Origin::Batch { token, write }, EventualRequest::Get { key, options });
+            self.start(
+                env,
+                Origin::Batch { correlation, write },
+                EventualRequest::Get { key, options },
+            );
         }
     }
 
@@ -63,19 +71,19 @@ impl Eventual {
     pub(super) fn on_context<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         write: usize,
         result: Result<EventualReply, RequestError>,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         match (&mut operation.intent, result) {
             (Intent::Write(writes), Ok(EventualReply::Read { context, .. })) => {
                 writes[write].basis = Basis::Context(context);
                 if !operation.intent.reads_first() {
-                    self.begin_write(env, token, None);
+                    self.begin_write(env, correlation, None);
                 }
             }
-            (_, result) => self.finish(env, token, result),
+            (_, result) => self.finish(env, correlation, result),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::{Env, Eventual};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchRequest};
 use crate::model::request::eventual::{EventualReply, EventualRequest};
@@ -57,8 +57,8 @@ struct Watch {
     origin: Origin,
     request: WatchRequest,
     deadline: Mono,
-    /// The token with which the request was forwarded, if it is for another member.
-    forwarded: Option<Token>,
+    /// The correlation id with which the request was forwarded, if it is for another member.
+    forwarded: Option<CorrelationId>,
 }
 
 impl Eventual {
@@ -77,12 +77,12 @@ impl Eventual {
         if member == self.me {
             self.feed.is_recording = true;
         } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
-            let (token, epoch) = (self.new_token(), env.layout.epoch);
+            let (correlation, epoch) = (self.new_correlation(), env.layout.epoch);
             let request = Box::new(EventualRequest::Watch(watch.request.clone()));
-            let message = EventualMessage::Forward { token, epoch, request, timeout: wait };
+            let message = EventualMessage::Forward { correlation, epoch, request, timeout: wait };
             env.out.send(member, None, LogPosition::START, message);
             watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
-            watch.forwarded = Some(token);
+            watch.forwarded = Some(correlation);
         } else {
             return self.refuse(env, origin, unreachable_member());
         }
@@ -134,10 +134,12 @@ impl Feed {
     pub(super) fn pass_on<D>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
-        if let Some(index) = self.watches.iter().position(|watch| watch.forwarded == Some(token)) {
+        if let Some(index) =
+            self.watches.iter().position(|watch| watch.forwarded == Some(correlation))
+        {
             deliver(env, self.watches.swap_remove(index).origin, None, LogPosition::START, result);
         }
     }

@@ -28,7 +28,7 @@ use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{Covered, Versions};
@@ -56,7 +56,7 @@ pub(super) struct HandOff {
     cursor: Option<Vec<u8>>,
     /// The clocks that remain to be sent after the objects, each with the next key to list.
     clocks: Vec<(PartitionId, Clock, Bytes)>,
-    token: Token,
+    correlation: CorrelationId,
     /// What each new owner has not confirmed.
     awaited: Map<NodeId, EventualMessage>,
     /// The size of the objects in the current batch, in bytes.
@@ -114,7 +114,7 @@ impl Eventual {
             throttle: Throttle::default(),
             since: moving.since,
             cursor: is_copying.then(|| OBJECTS.to_vec()),
-            token: 0,
+            correlation: 0,
             awaited: Map::new(),
             after: LogPosition::START,
             next_send_at: env.now.mono,
@@ -132,7 +132,7 @@ impl Eventual {
                 handoff.next_send_at = env.now.mono + wait;
             } else {
                 if handoff.awaited.is_empty() {
-                    handoff.token = self.new_token();
+                    handoff.correlation = self.new_correlation();
                     handoff.read_failed = false;
                     handoff.bytes = 0;
                     match handoff.cursor.take() {
@@ -151,7 +151,7 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         epoch: Epoch,
         objects: &[(Bytes, Object)],
     ) {
@@ -161,7 +161,7 @@ impl Eventual {
             && let Ok(at) = self.store_merged(env, objects)
         {
             let after = if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { at };
-            env.out.send(from, None, after, EventualMessage::HandedOff { token });
+            env.out.send(from, None, after, EventualMessage::HandedOff { correlation });
         }
     }
 
@@ -173,13 +173,13 @@ impl Eventual {
         epoch: Epoch,
         versions: Versions,
     ) {
-        let (token, partition) = (versions.token, versions.partition);
+        let (correlation, partition) = (versions.correlation, versions.partition);
         if !is_copying_since(env.layout, epoch) || partition.0 >= env.layout.ring.partitions() {
             return;
         }
         // This node still has the objects, because the copying begins anew if a member loses its disk.
         if self.adopt_clock(env, versions).is_some() {
-            env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { token });
+            env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
         }
     }
 
@@ -222,10 +222,10 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
     ) {
         let Some(handoff) = &mut self.handoff else { return };
-        if handoff.token != token {
+        if handoff.correlation != correlation {
             return;
         }
         if let Some(EventualMessage::HandOff { objects, .. }) = handoff.awaited.remove(&from) {
@@ -279,9 +279,9 @@ impl Eventual {
         }
         handoff.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
         handoff.bytes = bytes;
-        let (token, epoch) = (handoff.token, handoff.since);
+        let (correlation, epoch) = (handoff.correlation, handoff.since);
         for (owner, objects) in batches {
-            handoff.awaited.insert(owner, EventualMessage::HandOff { token, epoch, objects });
+            handoff.awaited.insert(owner, EventualMessage::HandOff { correlation, epoch, objects });
         }
     }
 
@@ -303,7 +303,8 @@ impl Eventual {
         handoff.after = env.store.end();
         let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
         let covers = Some(Covered { end, ..covered });
-        let versions = Versions { token: handoff.token, partition, seen, objects, covers };
+        let versions =
+            Versions { correlation: handoff.correlation, partition, seen, objects, covers };
         let message = EventualMessage::HandOffClock { epoch: handoff.since, versions };
         handoff.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
     }

@@ -22,7 +22,7 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
@@ -51,7 +51,7 @@ pub(super) struct Hints {
 /// Some keys of one partition that are being delivered.
 #[derive(Clone, Debug)]
 struct Delivery {
-    token: Token,
+    correlation: CorrelationId,
     partition: PartitionId,
     /// The keys, each with the version that is delivered, but without values.
     objects: Vec<(Bytes, Object)>,
@@ -222,7 +222,7 @@ impl Eventual {
     ) {
         let expires = env.now.mono + PATIENCE;
         self.hints.delivery = Some(Delivery {
-            token: 0,
+            correlation: 0,
             partition,
             objects,
             owners,
@@ -237,9 +237,9 @@ impl Eventual {
 
     /// Asks all owners of the current delivery what they lack.
     fn ask_what_is_missing<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let token = self.new_token();
+        let correlation = self.new_correlation();
         let Some(delivery) = &mut self.hints.delivery else { return };
-        delivery.token = token;
+        delivery.correlation = correlation;
         delivery.attempts += 1;
         delivery.complete = true;
         delivery.expires = env.now.mono + PATIENCE;
@@ -247,7 +247,7 @@ impl Eventual {
         let (partition, objects) = (delivery.partition, delivery.objects.clone());
         let (owners, after) = (delivery.owners.clone(), env.store.end());
         let seen = self.seen(partition);
-        let versions = Versions { token, partition, seen, objects, covers: None };
+        let versions = Versions { correlation, partition, seen, objects, covers: None };
         for owner in owners {
             self.send_repair(
                 env,
@@ -264,11 +264,11 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         lacks_nothing: bool,
     ) {
         let Some(delivery) = &mut self.hints.delivery else { return };
-        if delivery.token != token {
+        if delivery.correlation != correlation {
             return;
         }
         delivery.complete &= lacks_nothing;
@@ -313,7 +313,7 @@ impl Eventual {
     /// Removes objects that all owners have, unless they have changed since.
     fn remove_unowned<D: Disk>(&mut self, env: &mut Env<'_, D>, delivery: &Delivery) {
         let partition = delivery.partition;
-        let actor = self.leases.actor(partition, self.actor);
+        let actor = self.counters.actor(partition, self.actor);
         let (mut changes, mut removed, mut has_own_writes) = (Changes::default(), 0, false);
         for (key, version) in &delivery.objects {
             if let Ok(Some((object, _))) = Self::load(env, partition, key)
@@ -330,12 +330,12 @@ impl Eventual {
         // This node no longer holds all that it has seen.
         PartitionClocks::remove(partition, &mut changes.batch);
         if has_own_writes {
-            self.leases.renew(partition, &mut changes.batch);
+            self.counters.renew(partition, &mut changes.batch);
         }
         if self.write_objects(env, &changes).is_ok() {
             self.clocks.forget(partition);
             if has_own_writes {
-                self.leases.confirm_renewal(partition);
+                self.counters.confirm_renewal(partition);
             }
             env.out.event(EventKind::UnownedRemoved { partition, objects: removed });
         }

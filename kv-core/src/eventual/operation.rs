@@ -12,7 +12,7 @@ use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{
     Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, Receipt,
@@ -136,9 +136,9 @@ pub(super) enum Origin {
     /// A client of this node.
     Client(RequestId),
     /// A member that has forwarded the request, and how long its client waits.
-    Peer { node: NodeId, token: Token, timeout: Micros },
+    Peer { node: NodeId, correlation: CorrelationId, timeout: Micros },
     /// A batch on this node, which needs the context for one of its writes.
-    Batch { token: Token, write: usize },
+    Batch { correlation: CorrelationId, write: usize },
     /// Nobody, or nobody any more.
     Nobody,
 }
@@ -464,8 +464,8 @@ pub(super) fn deliver<D>(
 ) {
     match origin {
         Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
-        Origin::Peer { node, token, .. } => {
-            let message = EventualMessage::Forwarded { token, result: result.map(Box::new) };
+        Origin::Peer { node, correlation, .. } => {
+            let message = EventualMessage::Forwarded { correlation, result: result.map(Box::new) };
             env.out.send(node, partition, after, message);
         }
         Origin::Batch { .. } | Origin::Nobody => {}

@@ -20,20 +20,20 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, ReadValue};
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
 use crate::storage::disk::Disk;
 
-/// The token of a repair that nobody waits for.
-pub(super) const UNAWAITED: Token = 0;
+/// The correlation id of a repair that nobody waits for.
+pub(super) const UNAWAITED: CorrelationId = 0;
 
 impl Eventual {
     /// Asks all current readers, including this node if it is one.
-    pub(super) fn begin_read<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn begin_read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let quorums = operation.quorums;
         let mut readers = quorums.counted(env.layout.readers(operation.partition));
         let others = env.layout.other_readers(operation.partition);
@@ -82,13 +82,13 @@ impl Eventual {
                 replicas: operation.readers.len() as u32,
                 needed: need as u32,
             };
-            return self.finish(env, token, Err(error.into()));
+            return self.finish(env, correlation, Err(error.into()));
         }
-        self.ask_readers(env, token);
+        self.ask_readers(env, correlation);
     }
 
-    fn ask_readers<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn ask_readers<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let (mut local, mut lost) = (None, None);
         for node in operation.nodes_asked() {
             if node == self.me {
@@ -99,56 +99,56 @@ impl Eventual {
                 }
                 continue;
             }
-            operation.ask_reader(env, token, node);
+            operation.ask_reader(env, correlation, node);
         }
         if let Some(key) = lost {
             return self.restore(env, &key);
         }
         if let Some(found) = local {
-            self.answer_from_own_copy(token, found);
-            self.check_read(env, token);
+            self.answer_from_own_copy(correlation, found);
+            self.check_read(env, correlation);
         }
     }
 
     /// Adds this node's own copy to the answers of a read.
     pub(super) fn answer_from_own_copy(
         &mut self,
-        token: Token,
+        correlation: CorrelationId,
         found: Option<(Object, LogPosition)>,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if found.is_none() && !operation.counts_absence_on(self.me) {
             return;
         }
         let (seen, seen_at) = self.learned(operation.partition);
         let (object, at) =
             found.map_or((None, seen_at), |(object, at)| (Some(object), at.max(seen_at)));
-        if let Some(operation) = self.operations.get_mut(&token) {
+        if let Some(operation) = self.operations.get_mut(&correlation) {
             operation.after = operation.after.max(at);
             operation.answers.insert(self.me, Copy { object, seen });
         }
     }
 
-    /// Repeats to a node the questions that it has not answered.
-    pub(super) fn repeat_questions<D: Disk>(
+    /// Repeats to a node the requests that it has not answered.
+    pub(super) fn repeat_requests<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         node: NodeId,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         match &operation.phase {
-            Phase::Write(_) => self.ask_writers(env, token, |writer| writer == node),
+            Phase::Write(_) => self.ask_writers(env, correlation, |writer| writer == node),
             Phase::Repair(repair) if operation.receipt.repaired.contains(&node) => {
                 if !repair.holders.contains(&node) {
                     let merged = repair.merged.clone();
-                    self.repair_replica(env, token, token, node, &merged);
+                    self.repair_replica(env, correlation, correlation, node, &merged);
                 }
             }
             Phase::Read | Phase::Repair(_) => {
                 let is_asked = operation.nodes_asked().any(|reader| reader == node);
                 if is_asked && !operation.answers.contains(node) {
-                    operation.ask_reader(env, token, node);
+                    operation.ask_reader(env, correlation, node);
                 }
             }
             Phase::Forward { .. } | Phase::Contexts => {}
@@ -160,11 +160,11 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         object: Result<Option<Object>, Refusal>,
         seen: Clock,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let was_asked = operation.nodes_asked().any(|node| node == from);
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
         let (Ok(object), true) = (object, was_asked) else { return };
@@ -179,41 +179,41 @@ impl Eventual {
         operation.answers.insert(from, copy);
         if operation.answered {
             if !operation.awaits_readers(env.reachable) {
-                self.repair_late_answers(env, token);
-                self.forget(token);
+                self.repair_late_answers(env, correlation);
+                self.forget(correlation);
             }
             return;
         }
         match &mut operation.phase {
-            Phase::Read => self.check_read(env, token),
+            Phase::Read => self.check_read(env, correlation),
             Phase::Repair(repair) if is_complete => {
                 repair.holders.insert(from);
-                self.check_repair(env, token);
+                self.check_repair(env, correlation);
             }
             Phase::Repair(repair) if !operation.receipt.repaired.contains(&from) => {
                 let merged = repair.merged.clone();
                 operation.receipt.repaired.push(from);
-                self.repair_replica(env, token, token, from, &merged);
-                self.check_repair(env, token);
+                self.repair_replica(env, correlation, correlation, from, &merged);
+                self.check_repair(env, correlation);
             }
             Phase::Repair(_) | Phase::Write(_) | Phase::Forward { .. } | Phase::Contexts => {}
         }
     }
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
-    pub(super) fn check_read<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn check_read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if !operation.has_enough_answers() {
             return;
         }
         operation.receipt.acknowledged = operation.answers.keys().collect();
         let merged = merge_all(operation.answers.values());
         if let Intent::Restore = operation.intent {
-            return self.end_restore(env, token, &merged);
+            return self.end_restore(env, correlation, &merged);
         }
         if let Intent::Write(_) = operation.intent {
             let seen = Context::of(&operation.key, operation.seen_in(&merged));
-            return self.begin_write(env, token, Some(seen));
+            return self.begin_write(env, correlation, Some(seen));
         }
         // Later answers may contain more than the client gets to see.
         let seen = operation.seen_in(&merged);
@@ -225,7 +225,7 @@ impl Eventual {
             || merged.is_equivalent_to(&Object::default());
         let waits = operation.repair == ReadRepair::Blocking;
         if (stale.is_empty() && others_have_it) || !waits {
-            return self.answer_read(env, token, &merged, seen);
+            return self.answer_read(env, correlation, &merged, seen);
         }
         let is_fresh = |node: &NodeId| !stale.contains(node);
         let mut holders = Set::new();
@@ -235,24 +235,32 @@ impl Eventual {
         operation.phase = Phase::Repair(Repair { merged: merged.clone(), seen, holders, groups });
         operation.receipt.repaired.clone_from(&stale);
         for node in stale {
-            self.repair_replica(env, token, token, node, &merged);
+            self.repair_replica(env, correlation, correlation, node, &merged);
         }
-        self.check_repair(env, token);
+        self.check_repair(env, correlation);
     }
 
     /// Answers once enough replicas hold what was found.
-    pub(super) fn check_repair<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    pub(super) fn check_repair<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let Phase::Repair(repair) = &operation.phase else { return };
         if repair.lacking().is_none() {
             let (merged, seen) = (repair.merged.clone(), repair.seen.clone());
-            self.answer_read(env, token, &merged, seen);
+            self.answer_read(env, correlation, &merged, seen);
         }
     }
 
     /// Compares all answers again when no more are expected, and repairs stale replicas.
-    pub(super) fn repair_late_answers<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    pub(super) fn repair_late_answers<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if operation.repair == ReadRepair::Off || are_equivalent(operation.answers.values()) {
             return;
         }
@@ -260,7 +268,7 @@ impl Eventual {
         let is_unrepaired = |node: &&NodeId| !operation.receipt.repaired.contains(node);
         let stale = stale_among(&operation.answers, &merged);
         for node in stale.iter().filter(is_unrepaired).copied().collect::<Vec<_>>() {
-            self.repair_replica(env, token, UNAWAITED, node, &merged);
+            self.repair_replica(env, correlation, UNAWAITED, node, &merged);
         }
     }
 
@@ -268,30 +276,30 @@ impl Eventual {
     fn answer_read<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         merged: &Object,
         seen: Clock,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let values = values_of(merged, env.now.wall);
         let receipt = Box::new(operation.receipt.clone());
         let context = Context::of(&operation.key, seen);
         if !operation.awaits_readers(env.reachable) {
-            self.repair_late_answers(env, token);
+            self.repair_late_answers(env, correlation);
         }
-        self.finish(env, token, Ok(EventualReply::Read { values, context, receipt }));
+        self.finish(env, correlation, Ok(EventualReply::Read { values, context, receipt }));
     }
 
-    /// Sends a replica the merged object. Its confirmation comes back under `reply_token`.
+    /// Sends a replica the merged object. Its confirmation comes back under `reply_correlation`.
     fn repair_replica<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
-        reply_token: Token,
+        correlation: CorrelationId,
+        reply_correlation: CorrelationId,
         node: NodeId,
         merged: &Object,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let (key, partition) = (operation.key.clone(), operation.partition);
         env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
         let mut object = merged.clone();
@@ -303,12 +311,13 @@ impl Eventual {
         if node != self.me {
             let after = operation.after;
             let epoch = env.layout.epoch;
-            let message = EventualMessage::Store { token: reply_token, epoch, key, object };
+            let message =
+                EventualMessage::Store { correlation: reply_correlation, epoch, key, object };
             env.out.send(node, Some(partition), after, message);
             return;
         }
         let stored = self.store_merged(env, &[(key, object)]);
-        if let (Ok(at), Some(operation)) = (stored, self.operations.get_mut(&token)) {
+        if let (Ok(at), Some(operation)) = (stored, self.operations.get_mut(&correlation)) {
             operation.after = operation.after.max(at);
             if let Phase::Repair(repair) = &mut operation.phase {
                 repair.holders.insert(node);
@@ -318,9 +327,9 @@ impl Eventual {
 }
 
 impl Operation {
-    fn ask_reader<D>(&self, env: &mut Env<'_, D>, token: Token, node: NodeId) {
+    fn ask_reader<D>(&self, env: &mut Env<'_, D>, correlation: CorrelationId, node: NodeId) {
         let message =
-            EventualMessage::Fetch { token, epoch: env.layout.epoch, key: self.key.clone() };
+            EventualMessage::Fetch { correlation, epoch: env.layout.epoch, key: self.key.clone() };
         env.out.send(node, Some(self.partition), LogPosition::START, message);
     }
 

@@ -17,7 +17,7 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::version::Object;
@@ -29,7 +29,7 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         epoch: Epoch,
         objects: &[(Bytes, Object)],
     ) {
@@ -44,14 +44,14 @@ impl Eventual {
             Ok(at) => (None, at),
             Err(refusal) => (Some(refusal), LogPosition::START),
         };
-        env.out.send(from, partition, after, EventualMessage::Stored { token, refused });
+        env.out.send(from, partition, after, EventualMessage::Stored { correlation, refused });
     }
 
     pub(super) fn on_fetch<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         epoch: Epoch,
         key: &Bytes,
     ) {
@@ -68,14 +68,14 @@ impl Eventual {
                 Ok(None) => (Ok(None), seen_at),
                 Err(_) => {
                     self.restore(env, key);
-                    if self.wait_for_restore(key, from, token, epoch) {
+                    if self.wait_for_restore(key, from, correlation, epoch) {
                         return;
                     }
                     (Err(Refusal::Unreadable), LogPosition::START)
                 }
             }
         };
-        let message = EventualMessage::Fetched { token, object, seen };
+        let message = EventualMessage::Fetched { correlation, object, seen };
         env.out.send(from, Some(partition), after, message);
     }
 

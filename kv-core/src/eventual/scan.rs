@@ -21,7 +21,7 @@ use crate::codec;
 use crate::collections::{Map, Set};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::Reply;
@@ -207,11 +207,11 @@ impl Eventual {
             }
             nodes.extend(readers);
         }
-        // Answers to earlier rounds must not count, so each round has a token of its own.
-        let token = self.new_token();
+        // Answers to earlier rounds must not count, so each round has a correlation id of its own.
+        let correlation = self.new_correlation();
         let asks_me = nodes.remove(&self.me);
         for node in nodes {
-            ask(env, node, token, &scan.range);
+            ask(env, node, correlation, &scan.range);
         }
         if asks_me {
             match self.part(env, &scan.range, scan.request.local, false) {
@@ -226,8 +226,8 @@ impl Eventual {
                 Err(fault) => report_unreadable(env.out, &fault),
             }
         }
-        self.scans.insert(token, scan);
-        self.continue_scan(env, token);
+        self.scans.insert(correlation, scan);
+        self.continue_scan(env, correlation);
     }
 
     /// Handles a message about a scan.
@@ -238,7 +238,7 @@ impl Eventual {
         message: Scanning,
     ) {
         match message {
-            Scanning::Scan { token, epoch, range } => {
+            Scanning::Scan { correlation, epoch, range } => {
                 let part = match refuses_epoch(env, from, epoch) {
                     true => Err(Refusal::StaleEpoch),
                     false => self.part(env, &range, false, false).or_else(|fault| {
@@ -249,14 +249,14 @@ impl Eventual {
                 };
                 let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
                 let part = part.map(|(part, _)| part);
-                let message = EventualMessage::Scanning(Scanning::Scanned { token, part });
+                let message = EventualMessage::Scanning(Scanning::Scanned { correlation, part });
                 env.out.send(from, None, after, message);
             }
-            Scanning::Scanned { token, part: Ok(part) } => {
-                let Some(part) = self.on_recovered(env, from, token, part) else { return };
-                if let Some(scan) = self.scans.get_mut(&token) {
+            Scanning::Scanned { correlation, part: Ok(part) } => {
+                let Some(part) = self.on_recovered(env, from, correlation, part) else { return };
+                if let Some(scan) = self.scans.get_mut(&correlation) {
                     scan.answers.insert(from, part);
-                    self.continue_scan(env, token);
+                    self.continue_scan(env, correlation);
                 }
             }
             // If the epoch was refused, the layout that follows starts the round again. Otherwise, the other
@@ -316,8 +316,8 @@ impl Eventual {
     }
 
     /// Continues once enough readers of all partitions in the round have answered.
-    fn continue_scan<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(scan) = self.scans.get(&token) else { return };
+    fn continue_scan<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(scan) = self.scans.get(&correlation) else { return };
         let has_quorum = |partition| {
             let (readers, need) = scan.readers(env.layout, self.me, partition);
             readers.iter().filter(|node| scan.answers.contains_key(*node)).count() >= need
@@ -325,7 +325,7 @@ impl Eventual {
         if scan.next_round.is_some() || !scan.partitions().all(has_quorum) {
             return;
         }
-        let Some(mut scan) = self.scans.remove(&token) else { return };
+        let Some(mut scan) = self.scans.remove(&correlation) else { return };
         let next = scan.merge(env.layout, self.me, env.now.wall);
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
@@ -343,7 +343,7 @@ impl Eventual {
         scan.range.start = next;
         // The next round begins with a timer, so that a long scan does not hold up other work.
         scan.next_round = Some(env.now.mono);
-        self.scans.insert(token, scan);
+        self.scans.insert(correlation, scan);
     }
 
     /// When a scan continues or ends.
@@ -353,10 +353,11 @@ impl Eventual {
 
     /// Ends the scans that have timed out, and begins the next rounds.
     pub(super) fn continue_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let is_due = |(_, scan): &(&Token, &Scan)| scan.next_deadline() <= env.now.mono;
-        let due: Vec<Token> = self.scans.iter().filter(is_due).map(|(token, _)| *token).collect();
-        for token in due {
-            let Some(scan) = self.scans.remove(&token) else { continue };
+        let is_due = |(_, scan): &(&CorrelationId, &Scan)| scan.next_deadline() <= env.now.mono;
+        let due: Vec<CorrelationId> =
+            self.scans.iter().filter(is_due).map(|(correlation, _)| *correlation).collect();
+        for correlation in due {
+            let Some(scan) = self.scans.remove(&correlation) else { continue };
             if scan.deadline > env.now.mono {
                 self.begin_round(env, scan);
             } else {
@@ -372,12 +373,12 @@ impl Eventual {
         }
     }
 
-    /// Repeats to a node the questions that may have been lost with its previous link.
+    /// Repeats to a node the requests that may have been lost with its previous link.
     pub(super) fn repeat_scans<D: Disk>(&mut self, env: &mut Env<'_, D>, node: NodeId) {
-        for (token, scan) in &self.scans {
+        for (correlation, scan) in &self.scans {
             if scan.next_round.is_none() && !scan.request.local && !scan.answers.contains_key(&node)
             {
-                ask(env, node, *token, &scan.range);
+                ask(env, node, *correlation, &scan.range);
             }
         }
     }
@@ -395,9 +396,9 @@ impl Eventual {
     }
 }
 
-fn ask<D>(env: &mut Env<'_, D>, node: NodeId, token: Token, range: &ScanRange) {
+fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range: &ScanRange) {
     let (epoch, range) = (env.layout.epoch, range.clone());
-    let message = EventualMessage::Scanning(Scanning::Scan { token, epoch, range });
+    let message = EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range });
     env.out.send(node, None, LogPosition::START, message);
 }
 

@@ -19,7 +19,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite, Receipt};
 use crate::model::settings::Setting;
@@ -38,26 +38,26 @@ impl Eventual {
     pub(super) fn begin_write<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         seen: Option<Context>,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let mut quorums = operation.quorums;
         if is_injected(Bug::SettingsReadTwice) {
             quorums.write = env.settings.get(Setting::WriteQuorum);
         }
         let groups = groups(env, operation, quorums);
-        let write =
-            check_reachable(env, &groups).and_then(|()| self.write_here(env, token, seen, groups));
+        let write = check_reachable(env, &groups)
+            .and_then(|()| self.write_here(env, correlation, seen, groups));
         let (pending, at) = match write {
             Ok(written) => written,
             // Another owner may have room. If it has none either, it answers the client.
-            Err(RequestError::Full) if self.can_forward(env, token) => {
-                return self.forward_write(env, token);
+            Err(RequestError::Full) if self.can_forward(env, correlation) => {
+                return self.forward_write(env, correlation);
             }
-            Err(error) => return self.finish(env, token, Err(error)),
+            Err(error) => return self.finish(env, correlation, Err(error)),
         };
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if !is_injected(Bug::WriteSentUnsynced) {
             operation.after = operation.after.max(at);
         }
@@ -67,8 +67,8 @@ impl Eventual {
             self.hints.remember_missed(env, operation.partition, key);
         }
         operation.phase = Phase::Write(pending);
-        self.ask_writers(env, token, |_| true);
-        self.check_write(env, token);
+        self.ask_writers(env, correlation, |_| true);
+        self.check_write(env, correlation);
     }
 
     /// Handles the answer of a replica that was asked to store an object.
@@ -76,25 +76,25 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         refused: Option<Refusal>,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         match (&mut operation.phase, refused) {
             (Phase::Write(_), None) => {
                 let counts_twice = is_injected(Bug::DuplicateReplyCounts);
                 if !operation.receipt.acknowledged.contains(&from) || counts_twice {
                     operation.receipt.acknowledged.push(from);
                 }
-                self.check_write(env, token);
+                self.check_write(env, correlation);
             }
             (Phase::Write(writing), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
                 writing.refused.insert(from);
-                self.check_write(env, token);
+                self.check_write(env, correlation);
             }
             (Phase::Repair(repair), None) if !operation.answered => {
                 repair.holders.insert(from);
-                self.check_repair(env, token);
+                self.check_repair(env, correlation);
             }
             // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
             _ => {}
@@ -102,8 +102,12 @@ impl Eventual {
     }
 
     /// Continues a write under a new layout, with the quorums of that layout.
-    pub(super) fn resend_write<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn resend_write<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let groups = groups(env, operation, operation.quorums);
         if let Phase::Write(writing) = &mut operation.phase {
             writing.groups = groups;
@@ -115,43 +119,45 @@ impl Eventual {
                 .acknowledged
                 .retain(|node| members.get(node).is_none_or(|member| member.since <= asked_in));
             operation.receipt.epoch = env.layout.epoch;
-            self.ask_writers(env, token, |_| true);
-            self.check_write(env, token);
+            self.ask_writers(env, correlation, |_| true);
+            self.check_write(env, correlation);
         }
     }
 
     /// Whether another owner can coordinate a write that a client has sent to this node.
-    fn can_forward<D: Disk>(&self, env: &Env<'_, D>, token: Token) -> bool {
-        self.operations.get(&token).is_some_and(|operation| {
+    fn can_forward<D: Disk>(&self, env: &Env<'_, D>, correlation: CorrelationId) -> bool {
+        self.operations.get(&correlation).is_some_and(|operation| {
             matches!(operation.origin, Origin::Client(_))
                 && self.other_reachable_owner(env, operation.partition).is_some()
         })
     }
 
     /// Forwards a write that has changed nothing here to another owner.
-    fn forward_write<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn forward_write<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let (writes, options) =
             (operation.intent.writes().to_vec(), operation.options(env.now.mono));
-        self.forward(env, token, EventualRequest::Batch { writes, options });
+        self.forward(env, correlation, EventualRequest::Batch { writes, options });
     }
 
     /// Writes the operation's values to the local copies, in one log record.
     fn write_here<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         mut seen: Option<Context>,
         groups: Vec<Group>,
     ) -> Result<(PendingWrite, LogPosition), RequestError> {
-        let Some(operation) = self.operations.get(&token) else { return Err(RequestError::Busy) };
+        let Some(operation) = self.operations.get(&correlation) else {
+            return Err(RequestError::Busy);
+        };
         if env.store.unsynced_bytes() > UNSYNCED_MAX {
             return Err(RequestError::Busy);
         }
         let partition = operation.partition;
         let mut changes = Changes::default();
-        let counter = self.leases.next(partition, &mut changes.batch);
-        let mut dot = Dot { actor: self.leases.actor(partition, self.actor), counter };
+        let counter = self.counters.next(partition, &mut changes.batch);
+        let mut dot = Dot { actor: self.counters.actor(partition, self.actor), counter };
         let (mut objects, mut first_context, mut pruned) = (Vec::new(), None, Vec::new());
         for write in operation.intent.writes() {
             let key = write.key.clone();
@@ -187,7 +193,7 @@ impl Eventual {
             StoreError::Busy => RequestError::Busy,
             StoreError::Failed(error) => Unknown::Disk(error.into()).into(),
         })?;
-        self.leases.confirm(partition, counter, at);
+        self.counters.confirm(partition, counter, at);
         for (key, _) in &objects {
             self.cancel_restore(key);
             env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
@@ -209,8 +215,8 @@ impl Eventual {
             Basis::ReadFirst => seen.unwrap_or_default(),
         };
         // A context that claims counters which were never used would make later writes look seen.
-        let used = self.leases.used(partition);
-        let actor = self.leases.actor(partition, self.actor);
+        let used = self.counters.used(partition);
+        let actor = self.counters.actor(partition, self.actor);
         let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
         if !context.latest().all(is_used) || !context.is_of(&write.key) {
             return Err(Invalid::ForeignContext.into());
@@ -222,10 +228,10 @@ impl Eventual {
     pub(super) fn ask_writers<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         among: impl Fn(NodeId) -> bool,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let Phase::Write(writing) = &operation.phase else { return };
         let stand_ins = writing.groups.first().map(|group| group.stand_ins.clone());
         let stand_ins = stand_ins.unwrap_or_default();
@@ -240,12 +246,14 @@ impl Eventual {
             let epoch = env.layout.epoch;
             let message = match &writing.objects[..] {
                 [(key, object)] => EventualMessage::Store {
-                    token,
+                    correlation,
                     epoch,
                     key: key.clone(),
                     object: object.clone(),
                 },
-                objects => EventualMessage::StoreBatch { token, epoch, objects: objects.to_vec() },
+                objects => {
+                    EventualMessage::StoreBatch { correlation, epoch, objects: objects.to_vec() }
+                }
             };
             let after = operation.after;
             env.out.send(node, Some(operation.partition), after, message);
@@ -253,8 +261,8 @@ impl Eventual {
     }
 
     /// Answers a write that has its quorums, or can no longer get them.
-    fn check_write<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    fn check_write<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let Phase::Write(writing) = &operation.phase else { return };
         let has_confirmed = |node: &NodeId| operation.receipt.acknowledged.contains(node);
         let count = |group: &Group| match is_injected(Bug::DuplicateReplyCounts) {
@@ -271,13 +279,13 @@ impl Eventual {
                 siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),
                 receipt: Box::new(Receipt { needed, ..operation.receipt.clone() }),
             };
-            self.finish(env, token, Ok(reply));
+            self.finish(env, correlation, Ok(reply));
         } else if writing
             .groups
             .iter()
             .any(|group| group.count(|node| !writing.refused.contains(node)) < group.need)
         {
-            self.finish(env, token, Err(Unknown::ReplicasRefused.into()));
+            self.finish(env, correlation, Err(Unknown::ReplicasRefused.into()));
         }
     }
 }

@@ -18,6 +18,7 @@ pub use change::{AuthChange, BYTES_MAX, NAME_BYTES};
 pub use range::KeyRange;
 
 use crate::collections::{Map, Set};
+use crate::model::Keyspace;
 
 /// The role that allows everything. It always exists.
 pub const ROOT: &str = "root";
@@ -57,17 +58,6 @@ impl<T> fmt::Debug for Hidden<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("hidden")
     }
-}
-
-/// A set of keys with one consistency model.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Keyspace {
-    /// The eventually consistent keyspace.
-    Eventual,
-    /// The linearizable keyspace.
-    Strong,
-    /// The causally consistent keyspace.
-    Causal,
 }
 
 /// What a role allows for a range of keys.

@@ -4,7 +4,7 @@
 //! of them. The core itself writes no log lines. It emits [`Event`]s, and the shell decides what to do with
 //! them. The wording is the same everywhere ([`EventKind::describe`]).
 
-mod describe;
+mod log_line;
 pub mod raft;
 
 use alloc::string::String;
@@ -85,7 +85,7 @@ pub enum DropReason {
     /// It was addressed to another node.
     Misdirected,
     /// Its contents are invalid.
-    Nonsense,
+    ProtocolViolation,
 }
 
 /// What happened, with the details.

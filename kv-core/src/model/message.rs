@@ -69,8 +69,8 @@ pub enum Lane {
     Bulk,
 }
 
-/// Matches an answer to its question. Unique on the node that asked.
-pub type Token = u64;
+/// Matches an answer to its request. Unique on the node that asked.
+pub type CorrelationId = u64;
 
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -128,7 +128,7 @@ impl Sub for LogTime {
 /// The readings of both clocks at the moment of an input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Now {
-    /// For timers, timeouts and leases.
+    /// For timers and timeouts.
     pub mono: Mono,
     /// For stamps only.
     pub wall: Wall,

@@ -5,9 +5,10 @@
 //! has seen, and one sibling for each event that no later one has replaced. Each sibling carries its own
 //! dot, which is the explicit form of Preguiça et al., "Dotted Version Vectors" (2010).
 //!
-//! Counters come from a durable lease of the coordinator ([`crate::eventual`]) and never from the clock, so
-//! a new write never looks old, even if the clock was pruned. A clock entry `(a, c)` means "all events of
-//! `a` on this key up to `c`". This holds because `a` writes one after the other, and objects travel whole.
+//! Counters come from a durable reservation of the coordinator ([`crate::eventual`]) and never from the
+//! clock, so a new write never looks old, even if the clock was pruned. A clock entry `(a, c)` means "all
+//! events of `a` on this key up to `c`". This holds because `a` writes one after the other, and objects
+//! travel whole.
 //!
 //! A client that writes beside values it has not seen knows its own write, but not the earlier ones of
 //! the same actor. No clock can say that, so a [`Context`] is a clock plus the dot of the client's last
@@ -659,7 +660,7 @@ mod tests {
         let own = Context::default().after_write(b"k", dot(7, 9));
         assert_eq!(Context::from_text(&own.to_text()).as_ref(), Some(&own));
         assert!(own.is_of(b"k") && !own.is_of(b"l"));
-        assert_eq!(Context::from_text("nonsense!"), None);
+        assert_eq!(Context::from_text("no context!"), None);
         assert_eq!(Context::from_text(""), None);
     }
 }

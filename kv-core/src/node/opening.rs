@@ -1,6 +1,6 @@
 //! Opening a node: reading its data folder, or formatting a new one.
 //!
-//! Besides keys and leases, a store contains the identity of the folder, the layout and the settings
+//! Besides keys and counters, a store contains the identity of the folder, the layout and the settings
 //! document. Before there is a layout, it also contains the node's promise to let another one found the
 //! cluster.
 
@@ -16,7 +16,7 @@ use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
 use crate::codec;
-use crate::eventual::{Eventual, Leases, PartitionClocks};
+use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::gossip::Gossip;
 use crate::io::Boot;
 use crate::model::event::EventKind;
@@ -112,9 +112,9 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let layout: Option<Layout> = read(&mut store, &*disk, LAYOUT, "the layout")?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
-    let leases = Leases::read(&store, &*disk)
-        .map_err(|fault| OpenError::Damaged("the leases", fault))?
-        .ok_or(OpenError::Unreadable("a lease"))?;
+    let counters = Counters::read(&store, &*disk)
+        .map_err(|fault| OpenError::Damaged("the counters", fault))?
+        .ok_or(OpenError::Unreadable("a reservation"))?;
     let clocks = PartitionClocks::read(&store, &*disk);
     let mut batch = Batch::default();
     batch.put(IDENTITY, codec::encode(&identity));
@@ -146,7 +146,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, &boot, rng.any(), layout),
-        eventual: Eventual::new(me, incarnation, count, leases, clocks),
+        eventual: Eventual::new(me, incarnation, count, counters, clocks),
         strong: Strong::new(me, count, now.mono),
         causal: Causal::new(me, count),
         groups: Groups::default(),

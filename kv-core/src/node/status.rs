@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::entry::{describe_key, describe_last_key};
+use super::describe::{describe_key, describe_last_key};
 use super::{NodeView, PeerView};
 use crate::collections::{self, Set};
 use crate::eventual::RepairView;

@@ -33,7 +33,7 @@ impl Follower {
         commit: Index,
     ) {
         if !follows_on(core, prev, &entries) {
-            core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+            core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
             return;
         }
         let last = entries.last().map_or(prev, |entry| entry.id);
@@ -56,7 +56,7 @@ impl Follower {
     pub(super) fn on_commit(&mut self, core: &mut Core, from: Replica, commit: Index) {
         if core.log.last().index < commit {
             // The leader counts on entries that this replica has acknowledged but does not have.
-            core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+            core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
             return;
         }
         self.common = self.common.max(commit);

@@ -328,8 +328,10 @@ mod tests {
     fn a_node_sends_no_messages_to_its_own_earlier_data_folder() {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
-        let replica =
-            |node, folder| Replica { node: NodeId(node), incarnation: Incarnation(folder) };
+        let replica = |node, incarnation| Replica {
+            node: NodeId(node),
+            incarnation: Incarnation(incarnation),
+        };
         let (me, lost, other) = (replica(1, 2), replica(1, 1), replica(2, 3));
         let now = Now { mono: Mono(0), wall: Wall(0) };
         let mut out = Outbox::new(me.node, me.incarnation, now);

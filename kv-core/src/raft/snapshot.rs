@@ -55,7 +55,7 @@ pub(super) fn on_offer(core: &mut Core, from: Replica, manifest: Manifest) {
         && manifest.membership.is_valid()
         && manifest.chunks.len() <= CHUNKS_MAX;
     if !is_plausible {
-        core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+        core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
         return;
     }
     let upto = covered_up_to(core, &manifest);
@@ -101,7 +101,7 @@ pub(super) fn on_chunk(core: &mut Core, from: Replica, part: (u64, u32), bytes: 
     let Some(now) = core.incoming.as_mut().filter(|now| now.id == snapshot) else { return };
     if number == now.next {
         if now.manifest.chunks.get(number as usize) != Some(&hash::of(&bytes)) {
-            core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+            core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
             return;
         }
         core.unwritten.chunks.push((number, bytes));

@@ -48,7 +48,7 @@ pub struct Compaction {
     /// The size in bytes at which the next table begins.
     pub(super) table_bytes: u64,
     pub(super) form: TableForm,
-    /// The revisions of all snapshots that are still held, ascending.
+    /// The serial numbers of all snapshots that are still held, ascending.
     pub(super) snapshots: Vec<u64>,
 }
 
@@ -127,7 +127,7 @@ impl Compaction {
         let retain = Retain::new(self.snapshots.clone(), ranges.clone(), self.last);
         let mut merge = Merge::new(sources, Direction::Forward);
         match self.merge(&mut merge, retain, &ranges, &mut outputs, disk) {
-            // For keys that become suspect, removals and revisions newer than the loss are still needed.
+            // For keys that become suspect, removals and serial numbers newer than the loss are still needed.
             // The merge is therefore repeated in the mode that keeps them.
             Ok(lost) if self.last && !lost.is_empty() => {
                 for table in &outputs.done {
@@ -151,7 +151,7 @@ impl Compaction {
         // Data that newer removals hide from all readers is not reported as lost.
         let seen = self.snapshots.first().copied().unwrap_or(u64::MAX);
         let hidden = |lost: &Suspect| {
-            cover([removed], (&lost.start, &lost.end), lost.revision.saturating_add(1), seen)
+            cover([removed], (&lost.start, &lost.end), lost.serial.saturating_add(1), seen)
         };
         let mut lost = Vec::new();
         let mut moved = merge.settle(&*disk);
@@ -179,7 +179,7 @@ impl Compaction {
         let table = self.inputs().find(|table| table.file == file);
         match (merge.skip(), table) {
             (Some((start, end)), Some(table)) => {
-                Ok(Suspect { start, end, revision: table.properties.newest, file, offset })
+                Ok(Suspect { start, end, serial: table.properties.newest, file, offset })
             }
             _ => Err(error.unwrap_or(DiskError::NotFound)),
         }

@@ -33,7 +33,7 @@ pub enum Job {
         table: FileId,
         /// The parameters of the table.
         form: TableForm,
-        /// The revisions of all snapshots that are still held, ascending.
+        /// The serial numbers of all snapshots that are still held, ascending.
         snapshots: Vec<u64>,
     },
     /// Merge tables into tables of a deeper level.

@@ -94,20 +94,20 @@ pub(super) struct Segment {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unsynced {
     pub(super) seq: u64,
-    /// Its first and last revision. If the batch has no changes, the last one is less than the first.
-    pub(super) revisions: (u64, u64),
+    /// Its first and last serial number. If the batch has no changes, the last one is less than the first.
+    pub(super) serials: (u64, u64),
     pub(super) end: LogPosition,
     /// The bytes that it added to the log.
     pub(super) bytes: u64,
 }
 
 impl Log {
-    /// Appends a batch with these revisions, and returns the new end of the log. If the batch needs a new
+    /// Appends a batch with these serial numbers, and returns the new end of the log. If the batch needs a new
     /// segment, the segment gets at least `segment_bytes`.
     pub(super) fn append(
         &mut self,
         batch: &Batch,
-        revisions: (u64, u64),
+        serials: (u64, u64),
         segment_bytes: u64,
         disk: &mut impl Disk,
     ) -> Result<LogPosition, StoreError> {
@@ -126,7 +126,7 @@ impl Log {
             self.begin_segment(&writer, segment_bytes, disk)
         };
         match &appended {
-            Ok(()) => self.appended(&writer, batch, revisions),
+            Ok(()) => self.appended(&writer, batch, serials),
             Err(StoreError::Failed(error)) => self.failed = Some(error.clone()),
             Err(_) => {}
         }
@@ -139,12 +139,12 @@ impl Log {
     /// it, the log continues in the current segment.
     pub(super) fn begin_next(
         &mut self,
-        revisions: (u64, u64),
+        serials: (u64, u64),
         segment_bytes: u64,
         disk: &mut impl Disk,
     ) -> Result<LogPosition, StoreError> {
         let appendable = core::mem::replace(&mut self.appendable, false);
-        let appended = self.append(&Batch::default(), revisions, segment_bytes, disk);
+        let appended = self.append(&Batch::default(), serials, segment_bytes, disk);
         self.appendable |= appendable;
         appended
     }
@@ -170,14 +170,14 @@ impl Log {
         }
     }
 
-    /// The position up to which the log must be durable before changes of this revision may be shown.
-    pub(super) fn required(&self, revision: u64) -> LogPosition {
-        if self.unsynced.front().is_none_or(|oldest| revision < oldest.revisions.0) {
+    /// The position up to which the log must be durable before changes of this serial number may be shown.
+    pub(super) fn required(&self, serial: u64) -> LogPosition {
+        if self.unsynced.front().is_none_or(|oldest| serial < oldest.serials.0) {
             return LogPosition::START;
         }
-        let at = self.unsynced.partition_point(|batch| batch.revisions.1 < revision);
+        let at = self.unsynced.partition_point(|batch| batch.serials.1 < serial);
         match self.unsynced.get(at) {
-            Some(batch) if batch.revisions.0 <= revision => batch.end,
+            Some(batch) if batch.serials.0 <= serial => batch.end,
             _ => LogPosition::START,
         }
     }
@@ -230,7 +230,7 @@ impl Log {
         Ok(())
     }
 
-    fn appended(&mut self, writer: &Writer, batch: &Batch, revisions: (u64, u64)) {
+    fn appended(&mut self, writer: &Writer, batch: &Batch, serials: (u64, u64)) {
         self.last_seq += 1;
         if !batch.is_empty() {
             self.last_change_seq = self.last_seq;
@@ -241,7 +241,7 @@ impl Log {
             segment.bytes = self.end.offset;
         }
         let bytes = writer.bytes().len() as u64;
-        self.unsynced.push_back(Unsynced { seq: self.last_seq, revisions, end: self.end, bytes });
+        self.unsynced.push_back(Unsynced { seq: self.last_seq, serials, end: self.end, bytes });
         self.unsynced_bytes += bytes;
         self.appended_bytes += bytes;
     }

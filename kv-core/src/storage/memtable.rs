@@ -1,9 +1,9 @@
 //! The memtable: recent changes, sorted in memory, until they are written to a table.
 //!
-//! A version is a key at a revision. Versions are sorted by ascending key and then by descending revision,
-//! so the newest version of a key comes first. Their bytes are stored in an arena. The order is kept
-//! separately, in leaves of small slots that contain the beginning of each key. Searches therefore rarely
-//! read a whole key, insertions move few bytes, and the memory can be freed all at once.
+//! A version is a key at a serial number. Versions are sorted by ascending key and then by descending
+//! serial number, so the newest version of a key comes first. Their bytes are stored in an arena. The order
+//! is kept separately, in leaves of small slots that contain the beginning of each key. Searches therefore
+//! rarely read a whole key, insertions move few bytes, and the memory can be freed all at once.
 //!
 //! `Clone` shares chunks and leaves until one of the clones changes them.
 //!
@@ -41,7 +41,7 @@ pub struct Memtable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Version<'a> {
     pub(super) key: &'a [u8],
-    pub(super) revision: u64,
+    pub(super) serial: u64,
     /// `None` if the key was removed.
     pub(super) value: Option<&'a [u8]>,
 }
@@ -76,13 +76,13 @@ const LEAF: usize = 128;
 const OVERHEAD: u64 = 48;
 
 impl Memtable {
-    /// Adds a version of a key; without a value it is a removal. Each revision must be greater than the one
-    /// before.
-    pub(super) fn insert(&mut self, key: &[u8], revision: u64, value: Option<&[u8]>) {
-        self.count(revision);
+    /// Adds a version of a key; without a value it is a removal. Each serial number must be greater than
+    /// the one before.
+    pub(super) fn insert(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>) {
+        self.count(serial);
         self.entries += 1;
-        let slot = Slot { head: Head::of(key), place: self.arena.add(key, revision, value) };
-        let Cursor { leaf, slot: at } = self.search(key, revision);
+        let slot = Slot { head: Head::of(key), place: self.arena.add(key, serial, value) };
+        let Cursor { leaf, slot: at } = self.search(key, serial);
         if self.leaves.is_empty() {
             self.leaves.push(Arc::default());
             self.firsts.push(slot);
@@ -108,22 +108,22 @@ impl Memtable {
         }
     }
 
-    /// Removes all keys from `start` up to but not including `end`. `snapshots` are the revisions of all
+    /// Removes all keys from `start` up to but not including `end`. `snapshots` are the serial numbers of all
     /// snapshots that are still held, ascending.
     pub(super) fn remove_range(
         &mut self,
         start: &[u8],
         end: &[u8],
-        revision: u64,
+        serial: u64,
         snapshots: &[u64],
     ) {
-        self.count(revision);
+        self.count(serial);
         let (start, end) = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
-        let (before, after) = self.ranges.add(&start, &end, revision, snapshots);
+        let (before, after) = self.ranges.add(&start, &end, serial, snapshots);
         self.range_bytes = self.range_bytes + after - before;
     }
 
-    /// Returns the newest version of the key whose revision is at most `upto`.
+    /// Returns the newest version of the key whose serial number is at most `upto`.
     pub(super) fn get(&self, key: &[u8], upto: u64) -> Option<Version<'_>> {
         let Cursor { leaf, slot } = self.seek(key, upto);
         // Comparing the head first saves a cache miss in the arena if the key is absent.
@@ -131,7 +131,7 @@ impl Memtable {
         Some(self.arena.get(slot.place)).filter(|version| version.key == key)
     }
 
-    /// Returns the position before the newest version of `key` whose revision is at most `upto`. If there
+    /// Returns the position before the newest version of `key` whose serial number is at most `upto`. If there
     /// is none, this is the position before the next greater key.
     pub(super) fn seek(&self, key: &[u8], upto: u64) -> Cursor {
         self.normal(self.search(key, upto))
@@ -180,11 +180,11 @@ impl Memtable {
         self.newest == 0
     }
 
-    fn count(&mut self, revision: u64) {
-        debug_assert!(self.newest < revision, "revisions only increase");
-        self.newest = revision;
+    fn count(&mut self, serial: u64) {
+        debug_assert!(self.newest < serial, "serial numbers only increase");
+        self.newest = serial;
         if self.oldest == 0 {
-            self.oldest = revision;
+            self.oldest = serial;
         }
     }
 
@@ -196,15 +196,15 @@ impl Memtable {
     }
 
     /// The position at which the version belongs. It may be after the last slot of a leaf.
-    fn search(&self, key: &[u8], revision: u64) -> Cursor {
+    fn search(&self, key: &[u8], serial: u64) -> Cursor {
         let head = Head::of(key);
-        let newest = self.newest <= revision;
+        let newest = self.newest <= serial;
         let before = |slot: &Slot| match slot.head.cmp(&head) {
-            // `revision` is the newest of all, so it comes before every other version of the same key.
+            // `serial` is the newest of all, so it comes before every other version of the same key.
             Ordering::Equal if newest && head.is_complete() => false,
             Ordering::Equal => {
                 let (other, at) = self.arena.key(slot.place);
-                other.cmp(key).then(revision.cmp(&at)) == Ordering::Less
+                other.cmp(key).then(serial.cmp(&at)) == Ordering::Less
             }
             ordering => ordering == Ordering::Less,
         };
@@ -283,16 +283,16 @@ mod tests {
 
     fn filled(rng: &mut Rng, count: u64) -> (Memtable, Model) {
         let (mut table, mut model) = (Memtable::default(), Model::new());
-        for revision in 1..=count {
+        for serial in 1..=count {
             // A few keys of many lengths, some of which share their whole head.
             let length = rng.below(29) as usize;
             let same = rng.below(2) as usize * 20;
             let letter = |at| if at < same { b'b' } else { rng.below(2) as u8 };
             let key: Vec<u8> = (0..length).map(letter).collect();
             let value =
-                (rng.below(4) > 0).then(|| alloc::vec![revision as u8; rng.below(9) as usize]);
-            table.insert(&key, revision, value.as_deref());
-            model.insert((key, core::cmp::Reverse(revision)), value);
+                (rng.below(4) > 0).then(|| alloc::vec![serial as u8; rng.below(9) as usize]);
+            table.insert(&key, serial, value.as_deref());
+            model.insert((key, core::cmp::Reverse(serial)), value);
         }
         (table, model)
     }
@@ -301,23 +301,23 @@ mod tests {
     fn versions_are_sorted_in_both_directions() {
         let (table, model) = filled(&mut Rng::new(1), 5_000);
         let mut cursor = table.seek(b"", u64::MAX);
-        for ((key, revision), value) in &model {
+        for ((key, serial), value) in &model {
             let version = table.at(cursor).expect("the model has as many versions");
-            assert_eq!((version.key, version.revision), (&key[..], revision.0));
+            assert_eq!((version.key, version.serial), (&key[..], serial.0));
             assert_eq!(version.value, value.as_deref());
             cursor = table.next(cursor);
         }
         assert_eq!((table.at(cursor), cursor), (None, table.end()));
-        for (key, revision) in model.keys().rev() {
+        for (key, serial) in model.keys().rev() {
             cursor = table.previous(cursor).expect("the model has as many versions");
-            let version = table.at(cursor).map(|version| (version.key, version.revision));
-            assert_eq!(version, Some((&key[..], revision.0)));
+            let version = table.at(cursor).map(|version| (version.key, version.serial));
+            assert_eq!(version, Some((&key[..], serial.0)));
         }
         assert_eq!(table.previous(cursor), None);
     }
 
     #[test]
-    fn a_key_is_found_at_any_revision() {
+    fn a_key_is_found_at_any_serial() {
         let mut rng = Rng::new(2);
         let (table, model) = filled(&mut rng, 3_000);
         let keys: Vec<_> = model.keys().map(|(key, _)| key.clone()).collect();
@@ -327,8 +327,8 @@ mod tests {
             let expected = model.range(from..).next().filter(|((found, _), _)| *found == key);
             let found = table.get(&key, upto);
             assert_eq!(
-                found.map(|version| (version.revision, version.value)),
-                expected.map(|((_, revision), value)| (revision.0, value.as_deref()))
+                found.map(|version| (version.serial, version.value)),
+                expected.map(|((_, serial), value)| (serial.0, value.as_deref()))
             );
         }
     }

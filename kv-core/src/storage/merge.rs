@@ -1,8 +1,8 @@
 //! Merging: it combines sorted sources of versions into one sorted sequence.
 //!
 //! The sources are sorted by their next version. The first source yields that version, and is then sorted
-//! in again. Versions are sorted by ascending key and then by descending revision; when going backward, the
-//! order is reversed.
+//! in again. Versions are sorted by ascending key and then by descending serial number; when going
+//! backward, the order is reversed.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -138,7 +138,7 @@ impl Merge {
 }
 
 fn compare(a: &Version<'_>, b: &Version<'_>, direction: Direction) -> Ordering {
-    let forward = a.key.cmp(b.key).then(b.revision.cmp(&a.revision));
+    let forward = a.key.cmp(b.key).then(b.serial.cmp(&a.serial));
     match direction {
         Direction::Forward => forward,
         Direction::Backward => forward.reverse(),

@@ -1,9 +1,9 @@
-//! Removed ranges: the revisions at which each key was covered by the removal of a range.
+//! Removed ranges: the serial numbers at which each key was covered by the removal of a range.
 //!
 //! The ranges of a memtable or table are split where they overlap, so a lookup is one binary search. A
 //! removal hides everything older. Older removals under a newer one are kept only while a snapshot may need
-//! them, and adjacent pieces with equal revisions are joined. Truncating the front of a Raft log a thousand
-//! times therefore leaves one range.
+//! them, and adjacent pieces with equal serial numbers are joined. Truncating the front of a Raft log a
+//! thousand times therefore leaves one range.
 
 use alloc::vec::Vec;
 
@@ -16,12 +16,12 @@ pub(super) struct Ranges {
     pieces: Vec<Piece>,
 }
 
-/// The keys from `start` up to but not including `end`, and the revisions of their removals, newest first.
+/// The keys from `start` up to but not including `end`, and the serial numbers of their removals, newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Piece {
     pub(super) start: Bytes,
     pub(super) end: Bytes,
-    pub(super) revisions: Vec<u64>,
+    pub(super) serials: Vec<u64>,
 }
 
 impl Ranges {
@@ -38,12 +38,12 @@ impl Ranges {
         let is_sorted = self.pieces.windows(2).all(|pair| pair[0].end <= pair[1].start);
         is_sorted
             && self.pieces.iter().all(|piece| {
-                let is_descending = piece.revisions.windows(2).all(|pair| pair[0] > pair[1]);
-                piece.start < piece.end && !piece.revisions.is_empty() && is_descending
+                let is_descending = piece.serials.windows(2).all(|pair| pair[0] > pair[1]);
+                piece.start < piece.end && !piece.serials.is_empty() && is_descending
             })
     }
 
-    /// The newest revision, at most `upto`, at which a removal covered the key; 0 if there is none.
+    /// The newest serial number, at most `upto`, at which a removal covered the key; 0 if there is none.
     pub(super) fn covering(&self, key: &[u8], upto: u64) -> u64 {
         let after = self.pieces.partition_point(|piece| piece.start.as_ref() <= key);
         let Some(piece) = after.checked_sub(1).and_then(|at| self.pieces.get(at)) else {
@@ -52,21 +52,21 @@ impl Ranges {
         if piece.end.as_ref() <= key {
             return 0;
         }
-        piece.revisions.iter().copied().find(|revision| *revision <= upto).unwrap_or(0)
+        piece.serials.iter().copied().find(|serial| *serial <= upto).unwrap_or(0)
     }
 
-    /// Whether removals at `revision` or later cover every key from `start` up to but not including `end`.
-    pub(super) fn cover(&self, start: &[u8], end: &[u8], revision: u64) -> bool {
-        cover([self], (start, end), revision, u64::MAX)
+    /// Whether removals at `serial` or later cover every key from `start` up to but not including `end`.
+    pub(super) fn cover(&self, start: &[u8], end: &[u8], serial: u64) -> bool {
+        cover([self], (start, end), serial, u64::MAX)
     }
 
-    /// The end of the piece that contains this key, if its newest removal up to `upto` is at `revision` or
+    /// The end of the piece that contains this key, if its newest removal up to `upto` is at `serial` or
     /// later.
-    fn covered_to(&self, key: &[u8], revision: u64, upto: u64) -> Option<&[u8]> {
+    fn covered_to(&self, key: &[u8], serial: u64, upto: u64) -> Option<&[u8]> {
         let after = self.pieces.partition_point(|piece| piece.start.as_ref() <= key);
         let piece = self.pieces.get(after.checked_sub(1)?)?;
-        let newest = piece.revisions.iter().find(|at| **at <= upto)?;
-        (key < piece.end.as_ref() && revision <= *newest).then_some(piece.end.as_ref())
+        let newest = piece.serials.iter().find(|at| **at <= upto)?;
+        (key < piece.end.as_ref() && serial <= *newest).then_some(piece.end.as_ref())
     }
 
     /// Adds a removal. Older removals under it are kept only if one of the `snapshots`, which must be
@@ -75,7 +75,7 @@ impl Ranges {
         &mut self,
         start: &Bytes,
         end: &Bytes,
-        revision: u64,
+        serial: u64,
         snapshots: &[u64],
     ) -> (u64, u64) {
         if end <= start {
@@ -85,7 +85,7 @@ impl Ranges {
         let from = self.pieces.partition_point(|piece| piece.end < *start);
         let to = self.pieces.partition_point(|piece| piece.start <= *end);
         let (start, end) = (start.clone(), end.clone());
-        let new = Piece { start, end, revisions: alloc::vec![revision] };
+        let new = Piece { start, end, serials: alloc::vec![serial] };
         let changed = merged(&self.pieces[from..to], &[new], snapshots);
         let bytes = |pieces: &[Piece]| pieces.iter().map(Piece::bytes).sum();
         let (before, after) = (bytes(&self.pieces[from..to]), bytes(&changed));
@@ -105,32 +105,32 @@ impl Ranges {
         let clipped = self.pieces.iter().filter_map(|piece| {
             let from = start.max(&piece.start).clone();
             let to = end.map_or(&piece.end, |end| end.min(&piece.end)).clone();
-            (from < to).then(|| Piece { start: from, end: to, revisions: piece.revisions.clone() })
+            (from < to).then(|| Piece { start: from, end: to, serials: piece.serials.clone() })
         });
         Self { pieces: clipped.collect() }
     }
 
-    /// Drops the removals up to `revision`. Nothing older than them exists any more.
-    pub(super) fn drop_upto(&mut self, revision: u64) {
+    /// Drops the removals up to `serial`. Nothing older than them exists any more.
+    pub(super) fn drop_upto(&mut self, serial: u64) {
         for piece in &mut self.pieces {
-            piece.revisions.retain(|at| *at > revision);
+            piece.serials.retain(|at| *at > serial);
         }
-        self.pieces.retain(|piece| !piece.revisions.is_empty());
+        self.pieces.retain(|piece| !piece.serials.is_empty());
     }
 }
 
 /// Whether the removals of all collections together cover every key from `start` up to but not including
-/// `end`. Only removals from `revision` up to `upto` count.
+/// `end`. Only removals from `serial` up to `upto` count.
 pub(super) fn cover<'a>(
     all: impl IntoIterator<Item = &'a Ranges> + Clone,
     (start, end): (&[u8], &[u8]),
-    revision: u64,
+    serial: u64,
     upto: u64,
 ) -> bool {
     let mut reached = start;
     while reached < end {
         let ranges = all.clone().into_iter();
-        let farthest = ranges.filter_map(|ranges| ranges.covered_to(reached, revision, upto)).max();
+        let farthest = ranges.filter_map(|ranges| ranges.covered_to(reached, serial, upto)).max();
         let Some(farthest) = farthest else { return false };
         reached = farthest;
     }
@@ -140,7 +140,7 @@ pub(super) fn cover<'a>(
 impl Piece {
     /// Its approximate memory use in bytes, computed so that it is the same on every machine.
     fn bytes(&self) -> u64 {
-        (self.start.len() + self.end.len() + 8 * self.revisions.len()) as u64 + 32
+        (self.start.len() + self.end.len() + 8 * self.serials.len()) as u64 + 32
     }
 }
 
@@ -167,8 +167,8 @@ impl<'a> Rest<'a> {
         Some(if *at < self.start { &self.start } else { &piece.end })
     }
 
-    fn revisions(&self, at: &Bytes) -> &[u64] {
-        self.pieces.first().filter(|_| self.start <= *at).map_or(&[], |piece| &piece.revisions)
+    fn serials(&self, at: &Bytes) -> &[u64] {
+        self.pieces.first().filter(|_| self.start <= *at).map_or(&[], |piece| &piece.serials)
     }
 
     /// Advances to the next boundary.
@@ -189,25 +189,25 @@ fn merged(a: &[Piece], b: &[Piece], snapshots: &[u64]) -> Vec<Piece> {
     while let Some(start) = a.start().into_iter().chain(b.start()).min().cloned() {
         let cuts = a.next_boundary(&start).into_iter().chain(b.next_boundary(&start));
         let Some(end) = cuts.min().cloned() else { break };
-        let revisions = union(a.revisions(&start), b.revisions(&start), snapshots);
+        let serials = union(a.serials(&start), b.serials(&start), snapshots);
         a.advance_to(&end);
         b.advance_to(&end);
-        join(&mut pieces, Piece { start, end, revisions });
+        join(&mut pieces, Piece { start, end, serials });
     }
     pieces
 }
 
-/// Appends a piece, or extends the last one if it is adjacent and has the same revisions.
+/// Appends a piece, or extends the last one if it is adjacent and has the same serial numbers.
 fn join(pieces: &mut Vec<Piece>, piece: Piece) {
     match pieces.last_mut() {
-        Some(last) if last.end == piece.start && last.revisions == piece.revisions => {
+        Some(last) if last.end == piece.start && last.serials == piece.serials => {
             last.end = piece.end;
         }
         _ => pieces.push(piece),
     }
 }
 
-/// The revisions of both, newest first, without those that neither the latest state nor a snapshot needs.
+/// The serial numbers of both, newest first, without those that neither the latest state nor a snapshot needs.
 fn union(a: &[u64], b: &[u64], snapshots: &[u64]) -> Vec<u64> {
     let mut all = [a, b].concat();
     if a.is_empty() || b.is_empty() {
@@ -249,12 +249,12 @@ mod tests {
             // The same removals, distributed over two collections as if they were in two tables.
             let mut parts = [Ranges::default(), Ranges::default()];
             let mut bytes = 0;
-            for revision in 1..=rng.below(20) {
+            for serial in 1..=rng.below(20) {
                 let (start, end) = (key(rng.below(30)), key(rng.below(31)));
-                let (before, after) = ranges.add(&start, &end, revision, &snapshots);
+                let (before, after) = ranges.add(&start, &end, serial, &snapshots);
                 bytes = bytes + after - before;
-                parts[rng.below(2) as usize].add(&start, &end, revision, &snapshots);
-                all.push((start[0]..end[0], revision));
+                parts[rng.below(2) as usize].add(&start, &end, serial, &snapshots);
+                all.push((start[0]..end[0], serial));
             }
             assert!(ranges.is_valid());
             assert_eq!(ranges.pieces().iter().map(Piece::bytes).sum::<u64>(), bytes);
@@ -265,8 +265,8 @@ mod tests {
                 for upto in snapshots.iter().copied().chain([u64::MAX]) {
                     let expected = all
                         .iter()
-                        .filter(|(keys, revision)| keys.contains(&at) && *revision <= upto)
-                        .map(|(_, revision)| *revision)
+                        .filter(|(keys, serial)| keys.contains(&at) && *serial <= upto)
+                        .map(|(_, serial)| *serial)
                         .max();
                     assert_eq!(ranges.covering(&[at], upto), expected.unwrap_or(0));
                 }

@@ -142,8 +142,8 @@ const GAPS_SHOWN: usize = 8;
 pub(super) struct Recovered {
     /// The changes that are not in tables yet.
     pub(super) memtable: Memtable,
-    /// The newest revision.
-    pub(super) revision: u64,
+    /// The newest serial number.
+    pub(super) serial: u64,
     pub(super) recovery: Recovery,
     pub(super) segments: Map<FileId, Segment>,
     pub(super) end: LogPosition,
@@ -193,7 +193,7 @@ pub(super) fn recover(root: &Root, disk: &mut impl Disk) -> Result<Recovered, Op
     chain.cut(replay.end, cut.is_some(), disk)?;
     Ok(Recovered {
         memtable: replay.memtable,
-        revision: replay.revision,
+        serial: replay.serial,
         recovery: Recovery { records: replay.records, cut },
         appendable: cut.is_none() && !replay.segments.is_empty(),
         segments: replay.segments,
@@ -338,8 +338,8 @@ fn read_start(
 /// The state while the log is being read.
 struct Replay {
     memtable: Memtable,
-    /// The newest revision. It continues from the newest one in tables.
-    revision: u64,
+    /// The newest serial number. It continues from the newest one in tables.
+    serial: u64,
     /// Batches up to this one are already in tables.
     flushed_seq: u64,
     segments: Map<FileId, Segment>,
@@ -358,20 +358,20 @@ struct Replay {
     lost: Vec<(u64, u64)>,
 }
 
-/// Applies the changes of a batch to a memtable. Each change gets its own revision.
+/// Applies the changes of a batch to a memtable. Each change gets its own serial number.
 pub(super) fn apply(
     changes: Changes<'_>,
     memtable: &mut Memtable,
-    revision: &mut u64,
+    serial: &mut u64,
     snapshots: &[u64],
 ) {
     for change in changes {
-        *revision += 1;
+        *serial += 1;
         match change {
-            Change::Put { key, value } => memtable.insert(key, *revision, Some(value)),
-            Change::Remove { key } => memtable.insert(key, *revision, None),
+            Change::Put { key, value } => memtable.insert(key, *serial, Some(value)),
+            Change::Remove { key } => memtable.insert(key, *serial, None),
             Change::RemoveRange { start, end } => {
-                memtable.remove_range(start, end, *revision, snapshots);
+                memtable.remove_range(start, end, *serial, snapshots);
             }
         }
     }
@@ -389,7 +389,7 @@ impl Replay {
         let before = root.log_start.1.saturating_sub(1);
         Self {
             memtable: Memtable::default(),
-            revision: root.revision,
+            serial: root.serial,
             flushed_seq: root.flushed_seq,
             segments: Map::new(),
             records: 0,
@@ -477,7 +477,7 @@ impl Replay {
             self.last_change_seq = batch.seq;
         }
         if self.flushed_seq < batch.seq {
-            apply(changes, &mut self.memtable, &mut self.revision, &[]);
+            apply(changes, &mut self.memtable, &mut self.serial, &[]);
         }
     }
 

@@ -38,8 +38,8 @@ pub(super) struct Root {
     pub(super) log_start: (FileId, u64),
     /// The newest batch that is in tables. All earlier ones are in tables too.
     pub(super) flushed_seq: u64,
-    /// The newest revision in any table.
-    pub(super) revision: u64,
+    /// The newest serial number in any table.
+    pub(super) serial: u64,
     /// For each stream of [`super::Store::apply_unlogged`], the position that the tables cover.
     pub(super) stream_positions: Map<u64, u64>,
     /// Ranges of suspect keys.
@@ -48,7 +48,7 @@ pub(super) struct Root {
     pub(super) damaged: Vec<FileId>,
 }
 
-/// A range of suspect keys: a table was damaged, so versions up to a revision may be lost. Reads of these
+/// A range of suspect keys: a table was damaged, so versions up to a serial number may be lost. Reads of these
 /// keys fail until their values have been restored from another replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspect {
@@ -56,8 +56,8 @@ pub struct Suspect {
     pub start: Bytes,
     /// The end of the range, exclusive.
     pub end: Bytes,
-    /// The newest revision that may be lost.
-    pub revision: u64,
+    /// The newest serial number that may be lost.
+    pub serial: u64,
     /// The damaged file.
     pub file: FileId,
     /// The offset of the damage in the file.
@@ -91,7 +91,7 @@ pub(super) struct Edit {
 pub(super) struct Flushed {
     pub(super) log_start: (FileId, u64),
     pub(super) seq: u64,
-    pub(super) revision: u64,
+    pub(super) serial: u64,
     pub(super) stream_positions: Map<u64, u64>,
 }
 
@@ -183,7 +183,7 @@ impl Root {
         if let Some(flushed) = edit.flushed {
             self.log_start = flushed.log_start;
             self.flushed_seq = flushed.seq;
-            self.revision = flushed.revision;
+            self.serial = flushed.serial;
             self.stream_positions.extend(flushed.stream_positions);
         }
     }

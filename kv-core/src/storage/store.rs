@@ -40,12 +40,12 @@ pub struct Store {
     /// Memtables that are being written to tables, oldest first.
     frozen: VecDeque<Frozen>,
     tables: Tables,
-    /// The revision of the newest change.
-    revision: u64,
+    /// The serial number of the newest change.
+    serial: u64,
     /// For each stream of unlogged batches, the position that the active memtable has reached.
     stream_positions: Map<u64, u64>,
-    /// The revisions of all snapshots that are still held, ascending. Snapshots at the same revision each
-    /// count.
+    /// The serial numbers of all snapshots that are still held, ascending. Snapshots at the same serial
+    /// number each count.
     snapshots: Vec<u64>,
     cache: Cache,
     counts: Counts,
@@ -119,7 +119,7 @@ impl Store {
         }
         let unsynced = Unsynced {
             seq: recovered.last_seq,
-            revisions: (root.revision + 1, recovered.revision),
+            serials: (root.serial + 1, recovered.serial),
             end: recovered.end,
             bytes: 0,
         };
@@ -142,7 +142,7 @@ impl Store {
             frozen: VecDeque::new(),
             work: Work::new(&root, slots.agree, orphans),
             tables: Tables::open(root, &*disk),
-            revision: recovered.revision,
+            serial: recovered.serial,
             stream_positions: Map::new(),
             snapshots: Vec::new(),
             cache: Cache::new(options.cache_bytes),
@@ -211,7 +211,7 @@ impl Store {
             return Ok(());
         }
         let segment_bytes = self.options.segment_bytes.max(bytes + 4_096);
-        let appended = self.log.begin_next((self.revision + 1, self.revision), segment_bytes, disk);
+        let appended = self.log.begin_next((self.serial + 1, self.serial), segment_bytes, disk);
         self.note_append(appended).map(drop)
     }
 
@@ -257,8 +257,8 @@ impl Store {
 
     /// Keeps the current state of the store readable.
     pub fn snapshot(&mut self) -> Snapshot {
-        self.snapshots.push(self.revision);
-        Snapshot(self.revision)
+        self.snapshots.push(self.serial);
+        Snapshot(self.serial)
     }
 
     /// Returns a snapshot. The store may then drop the versions that only this snapshot needed.
@@ -359,8 +359,8 @@ impl Store {
         segment_bytes: u64,
         disk: &mut impl Disk,
     ) -> Result<LogPosition, StoreError> {
-        let revisions = (self.revision + 1, self.revision + batch.len());
-        let appended = self.log.append(batch, revisions, segment_bytes, disk);
+        let serials = (self.serial + 1, self.serial + batch.len());
+        let appended = self.log.append(batch, serials, segment_bytes, disk);
         self.note_append(appended)
     }
 
@@ -380,7 +380,7 @@ impl Store {
     /// Applies a batch to the memtable, and freezes the memtable if it is full.
     fn apply_to_memtable(&mut self, batch: &Batch) {
         let active = Arc::make_mut(&mut self.active);
-        recovery::apply(batch.changes(), active, &mut self.revision, &self.snapshots);
+        recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
         self.counts.user_bytes += batch.payload().len() as u64;
         if self.options.memtable_bytes <= active.bytes() {
             self.freeze();
@@ -391,7 +391,7 @@ impl Store {
         let flushed = Flushed {
             log_start: self.log.last_segment().unwrap_or(self.tables.root.log_start),
             seq: self.log.last_seq,
-            revision: self.revision,
+            serial: self.serial,
             stream_positions: core::mem::take(&mut self.stream_positions),
         };
         let memtable = core::mem::take(&mut self.active);

@@ -16,6 +16,7 @@
 //! The filter and index of an open table stay in memory. They take about 1.5 % of the size of its data.
 
 pub(super) mod block;
+mod compression;
 pub(super) mod index;
 pub(super) mod iterator;
 pub(super) mod reader;
@@ -56,7 +57,7 @@ pub struct Properties {
     pub first: Bytes,
     /// The end of its keys and removed ranges, exclusive.
     pub end: Bytes,
-    /// The newest revision in the table.
+    /// The newest serial number in the table.
     pub newest: u64,
 }
 

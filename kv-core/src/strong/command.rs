@@ -27,7 +27,7 @@ pub(super) enum Change {
         /// One or more operations, each on a different key.
         operations: Vec<WriteOperation>,
         /// Identifies the write in a session, if the client uses one.
-        name: Option<WriteName>,
+        id: Option<WriteId>,
     },
     /// Opens a session, which is named after the index of this entry.
     OpenSession,
@@ -37,7 +37,7 @@ pub(super) enum Change {
 
 /// Identifies a write in its shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct WriteName {
+pub(super) struct WriteId {
     /// The session.
     pub(super) session: Index,
     /// The number of the write in the session.

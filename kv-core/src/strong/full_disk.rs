@@ -94,8 +94,8 @@ impl Strong {
         replica.refuses_entries = !fits;
         if !fits {
             let leader = replica.leader;
-            for token in replica.take_reads() {
-                self.on_failed_attempt(env, token, false, leader);
+            for correlation in replica.take_reads() {
+                self.on_failed_attempt(env, correlation, false, leader);
             }
         }
     }

@@ -5,7 +5,7 @@ use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, RequestId, ShardId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::request::KEY_BYTES;
 use crate::model::request::strong::{
     Action, Freshness, OPERATIONS_MAX, PAGE_MAX, StrongRequest, TTL_MAX, WriteOperation,
@@ -38,8 +38,8 @@ pub(super) struct Operation {
 pub(super) enum Origin {
     /// A client of this node.
     Client(RequestId),
-    /// Another node, which uses this token for the question.
-    Peer(NodeId, Token),
+    /// Another node, which uses this correlation id for the request.
+    Peer(NodeId, CorrelationId),
     /// Nobody. The client no longer waits.
     Nobody,
 }
@@ -53,9 +53,9 @@ pub(super) enum Phase {
     Here,
     /// The commit of its entry in this node's log.
     InLog,
-    /// The answer of another node to the question with this token. A request that can be repeated is tried
-    /// again at the given time.
-    Asked(NodeId, Token, Option<Mono>),
+    /// The answer of another node to the request with this correlation id. A request that can be repeated
+    /// is tried again at the given time.
+    Forwarded(NodeId, CorrelationId, Option<Mono>),
 }
 
 /// Which replicas can carry out a request.
@@ -124,7 +124,7 @@ impl Operation {
 
     /// Whether it may have changed something, or may still do so.
     pub(super) fn may_take_effect(&self) -> bool {
-        let is_in_progress = matches!(self.phase, Phase::InLog | Phase::Asked(..));
+        let is_in_progress = matches!(self.phase, Phase::InLog | Phase::Forwarded(..));
         matches!(self.request, StrongRequest::Write { .. }) && (self.in_doubt || is_in_progress)
     }
 

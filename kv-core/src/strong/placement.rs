@@ -207,8 +207,8 @@ impl Strong {
         self.save_watch_positions(shard);
         if let Some(mut replica) = self.replicas.remove(&shard) {
             replica.transfer.release(env.store);
-            for (token, in_doubt) in replica.take_waiting() {
-                self.on_failed_attempt(env, token, in_doubt, None);
+            for (correlation, in_doubt) in replica.take_waiting() {
+                self.on_failed_attempt(env, correlation, in_doubt, None);
             }
         }
     }

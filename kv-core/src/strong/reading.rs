@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::{Env, Strong};
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::storage::disk::Disk;
@@ -19,8 +19,8 @@ const PAGE_BYTES: u64 = 1 << 20;
 
 impl Strong {
     /// Answers an operation from the applied entries. A watch without changes continues to wait.
-    pub(super) fn read<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    pub(super) fn read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
         let revision = replica.state.applied();
         let reply = match &operation.request {
@@ -41,7 +41,7 @@ impl Strong {
             StrongRequest::Watch { prefix, after: Some(after), limit, .. } => {
                 match replica.feed.since(*after, prefix, (*limit, PAGE_BYTES)) {
                     Ok((changes, _)) if changes.is_empty() && *limit > 0 => {
-                        replica.watches.insert(prefix, token);
+                        replica.watches.insert(prefix, correlation);
                         return;
                     }
                     Ok((changes, more)) => {
@@ -53,7 +53,7 @@ impl Strong {
                         Ok(StrongReply::Changes { changes, upto })
                     }
                     Err(error) => {
-                        self.try_next_replica(env, token, self.me, error);
+                        self.try_next_replica(env, correlation, self.me, error);
                         return;
                     }
                 }
@@ -74,12 +74,12 @@ impl Strong {
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
                     self.unreadable.insert(shard, fault);
-                    self.on_failed_attempt(env, token, false, None);
+                    self.on_failed_attempt(env, correlation, false, None);
                     return;
                 }
                 Err(StrongRefusal::Error(Unavailable::OnlyCopyUnreadable(fault.into()).into()))
             }
         };
-        self.finish(env, token, reply);
+        self.finish(env, correlation, reply);
     }
 }

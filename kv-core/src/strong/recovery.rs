@@ -73,8 +73,8 @@ impl Strong {
         let waiting = replica.take_waiting();
         self.transferring.remove(&shard);
         self.gathered.remove(&shard);
-        for (token, in_doubt) in waiting {
-            self.on_failed_attempt(env, token, in_doubt, None);
+        for (correlation, in_doubt) in waiting {
+            self.on_failed_attempt(env, correlation, in_doubt, None);
         }
     }
 

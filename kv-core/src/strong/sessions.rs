@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::command::WriteName;
+use super::command::WriteId;
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError};
@@ -60,31 +60,31 @@ pub(super) enum SessionCheck {
 
 impl Sessions {
     /// Adds a session that was read from the store.
-    pub(super) fn restore(&mut self, name: Index, session: Session) {
-        self.idle.insert((session.has_answers(), session.last_active, name));
-        self.all.insert(name, session);
+    pub(super) fn restore(&mut self, id: Index, session: Session) {
+        self.idle.insert((session.has_answers(), session.last_active, id));
+        self.all.insert(id, session);
     }
 
     /// Decides what to do with a numbered write.
-    pub(super) fn check_write(&self, name: WriteName) -> SessionCheck {
-        let Some(session) = self.all.get(&name.session) else {
+    pub(super) fn check_write(&self, id: WriteId) -> SessionCheck {
+        let Some(session) = self.all.get(&id.session) else {
             return SessionCheck::Refused(Conflict::SessionExpired.into());
         };
-        if let Some(reply) = session.replies.get(&name.seq)
+        if let Some(reply) = session.replies.get(&id.seq)
             && !is_injected(Bug::SessionForgotten)
         {
             return SessionCheck::Repeated(reply.clone());
         }
-        let floor = session.floor.max(name.acknowledged.min(name.seq.saturating_sub(1)));
-        if name.seq <= session.floor {
+        let floor = session.floor.max(id.acknowledged.min(id.seq.saturating_sub(1)));
+        if id.seq <= session.floor {
             return SessionCheck::Refused(
-                Conflict::AlreadyAcknowledged { seq: name.seq, acknowledged: floor }.into(),
+                Conflict::AlreadyAcknowledged { seq: id.seq, acknowledged: floor }.into(),
             );
         }
-        if SESSION_WINDOW < name.seq - floor {
+        if SESSION_WINDOW < id.seq - floor {
             return SessionCheck::Refused(
                 Invalid::SessionWindow {
-                    seq: name.seq,
+                    seq: id.seq,
                     acknowledged: floor,
                     window: SESSION_WINDOW as u32,
                 }
@@ -98,15 +98,15 @@ impl Sessions {
     }
 
     /// Adds a session or replaces it.
-    pub(super) fn put(&mut self, name: Index, session: Session) {
-        self.remove(name);
-        self.restore(name, session);
+    pub(super) fn put(&mut self, id: Index, session: Session) {
+        self.remove(id);
+        self.restore(id, session);
     }
 
     /// Removes a session.
-    pub(super) fn remove(&mut self, name: Index) {
-        if let Some(session) = self.all.remove(&name) {
-            self.idle.remove(&(session.has_answers(), session.last_active, name));
+    pub(super) fn remove(&mut self, id: Index) {
+        if let Some(session) = self.all.remove(&id) {
+            self.idle.remove(&(session.has_answers(), session.last_active, id));
         }
     }
 
@@ -144,7 +144,7 @@ impl Sessions {
             .take_while(move |(kind, last_active, _)| {
                 *kind == has_answers && *last_active + span < clock
             })
-            .map(|(.., name)| *name)
+            .map(|(.., id)| *id)
     }
 
     /// The number of sessions.
@@ -176,15 +176,15 @@ mod tests {
 
     const NAME: Index = Index(7);
 
-    fn name(seq: u64, acknowledged: u64) -> WriteName {
-        WriteName { session: NAME, seq, acknowledged }
+    fn id(seq: u64, acknowledged: u64) -> WriteId {
+        WriteId { session: NAME, seq, acknowledged }
     }
 
     fn reply(revision: u64) -> StrongReply {
         StrongReply::Written { revision: Index(revision), replaced: Vec::new() }
     }
 
-    fn carry_out(sessions: &mut Sessions, write: WriteName, revision: u64) {
+    fn carry_out(sessions: &mut Sessions, write: WriteId, revision: u64) {
         let SessionCheck::New(mut session) = sessions.check_write(write) else {
             panic!("{write:?} is not new")
         };
@@ -197,26 +197,26 @@ mod tests {
         let mut sessions = Sessions::default();
         sessions.put(NAME, Session::opened(LogTime(1)));
         for (seq, revision) in [(2, 10), (1, 11), (3, 12)] {
-            carry_out(&mut sessions, name(seq, 0), revision);
-            assert_eq!(sessions.check_write(name(seq, 0)), SessionCheck::Repeated(reply(revision)));
+            carry_out(&mut sessions, id(seq, 0), revision);
+            assert_eq!(sessions.check_write(id(seq, 0)), SessionCheck::Repeated(reply(revision)));
         }
-        carry_out(&mut sessions, name(4, 2), 13);
-        assert!(matches!(sessions.check_write(name(1, 0)), SessionCheck::Refused(_)));
-        assert!(matches!(sessions.check_write(name(2, 0)), SessionCheck::Refused(_)));
-        assert_eq!(sessions.check_write(name(3, 0)), SessionCheck::Repeated(reply(12)));
+        carry_out(&mut sessions, id(4, 2), 13);
+        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
+        assert!(matches!(sessions.check_write(id(2, 0)), SessionCheck::Refused(_)));
+        assert_eq!(sessions.check_write(id(3, 0)), SessionCheck::Repeated(reply(12)));
     }
 
     #[test]
     fn the_number_of_unacknowledged_writes_is_limited() {
         let mut sessions = Sessions::default();
         sessions.put(NAME, Session::opened(LogTime(1)));
-        carry_out(&mut sessions, name(SESSION_WINDOW, 0), 10);
-        let ahead = sessions.check_write(name(SESSION_WINDOW + 1, 0));
+        carry_out(&mut sessions, id(SESSION_WINDOW, 0), 10);
+        let ahead = sessions.check_write(id(SESSION_WINDOW + 1, 0));
         assert!(matches!(ahead, SessionCheck::Refused(RequestError::Invalid(_))));
-        carry_out(&mut sessions, name(SESSION_WINDOW + 1, 1), 11);
-        assert!(matches!(sessions.check_write(name(1, 0)), SessionCheck::Refused(_)));
+        carry_out(&mut sessions, id(SESSION_WINDOW + 1, 1), 11);
+        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
         assert!(
-            matches!(sessions.check_write(name(0, 0)), SessionCheck::Refused(_)),
+            matches!(sessions.check_write(id(0, 0)), SessionCheck::Refused(_)),
             "numbers begin at 1"
         );
     }
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(sessions.expired(LogTime(1 + SESSION_TTL.0)), []);
         assert_eq!(sessions.expired(LogTime(2 + SESSION_TTL.0)), [NAME]);
         sessions.remove(NAME);
-        assert!(matches!(sessions.check_write(name(1, 0)), SessionCheck::Refused(_)));
+        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
         assert_eq!(sessions.len(), 0);
     }
 

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::clock::{Clock, LAG_MAX};
-use super::command::{Change, Command, WriteName};
+use super::command::{Change, Command, WriteId};
 use super::feed::Feed;
 use super::operation::Phase;
 use super::snapshot::Transfer;
@@ -24,7 +24,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{Index, NodeId, ShardId, Term};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::raft::{Entry, EntryId};
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
@@ -63,15 +63,15 @@ pub(super) struct ShardReplica {
     /// The leader, as far as this node knows.
     pub(super) leader: Option<NodeId>,
     /// The operations that wait to be proposed.
-    pub(super) to_propose: VecDeque<Token>,
+    pub(super) to_propose: VecDeque<CorrelationId>,
     /// The operations in the log, by index, with the term in which they were proposed.
-    pub(super) proposed: Map<Index, (Term, Token)>,
+    pub(super) proposed: Map<Index, (Term, CorrelationId)>,
     /// The reads that wait for the next round.
-    pub(super) to_read: Vec<Token>,
+    pub(super) to_read: Vec<CorrelationId>,
     /// The rounds in progress.
-    pub(super) rounds: Map<u64, Vec<Token>>,
+    pub(super) rounds: Map<u64, Vec<CorrelationId>>,
     /// The confirmed rounds, each with the entry that must be applied first.
-    pub(super) confirmed: VecDeque<(Index, Vec<Token>)>,
+    pub(super) confirmed: VecDeque<(Index, Vec<CorrelationId>)>,
     /// The watches that wait for changes.
     pub(super) watches: Watches,
     /// The last entry in tables when a flush was last requested.
@@ -135,43 +135,43 @@ impl ShardReplica {
     }
 
     /// Returns the reads for a new round, if one may start.
-    pub(super) fn next_round(&mut self) -> Option<Vec<Token>> {
+    pub(super) fn next_round(&mut self) -> Option<Vec<CorrelationId>> {
         let may_start = !self.to_read.is_empty() && self.rounds.len() < ROUNDS_MAX;
         may_start.then(|| core::mem::take(&mut self.to_read))
     }
 
     /// Returns the reads that can be answered from the applied entries.
-    pub(super) fn take_answerable(&mut self) -> Vec<Token> {
+    pub(super) fn take_answerable(&mut self) -> Vec<CorrelationId> {
         let applied = self.state.applied();
-        let mut tokens = Vec::new();
+        let mut correlations = Vec::new();
         while let Some((_, round)) = self.confirmed.pop_front_if(|(index, _)| *index <= applied) {
-            tokens.extend(round);
+            correlations.extend(round);
         }
-        tokens
+        correlations
     }
 
     /// Removes and returns all waiting reads.
-    pub(super) fn take_reads(&mut self) -> Vec<Token> {
+    pub(super) fn take_reads(&mut self) -> Vec<CorrelationId> {
         let rounds = core::mem::take(&mut self.rounds).into_values();
         let confirmed = core::mem::take(&mut self.confirmed).into_iter().map(|(_, round)| round);
         rounds.chain(confirmed).flatten().chain(self.to_read.drain(..)).collect()
     }
 
     /// Removes and returns all waiting operations, each with whether it may still take effect.
-    pub(super) fn take_waiting(&mut self) -> Vec<(Token, bool)> {
+    pub(super) fn take_waiting(&mut self) -> Vec<(CorrelationId, bool)> {
         let mut idle = self.take_reads();
         idle.extend(self.to_propose.drain(..));
         idle.extend(self.watches.take_all());
-        let idle = idle.into_iter().map(|token| (token, false));
+        let idle = idle.into_iter().map(|correlation| (correlation, false));
         let proposed = core::mem::take(&mut self.proposed).into_values();
-        idle.chain(proposed.map(|(_, token)| (token, true))).collect()
+        idle.chain(proposed.map(|(_, correlation)| (correlation, true))).collect()
     }
 }
 
 /// A command for the log of a shard, with the operation that it belongs to.
 struct Proposal {
     shard: ShardId,
-    token: Token,
+    correlation: CorrelationId,
     command: Bytes,
 }
 
@@ -194,9 +194,9 @@ impl Strong {
     pub fn submit<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         self.now = env.now.mono;
         let mut bytes = 0;
-        for Proposal { shard, token, command } in self.next_proposals(env.now) {
+        for Proposal { shard, correlation, command } in self.next_proposals(env.now) {
             let result = self.propose(env, shard, command, &mut bytes);
-            self.on_proposed(env, token, result);
+            self.on_proposed(env, correlation, result);
         }
         if self.tick_at.take_if(|at| *at <= env.now.mono).is_some() {
             self.propose_ticks(env);
@@ -276,13 +276,13 @@ impl Strong {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let stamp = replica.stamp(now);
             while bytes < TURN_BYTES
-                && let Some(token) = replica.to_propose.pop_front()
+                && let Some(correlation) = replica.to_propose.pop_front()
             {
-                let Some(operation) = self.operations.get(&token) else { continue };
+                let Some(operation) = self.operations.get(&correlation) else { continue };
                 bytes += operation.bytes;
                 let Some(change) = change_of(*shard, &operation.request) else { continue };
                 let command = Command { stamp, change }.encode();
-                proposals.push(Proposal { shard: *shard, token, command });
+                proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }
         proposals
@@ -292,29 +292,29 @@ impl Strong {
     fn on_proposed<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<EntryId, NotProposed>,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let shard = operation.shard;
         match result {
             Ok(entry) => {
                 operation.phase = Phase::InLog;
                 if let Some(replica) = self.replicas.get_mut(&shard) {
-                    replica.proposed.insert(entry.index, (entry.term, token));
+                    replica.proposed.insert(entry.index, (entry.term, correlation));
                 }
             }
             Err(NotProposed::TooLarge) => {
                 let error = Invalid::EntrySize.into();
-                self.finish(env, token, Err(StrongRefusal::Error(error)));
+                self.finish(env, correlation, Err(StrongRefusal::Error(error)));
             }
             Err(NotProposed::Full) => {
-                self.finish(env, token, Err(StrongRefusal::Error(RequestError::Full)));
+                self.finish(env, correlation, Err(StrongRefusal::Error(RequestError::Full)));
             }
             Err(NotProposed::NotLeader(leader)) => {
-                self.on_failed_attempt(env, token, false, leader)
+                self.on_failed_attempt(env, correlation, false, leader)
             }
-            Err(NotProposed::Busy) => self.on_failed_attempt(env, token, false, None),
+            Err(NotProposed::Busy) => self.on_failed_attempt(env, correlation, false, None),
         }
     }
 
@@ -325,9 +325,9 @@ impl Strong {
         }
         for shard in core::mem::take(&mut self.gathered) {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
-            if let Some(tokens) = replica.next_round() {
+            if let Some(correlations) = replica.next_round() {
                 self.last_round += 1;
-                replica.rounds.insert(self.last_round, tokens);
+                replica.rounds.insert(self.last_round, correlations);
                 if let Some(group) = env.groups.touch(shard.group()) {
                     group.read(env.now.mono, ReadId(self.last_round));
                 }
@@ -350,22 +350,22 @@ impl Strong {
         result: Option<Index>,
     ) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        let Some(tokens) = replica.rounds.remove(&round) else { return };
+        let Some(correlations) = replica.rounds.remove(&round) else { return };
         if !replica.to_read.is_empty() {
             self.gathered.insert(shard);
             self.has_turn_timer = true;
         }
         match result {
             Some(index) => {
-                replica.confirmed.push_back((index, tokens));
-                for token in replica.take_answerable() {
-                    self.read(env, token);
+                replica.confirmed.push_back((index, correlations));
+                for correlation in replica.take_answerable() {
+                    self.read(env, correlation);
                 }
             }
             None => {
                 let leader = replica.leader;
-                for token in tokens {
-                    self.on_failed_attempt(env, token, false, leader);
+                for correlation in correlations {
+                    self.on_failed_attempt(env, correlation, false, leader);
                 }
             }
         }
@@ -415,11 +415,11 @@ impl Strong {
         }
         let proposal = replica.proposed.remove(&entry.id.index);
         let answerable = replica.take_answerable();
-        if let Some((term, token)) = proposal {
-            self.answer_proposer(env, token, term == entry.id.term, applied.answer);
+        if let Some((term, correlation)) = proposal {
+            self.answer_proposer(env, correlation, term == entry.id.term, applied.answer);
         }
-        for token in answerable {
-            self.read(env, token);
+        for correlation in answerable {
+            self.read(env, correlation);
         }
         self.answer_watches(env, watches, entry.id.index);
         Ok(())
@@ -430,14 +430,14 @@ impl Strong {
     fn answer_proposer<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         is_same: bool,
         answer: Option<Result<StrongReply, RequestError>>,
     ) {
         match answer.filter(|_| is_same || is_injected(Bug::IndexReuseAcknowledged)) {
-            Some(answer) => self.finish(env, token, answer.map_err(StrongRefusal::Error)),
+            Some(answer) => self.finish(env, correlation, answer.map_err(StrongRefusal::Error)),
             // Another entry is committed at this index, so this one never can be.
-            None => self.on_failed_attempt(env, token, false, None),
+            None => self.on_failed_attempt(env, correlation, false, None),
         }
     }
 
@@ -492,12 +492,12 @@ impl Strong {
 fn change_of(shard: ShardId, request: &StrongRequest) -> Option<Change> {
     match request {
         StrongRequest::Write { operations, session } => {
-            let name = session.as_ref().map(|name| WriteName {
-                session: name.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
-                seq: name.seq,
-                acknowledged: name.acknowledged,
+            let id = session.as_ref().map(|id| WriteId {
+                session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
+                seq: id.seq,
+                acknowledged: id.acknowledged,
             });
-            Some(Change::Write { operations: operations.clone(), name })
+            Some(Change::Write { operations: operations.clone(), id })
         }
         StrongRequest::OpenSession { .. } => Some(Change::OpenSession),
         StrongRequest::Get { .. }

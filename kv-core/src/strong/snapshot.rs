@@ -19,7 +19,7 @@ use crate::codec;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, ShardId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
@@ -177,13 +177,13 @@ impl Strong {
         }
         let later = replica.proposed.split_off(&upto.next());
         let covered = core::mem::replace(&mut replica.proposed, later);
-        let mut to_read: Vec<Token> = replica.take_answerable();
+        let mut to_read: Vec<CorrelationId> = replica.take_answerable();
         to_read.extend(replica.watches.take_all());
-        for (_, token) in covered.into_values() {
-            self.on_failed_attempt(env, token, true, None);
+        for (_, correlation) in covered.into_values() {
+            self.on_failed_attempt(env, correlation, true, None);
         }
-        for token in to_read {
-            self.read(env, token);
+        for correlation in to_read {
+            self.read(env, correlation);
         }
     }
 

@@ -2,17 +2,19 @@
 //!
 //! The state depends only on the entries, so replicas that have applied the same entries are equal byte for
 //! byte. Revisions are indexes of the log, and time is the clock of the log ([`super::clock`]). An expired
-//! key counts as absent even before it is removed.
+//! key counts as absent even before it is removed ([`expiry`]).
 //!
 //! The state is written to the node's store in batches that are not logged ([`Store::apply_unlogged`]),
 //! because the shard's own log already contains the changes. After a crash the store reports how far it
 //! got, and the later entries are applied again.
 
+mod expiry;
+
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::command::{Change, Command, WriteName};
+use super::command::{Change, Command, WriteId};
 use super::sessions::{Session, SessionCheck, Sessions};
 use super::store_key::{self, Stored};
 use crate::codec;
@@ -25,9 +27,6 @@ use crate::model::request::strong::{
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError, Unreadable};
-
-/// How many expired keys one entry removes. The next entries remove the rest.
-const EXPIRED_PER_ENTRY: usize = 64;
 
 /// The part of a shard's state that is kept in memory. Records are in the store only.
 #[derive(Clone, Debug)]
@@ -111,10 +110,10 @@ impl State {
         let prefix = store_key::kind(shard, store_key::SESSIONS);
         let mut scan = store.scan_prefix(&prefix, &prefix);
         while let Some(item) = scan.next(disk)? {
-            if let Some(name) = item.key.get(prefix.len()..).and_then(|name| name.try_into().ok())
+            if let Some(id) = item.key.get(prefix.len()..).and_then(|id| id.try_into().ok())
                 && let Ok(session) = codec::decode(item.value)
             {
-                state.sessions.restore(Index(u64::from_be_bytes(name)), session);
+                state.sessions.restore(Index(u64::from_be_bytes(id)), session);
             }
         }
         state.next_expiry = state.find_expiry(store, disk)?;
@@ -183,8 +182,8 @@ impl State {
                     StrongReply::Session(index)
                 }));
             }
-            Change::Write { operations, name } => {
-                let answer = self.write(index, &operations, name, &mut draft, store, &*disk)?;
+            Change::Write { operations, id } => {
+                let answer = self.write(index, &operations, id, &mut draft, store, &*disk)?;
                 draft.applied.answer = Some(answer);
             }
         }
@@ -244,66 +243,37 @@ impl State {
         Ok((records, None))
     }
 
-    /// Adds the removal of expired keys to the batch, at most [`EXPIRED_PER_ENTRY`] of them.
-    fn remove_expired(
-        &self,
-        index: Index,
-        draft: &mut Draft,
-        store: &Store,
-        disk: &impl Disk,
-    ) -> Result<(), Unreadable> {
-        if self.next_expiry.is_none_or(|at| draft.clock < at) {
-            return Ok(());
-        }
-        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
-        let mut scan = store.scan_prefix(&prefix, &prefix);
-        while draft.applied.changes.len() < EXPIRED_PER_ENTRY
-            && let Some(item) = scan.next(disk)?
-        {
-            let Some((at, key)) = store_key::parse_expiring(item.key) else { continue };
-            if draft.clock < at {
-                break;
-            }
-            draft.batch.remove(item.key);
-            draft.batch.remove(store_key::data(self.shard, key));
-            let key = Bytes::copy_from_slice(key);
-            draft.applied.changes.push(KeyChange { revision: index, key, record: None });
-        }
-        draft.expiries_changed = true;
-        Ok(())
-    }
-
     /// Adds a write to the batch. Adds nothing if the write is a repetition, its session is invalid, or a
     /// condition is not met.
     fn write(
         &self,
         index: Index,
         operations: &[WriteOperation],
-        name: Option<WriteName>,
+        id: Option<WriteId>,
         draft: &mut Draft,
         store: &mut Store,
         disk: &impl Disk,
     ) -> Result<Result<StrongReply, RequestError>, Unreadable> {
-        let session = match name.map(|name| (name, self.check_write(name, draft))) {
+        let session = match id.map(|id| (id, self.check_write(id, draft))) {
             None => None,
-            Some((name, SessionCheck::New(session))) => Some((name, session)),
+            Some((id, SessionCheck::New(session))) => Some((id, session)),
             Some((_, SessionCheck::Repeated(reply))) => return Ok(Ok(reply)),
             Some((_, SessionCheck::Refused(error))) => return Ok(Err(error)),
         };
         let reply = self.carry_out(index, operations, draft, store, disk)?;
-        if let Some((name, mut session)) = session {
-            session.remember(draft.clock, name.seq, reply.clone());
-            draft.session = Some((name.session, session));
+        if let Some((id, mut session)) = session {
+            session.remember(draft.clock, id.seq, reply.clone());
+            draft.session = Some((id.session, session));
         }
         Ok(Ok(reply))
     }
 
-    fn check_write(&self, name: WriteName, draft: &Draft) -> SessionCheck {
-        if draft.expired_sessions.contains(&name.session) {
+    fn check_write(&self, id: WriteId, draft: &Draft) -> SessionCheck {
+        if draft.expired_sessions.contains(&id.session) {
             // The session has expired by the time of this entry.
-            return Sessions::default().check_write(name);
+            return Sessions::default().check_write(id);
         }
-        self.sessions.check_write(name)
+        self.sessions.check_write(id)
     }
 
     fn carry_out(
@@ -383,35 +353,28 @@ impl State {
         store: &mut Store,
         disk: &mut impl Disk,
     ) -> Result<Applied, NotApplied> {
-        for name in &draft.expired_sessions {
-            draft.batch.remove(store_key::session(self.shard, *name));
+        for id in &draft.expired_sessions {
+            draft.batch.remove(store_key::session(self.shard, *id));
         }
-        if let Some((name, session)) = &draft.session {
-            draft.batch.put(store_key::session(self.shard, *name), codec::encode(session));
+        if let Some((id, session)) = &draft.session {
+            draft.batch.put(store_key::session(self.shard, *id), codec::encode(session));
         }
         let info = codec::encode(&(index, draft.clock));
         draft.batch.put(store_key::kind(self.shard, store_key::INFO), info);
         store.apply_unlogged(&draft.batch, self.stream, index.0).map_err(NotApplied::Refused)?;
         self.applied = index;
         self.clock = draft.clock;
-        for name in draft.expired_sessions {
-            self.sessions.remove(name);
+        for id in draft.expired_sessions {
+            self.sessions.remove(id);
         }
-        if let Some((name, session)) = draft.session {
-            self.sessions.put(name, session);
+        if let Some((id, session)) = draft.session {
+            self.sessions.put(id, session);
         }
         if draft.expiries_changed {
             // If this cannot be read now, the next entry tries again.
             self.next_expiry = self.find_expiry(store, &*disk).unwrap_or(Some(draft.clock));
         }
         Ok(draft.applied)
-    }
-
-    fn find_expiry(&self, store: &Store, disk: &impl Disk) -> Result<Option<LogTime>, Unreadable> {
-        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
-        let mut scan = store.scan_prefix(&prefix, &prefix);
-        let first = scan.next(disk)?;
-        Ok(first.and_then(|item| store_key::parse_expiring(item.key)).map(|(at, _)| at))
     }
 }
 

@@ -12,35 +12,35 @@ use super::{Env, Strong};
 use crate::collections::Set;
 use crate::model::error::RequestError;
 use crate::model::id::{Index, NodeId, ShardId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{KeyChange, StrongReply, StrongRequest};
 use crate::storage::disk::Disk;
 
 /// The waiting watches of one shard, sorted by prefix.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Watches(Set<(Bytes, Token)>);
+pub(super) struct Watches(Set<(Bytes, CorrelationId)>);
 
 impl Watches {
-    pub(super) fn insert(&mut self, prefix: &Bytes, token: Token) {
-        self.0.insert((prefix.clone(), token));
+    pub(super) fn insert(&mut self, prefix: &Bytes, correlation: CorrelationId) {
+        self.0.insert((prefix.clone(), correlation));
     }
 
-    pub(super) fn remove(&mut self, prefix: &Bytes, token: Token) {
-        self.0.remove(&(prefix.clone(), token));
+    pub(super) fn remove(&mut self, prefix: &Bytes, correlation: CorrelationId) {
+        self.0.remove(&(prefix.clone(), correlation));
     }
 
-    pub(super) fn tokens(&self) -> impl Iterator<Item = Token> + '_ {
-        self.0.iter().map(|(_, token)| *token)
+    pub(super) fn correlations(&self) -> impl Iterator<Item = CorrelationId> + '_ {
+        self.0.iter().map(|(_, correlation)| *correlation)
     }
 
     /// Removes and returns all watches.
-    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Token> + use<> {
-        core::mem::take(&mut self.0).into_iter().map(|(_, token)| token)
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = CorrelationId> + use<> {
+        core::mem::take(&mut self.0).into_iter().map(|(_, correlation)| correlation)
     }
 
     /// Removes and returns the watches that match any of these changes.
-    pub(super) fn take(&mut self, changes: &[KeyChange]) -> Set<Token> {
+    pub(super) fn take(&mut self, changes: &[KeyChange]) -> Set<CorrelationId> {
         let mut matching = Set::new();
         if self.0.is_empty() {
             return matching;
@@ -59,11 +59,11 @@ impl Watches {
     /// All prefixes of a key sort before it, the longest last, with other strings between them. The search
     /// goes backwards. When it meets a string that is not a prefix, it continues from the part that this
     /// string shares with the key, because no longer prefix can follow.
-    fn matching(&self, key: &Bytes) -> Vec<(Bytes, Token)> {
+    fn matching(&self, key: &Bytes) -> Vec<(Bytes, CorrelationId)> {
         let mut found = Vec::new();
         let mut longest = key.clone();
         'search: loop {
-            let upto = (longest, Token::MAX);
+            let upto = (longest, CorrelationId::MAX);
             for watch in self.0.range(..=upto).rev() {
                 if !key.starts_with(&watch.0) {
                     let pairs = key.iter().zip(&watch.0);
@@ -82,12 +82,12 @@ impl Strong {
     pub(super) fn answer_watches<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        watches: Set<Token>,
+        watches: Set<CorrelationId>,
         at: Index,
     ) {
-        for token in watches {
-            self.set_watch_position(token, at.previous());
-            self.read(env, token);
+        for correlation in watches {
+            self.set_watch_position(correlation, at.previous());
+            self.read(env, correlation);
         }
     }
 
@@ -96,14 +96,14 @@ impl Strong {
     pub(super) fn save_watch_positions(&mut self, shard: ShardId) {
         let Some(replica) = self.replicas.get(&shard) else { return };
         let applied = replica.state.applied();
-        for token in replica.watches.tokens().collect::<Vec<_>>() {
-            self.set_watch_position(token, applied);
+        for correlation in replica.watches.correlations().collect::<Vec<_>>() {
+            self.set_watch_position(correlation, applied);
         }
     }
 
     /// Records that a watch has seen everything up to `upto`.
-    fn set_watch_position(&mut self, token: Token, upto: Index) {
-        let operation = self.operations.get_mut(&token);
+    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Index) {
+        let operation = self.operations.get_mut(&correlation);
         if let Some(StrongRequest::Watch { after: Some(after), .. }) =
             operation.map(|operation| &mut operation.request)
         {
@@ -117,29 +117,29 @@ impl Strong {
     pub(super) fn try_next_replica<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         replica: NodeId,
         error: RequestError,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         operation.tried_replicas.insert(replica);
         let mut others = env.layout.holders(operation.shard).filter(|node| {
             env.reachable.contains(node) && !operation.tried_replicas.contains(node)
         });
         match others.next().filter(|_| !operation.is_from_peer()) {
-            Some(next) => self.ask(env, token, next),
-            None => self.finish(env, token, Err(StrongRefusal::Error(error))),
+            Some(next) => self.forward(env, correlation, next),
+            None => self.finish(env, correlation, Err(StrongRefusal::Error(error))),
         }
     }
 
     /// Ends a watch that has timed out without a change.
-    pub(super) fn end_watch<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    pub(super) fn end_watch<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let StrongRequest::Watch { prefix, after, .. } = &operation.request else { return };
         let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
-        replica.watches.remove(prefix, token);
+        replica.watches.remove(prefix, correlation);
         let upto = replica.state.applied().max(after.unwrap_or_default());
-        self.finish(env, token, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
+        self.finish(env, correlation, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
     }
 }
 
@@ -149,8 +149,8 @@ mod tests {
 
     fn watches(prefixes: &[&'static str]) -> Watches {
         let mut watches = Watches::default();
-        for (token, prefix) in (1..).zip(prefixes) {
-            watches.insert(&Bytes::from_static(prefix.as_bytes()), token);
+        for (correlation, prefix) in (1..).zip(prefixes) {
+            watches.insert(&Bytes::from_static(prefix.as_bytes()), correlation);
         }
         watches
     }
@@ -166,7 +166,7 @@ mod tests {
         let mut all = watches(&prefixes);
         assert_eq!(all.take(&[change("ab/c")]), [1, 2, 3, 5, 6, 7].into());
         assert_eq!(all.take(&[change("ab/c"), change("b"), change("b1")]), [11].into());
-        assert_eq!(all.tokens().collect::<Vec<_>>(), [4, 9, 8, 10]);
+        assert_eq!(all.correlations().collect::<Vec<_>>(), [4, 9, 8, 10]);
     }
 
     #[test]
@@ -181,10 +181,10 @@ mod tests {
             let key = Bytes::from(random_key());
             let mut all = Watches::default();
             let mut expected = Set::new();
-            for (token, prefix) in (1..).zip(&prefixes) {
-                all.insert(prefix, token);
+            for (correlation, prefix) in (1..).zip(&prefixes) {
+                all.insert(prefix, correlation);
                 if key.starts_with(prefix) {
-                    expected.insert(token);
+                    expected.insert(correlation);
                 }
             }
             let changes = [KeyChange { revision: Index(1), key, record: None }];

@@ -64,8 +64,8 @@ fn an_owner_that_stores_nothing_is_not_asked_all_the_time() {
     let mut net = Net::cluster(3);
     net.crash(2);
     assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    let questions = Rc::new(Cell::new(0));
-    let counter = Rc::clone(&questions);
+    let requests = Rc::new(Cell::new(0));
+    let counter = Rc::clone(&requests);
     net.hold = Box::new(move |envelope| {
         if let Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) =
             &envelope.message
@@ -80,7 +80,7 @@ fn an_owner_that_stores_nothing_is_not_asked_all_the_time() {
     net.start(2);
     net.link_all();
     net.run(10_000);
-    assert!((2..=30).contains(&questions.get()), "{} questions", questions.get());
+    assert!((2..=30).contains(&requests.get()), "{} requests", requests.get());
 }
 
 #[test]
@@ -327,12 +327,12 @@ fn partitions_move_at_the_rate_that_is_set() {
 
 /// After a crash, such a counter would name another write, which the context would then claim to have seen.
 #[test]
-fn a_context_does_not_reveal_a_counter_whose_lease_is_not_durable() {
+fn a_context_does_not_reveal_a_counter_whose_reservation_is_not_durable() {
     let mut net = Net::cluster(1);
     // Once this tombstone is removed, contexts contain the partition clock.
     assert!(is_written(Some(&net.ask(0, delete("{t}a")))));
     net.run(25_000);
-    // The first write after a restart needs a new lease.
+    // The first write after a restart needs a new reservation.
     net.crash(0);
     net.start(0);
     net.stuck_disks = true;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use kv_core::model::id::{FileId, FileKind};
-use kv_core::node::entry::{describe_key, describe_last_key, describe_value};
+use kv_core::node::describe::{describe_key, describe_last_key, describe_value};
 use kv_core::storage::disk::Disk;
 use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
 use kv_core::storage::{Change, TableView, Unreadable};
@@ -46,7 +46,7 @@ pub(crate) fn dump(folder: &Path, table: Option<u64>) -> Result<(), Exit> {
     }
     for file in tables {
         dump.heading(&file.name());
-        if inspect::dump_table(file, &disk, &mut |entry| dump.entry("revision", entry)).is_break() {
+        if inspect::dump_table(file, &disk, &mut |entry| dump.entry("serial", entry)).is_break() {
             break;
         }
     }

@@ -30,6 +30,7 @@ const LEVELS: [Level; 8] = [
         "status",
         "time",
         "id",
+        "keyspace",
         "settings",
         "error",
         "version",
@@ -48,8 +49,8 @@ const LEVELS: [Level; 8] = [
     Ordered(&["node"]),
 ];
 
-/// Items that `lib.rs` itself defines. All modules may use them.
-const ROOT: [&str; 1] = ["BUILD"];
+/// Items that `lib.rs` and `model.rs` themselves provide. All modules may use them.
+const ROOT: [&str; 2] = ["BUILD", "Keyspace"];
 
 /// The folder whose modules have levels of their own.
 const MODEL: &str = "model";

@@ -29,17 +29,29 @@ const EXEMPT: [(&str, &str, &str); 3] = [
     ("kv-core/src/hash/fields.rs", "f64", "serde's trait requires it; it returns an error"),
 ];
 
-/// Files that are not checked. This file contains the words that it looks for, and the digests in lock files
-/// may contain any letters.
-const NOT_READ: [&str; 3] = ["words.rs", "Cargo.lock", "package-lock.json"];
+/// This file is not checked, because it contains the words that it looks for.
+const THIS_FILE: &str = "xtask/src/tidy/words.rs";
+
+/// Lock files are not checked, because their digests may contain any letters.
+const LOCK_FILES: [&str; 2] = ["Cargo.lock", "package-lock.json"];
 
 /// The list of retired words. Each has a row that begins with `~~word~~`.
 const GLOSSARY: &str = "docs/glossary.md";
 
+/// A word that the glossary has retired.
+struct Retired<'a> {
+    /// In lower case.
+    word: String,
+    instead: &'a str,
+    /// The beginnings of the paths in which it is retired. An empty one matches all files.
+    paths: Vec<&'a str>,
+}
+
 /// Checks all files. `machine` contains the local paths that must not appear.
 pub(super) fn check(sources: &[Source], machine: &[String]) -> Vec<Finding> {
     let read = |source: &&Source| {
-        !NOT_READ.contains(&source.path.rsplit('/').next().unwrap_or(&source.path))
+        let name = source.path.rsplit('/').next().unwrap_or(&source.path);
+        source.path != THIS_FILE && !LOCK_FILES.contains(&name)
     };
     let retired = sources.iter().find(|source| source.path == GLOSSARY).map(retired);
     let retired = retired.unwrap_or_default();
@@ -53,21 +65,23 @@ pub(super) fn check(sources: &[Source], machine: &[String]) -> Vec<Finding> {
     sources.iter().filter(read).flat_map(one).collect()
 }
 
-/// The retired words of the glossary, with what to say instead.
-fn retired(glossary: &Source) -> Vec<(String, String)> {
-    let row = |line: &str| {
-        let (word, instead) = line.strip_prefix("| ~~")?.split_once("~~ | ")?;
-        Some((word.to_lowercase(), instead.trim_end_matches(['|', ' ']).to_owned()))
-    };
-    glossary.text.lines().filter_map(row).collect()
+/// The retired words of the glossary.
+fn retired(glossary: &Source) -> Vec<Retired<'_>> {
+    let rows = glossary.text.lines().filter_map(|line| {
+        let (word, rest) = line.strip_prefix("| ~~")?.split_once("~~ | ")?;
+        let (instead, paths) = rest.split_once(" |")?;
+        let paths = paths.split(',').map(|path| path.trim_matches([' ', '`', '|'])).collect();
+        Some(Retired { word: word.to_lowercase(), instead, paths })
+    });
+    rows.collect()
 }
 
-fn check_retired(source: &Source, retired: &[(String, String)]) -> Vec<Finding> {
+fn check_retired(source: &Source, retired: &[Retired<'_>]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (at, line) in source.text.lines().enumerate() {
         let line = line.to_lowercase();
-        for (word, instead) in retired {
-            if is_used(&line, word) {
+        for Retired { word, instead, paths } in retired {
+            if paths.iter().any(|path| source.path.starts_with(path)) && is_used(&line, word) {
                 let text = format!("`{word}` is retired: say {instead}");
                 findings.push(source.finding(at + 1, "glossary", text));
             }
@@ -187,6 +201,21 @@ mod tests {
         };
         assert_eq!(found("an Oddity\nfn no_oddity_here() {}\noddities"), [1, 2]);
         assert_eq!(found("oddityless\nodditys"), [2]);
+    }
+
+    #[test]
+    fn a_word_can_be_retired_in_some_folders_only() {
+        let found = |path| {
+            let glossary = source(GLOSSARY, "| ~~oddity~~ | known bug | `a/`, `b/c` |");
+            check(&[glossary, source(path, "oddity")], &[]).len()
+        };
+        assert_eq!(["a/x.rs", "b/c.rs", "b/d.rs"].map(found), [1, 1, 0]);
+    }
+
+    #[test]
+    fn other_files_with_the_name_of_this_one_are_checked() {
+        assert!(rules(THIS_FILE, "FIXME").is_empty());
+        assert_eq!(rules("lesson/words.rs", "FIXME"), [(1, "unfinished")]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! With some settings, the store does not guarantee every property ([`Property::is_guaranteed`]). Only the
 //! strong keyspace can be linearizable, because the eventual one returns concurrent writes as siblings.
 
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::settings::{Setting, Settings};
 
 use super::{Operation, Verdict, causal, linearizability, sessions, versions};

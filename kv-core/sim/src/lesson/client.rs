@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::collections;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;

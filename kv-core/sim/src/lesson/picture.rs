@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use kv_core::collections;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;

@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::event::EventKind;
 
 use super::player::Player;

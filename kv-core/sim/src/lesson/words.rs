@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 use core::mem;
 
 use bytes::Bytes;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::message::causal::CausalMessage;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::message::gossip::GossipMessage;
 use kv_core::model::message::raft::{Appended, Payload, RaftBody, RaftMessage};
 use kv_core::model::message::strong::StrongMessage;
-use kv_core::model::message::{Message, Token};
+use kv_core::model::message::{CorrelationId, Message};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::strong::{Action, StrongRequest, WriteOperation};
@@ -32,8 +32,8 @@ use crate::world::World;
 const SHOWN_MAX: usize = 6;
 /// The most characters of a key or value that are shown.
 const TEXT_MAX: usize = 12;
-/// How many questions are remembered, to recognize their answers.
-const QUESTIONS_MAX: usize = 32;
+/// How many requests are remembered, to recognize their answers.
+const REQUESTS_MAX: usize = 32;
 
 /// The messages that are shown.
 #[derive(Clone, Debug, Default)]
@@ -41,19 +41,19 @@ pub(super) struct Messages {
     /// The number of the latest message that was looked at.
     latest: u64,
     shown: Vec<(u64, Word)>,
-    questions: Vec<Question>,
+    requests: Vec<ShownRequest>,
     /// How many keys the comparisons of this step have listed.
     pub(super) keys_listed: u64,
 }
 
 /// A message that was shown, and whose answer will be.
 #[derive(Clone, Debug)]
-struct Question {
+struct ShownRequest {
     link: (u16, u16),
     /// For an entry of a Raft log, its index.
-    token: Token,
+    correlation: CorrelationId,
     key: Bytes,
-    /// A write and the read with which it begins have the same token.
+    /// A write and the read with which it begins have the same correlation id.
     is_read: bool,
 }
 
@@ -127,32 +127,32 @@ impl Labeller<'_> {
 
     fn eventual(&mut self, message: &EventualMessage) -> Option<Word> {
         match message {
-            EventualMessage::Store { token, key, object, .. } => {
-                self.ask(*token, key)?;
+            EventualMessage::Store { correlation, key, object, .. } => {
+                self.ask(*correlation, key)?;
                 Some(self.save(key, object))
             }
-            EventualMessage::Stored { token, refused } => {
-                self.answer(*token)?;
+            EventualMessage::Stored { correlation, refused } => {
+                self.answer(*correlation)?;
                 Some(Tone::Plain.word(if refused.is_some() { "no" } else { "ok" }))
             }
             // A write begins with a read too, which would only distract.
-            EventualMessage::Fetch { token, key, .. }
+            EventualMessage::Fetch { correlation, key, .. }
                 if self.stage.clients.iter().any(Client::is_reading) =>
             {
-                self.ask(*token, key)?;
+                self.ask(*correlation, key)?;
                 Some(Tone::Plain.word(format!("{}?", text(key))))
             }
-            EventualMessage::Fetched { token, object: Ok(object), .. } => {
-                let key = self.answer(*token)?;
+            EventualMessage::Fetched { correlation, object: Ok(object), .. } => {
+                let key = self.answer(*correlation)?;
                 Some(joined(object.iter().flat_map(|it| self.stage.values(&key, it)).collect()))
             }
-            EventualMessage::Forward { token, request, .. } => {
+            EventualMessage::Forward { correlation, request, .. } => {
                 let EventualRequest::Put { key, value, .. } = &**request else { return None };
-                self.ask(*token, key)?;
+                self.ask(*correlation, key)?;
                 Some(Tone::New.word(format!("save {}", text(value))))
             }
-            EventualMessage::Forwarded { token, result } => {
-                self.answer(*token)?;
+            EventualMessage::Forwarded { correlation, result } => {
+                self.answer(*correlation)?;
                 Some(outcome_word(&result.clone().map(|reply| Reply::Eventual(*reply))))
             }
             EventualMessage::AntiEntropy(message) => self.repair(message),
@@ -212,16 +212,18 @@ impl Labeller<'_> {
 
     fn strong(&mut self, message: &StrongMessage) -> Option<Word> {
         match message {
-            StrongMessage::Ask { token, request, .. } => match &**request {
-                StrongRequest::Write { operations, .. } => in_order(self.write(*token, operations)),
+            StrongMessage::Forward { correlation, request, .. } => match &**request {
+                StrongRequest::Write { operations, .. } => {
+                    in_order(self.write(*correlation, operations))
+                }
                 StrongRequest::Get { key, .. } => {
-                    self.ask(*token, key)?;
+                    self.ask(*correlation, key)?;
                     Some(Tone::Plain.word(format!("{}?", text(key))))
                 }
                 _ => None,
             },
-            StrongMessage::Answer { token, result } => {
-                self.answer(*token)?;
+            StrongMessage::Answer { correlation, result } => {
+                self.answer(*correlation)?;
                 Some(outcome_word(&Ok(Reply::Strong(*result.clone().ok()?))))
             }
         }
@@ -241,12 +243,16 @@ impl Labeller<'_> {
     }
 
     /// The value of a strong write, if it is to be shown.
-    fn write(&mut self, token: Token, operations: &[WriteOperation]) -> Option<String> {
+    fn write(
+        &mut self,
+        correlation: CorrelationId,
+        operations: &[WriteOperation],
+    ) -> Option<String> {
         let WriteOperation { key, action: Action::Put { value, .. }, .. } = operations.first()?
         else {
             return None;
         };
-        self.ask(token, key)?;
+        self.ask(correlation, key)?;
         Some(text(value))
     }
 
@@ -255,28 +261,35 @@ impl Labeller<'_> {
         tone.word(if object.is_live() { format!("save {text}") } else { "delete".into() })
     }
 
-    /// Remembers a question, if it is to be shown: it concerns a key that is shown, and is not merely
+    /// Remembers a request, if it is to be shown: it concerns a key that is shown, and is not merely
     /// another attempt that will be lost.
-    fn ask(&mut self, token: Token, key: &Bytes) -> Option<()> {
-        let (link, questions) = ((self.info.from, self.info.to), &mut self.messages.questions);
-        let is_repeated = questions.iter().any(|it| (it.link, it.token) == (link, token));
+    fn ask(&mut self, correlation: CorrelationId, key: &Bytes) -> Option<()> {
+        let (link, requests) = ((self.info.from, self.info.to), &mut self.messages.requests);
+        let is_repeated =
+            requests.iter().any(|it| (it.link, it.correlation) == (link, correlation));
         if !self.stage.shows(key) || (is_repeated && self.info.lost) {
             return None;
         }
-        questions.insert(
+        requests.insert(
             0,
-            Question { link, token, key: key.clone(), is_read: self.info.kind == "fetch" },
+            ShownRequest {
+                link,
+                correlation,
+                key: key.clone(),
+                is_read: self.info.kind == "fetch",
+            },
         );
-        questions.truncate(QUESTIONS_MAX);
+        requests.truncate(REQUESTS_MAX);
         Some(())
     }
 
-    /// The key of the question that this message answers, if that was shown.
-    fn answer(&mut self, token: Token) -> Option<Bytes> {
-        let (link, questions) = ((self.info.to, self.info.from), &mut self.messages.questions);
-        let wanted = (link, token, self.info.kind == "fetched");
-        let index = questions.iter().position(|it| (it.link, it.token, it.is_read) == wanted)?;
-        Some(questions.remove(index).key)
+    /// The key of the request that this message answers, if that was shown.
+    fn answer(&mut self, correlation: CorrelationId) -> Option<Bytes> {
+        let (link, requests) = ((self.info.to, self.info.from), &mut self.messages.requests);
+        let wanted = (link, correlation, self.info.kind == "fetched");
+        let index =
+            requests.iter().position(|it| (it.link, it.correlation, it.is_read) == wanted)?;
+        Some(requests.remove(index).key)
     }
 }
 

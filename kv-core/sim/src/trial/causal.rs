@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
 use kv_core::model::time::Micros;
 

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::model::auth::Keyspace;
+use kv_core::model::Keyspace;
 use kv_core::model::event::EventKind;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;

@@ -145,7 +145,8 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::model::auth::{KeyRange, Keyspace, Rights};
+    use crate::model::Keyspace;
+    use crate::model::auth::{KeyRange, Rights};
 
     /// A new user with these roles, and perhaps a password.
     fn user(name: &str, password: Option<&str>, roles: &[&str]) -> AuthChange {

@@ -69,7 +69,7 @@ pub enum DropReason {
     /// It was addressed to another incarnation of this node.
     Misdirected,
     /// It contradicts itself, or something that the sender must know.
-    Nonsense,
+    ProtocolViolation,
     /// Its term is further ahead than any series of elections could lead.
     FutureTerm,
     /// It claims to come from this replica itself.
@@ -82,7 +82,7 @@ impl DropReason {
     fn describe(self) -> &'static str {
         match self {
             Self::Misdirected => "it is not for this replica",
-            Self::Nonsense => "it violates the protocol",
+            Self::ProtocolViolation => "it violates the protocol",
             Self::FutureTerm => "its term is impossibly high",
             Self::Impostor => "it claims to come from this replica itself",
             Self::LeaderIsThere => "it asks for a vote while there is a leader",
@@ -154,7 +154,7 @@ impl RaftEvent {
             Self::Removed => "raft_removed",
             Self::Dropped { reason, .. } => match reason {
                 DropReason::Misdirected => "raft_dropped_misdirected",
-                DropReason::Nonsense => "raft_dropped_nonsense",
+                DropReason::ProtocolViolation => "raft_dropped_protocol_violation",
                 DropReason::FutureTerm => "raft_dropped_future_term",
                 DropReason::Impostor => "raft_dropped_impostor",
                 DropReason::LeaderIsThere => "raft_dropped_leader_is_there",

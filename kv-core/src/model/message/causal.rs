@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Token;
+use super::CorrelationId;
 use crate::model::causality::{Seen, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
@@ -29,7 +29,7 @@ pub enum CausalMessage {
     /// Carry out this request for my client. It is never forwarded again.
     Forward {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The request.
         request: Box<CausalRequest>,
         /// How long it may wait.
@@ -37,8 +37,8 @@ pub enum CausalMessage {
     },
     /// The result of a forwarded request.
     Answer {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// `None` if the node did nothing, because it is not a replica of the key.
         result: Option<Box<Result<Reply, RequestError>>>,
     },
@@ -51,7 +51,7 @@ pub enum CausalMessage {
     /// Return the next writes in my partitions that I lack.
     Copy {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's generation. A node in another one does not answer.
         generation: Generation,
         /// Where the page begins.
@@ -61,8 +61,8 @@ pub enum CausalMessage {
     },
     /// The writes that a replica has asked for.
     Page {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The writes, in the order of their keys.
         updates: Vec<Arc<Update>>,
         /// Where the next page begins.

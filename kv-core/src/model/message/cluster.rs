@@ -50,7 +50,7 @@ pub enum ClusterMessage {
     /// Listed node to the one that asked: only you may found the cluster. Repeated until there is a
     /// cluster.
     Promised {
-        /// The round of the question.
+        /// The round of the request.
         round: u64,
     },
     /// To a node that has promised: I founded nothing, and your promise for this round is void.

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Token;
+use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::Epoch;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
@@ -31,7 +31,7 @@ pub enum EventualMessage {
     /// Coordinator to replica: merge this object with yours and store the result.
     Store {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
         /// The key.
@@ -42,7 +42,7 @@ pub enum EventualMessage {
     /// Coordinator to replica: like [`Self::Store`], for several keys of one partition. Store all or none.
     StoreBatch {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
         /// The keys with their whole objects.
@@ -50,15 +50,15 @@ pub enum EventualMessage {
     },
     /// Replica to coordinator: the object is durable, or was refused.
     Stored {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// Why nothing was stored. `None` if the object is durable.
         refused: Option<Refusal>,
     },
     /// Coordinator to replica: return the object under this key.
     Fetch {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
         /// The key.
@@ -66,8 +66,8 @@ pub enum EventualMessage {
     },
     /// Replica to coordinator: the object under the key. Everything in it is durable.
     Fetched {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The object, `None` if there is none, or why the replica refused.
         object: Result<Option<Object>, Refusal>,
         /// What the replica has seen of the partition: it knows that older writes which are not in the object
@@ -77,7 +77,7 @@ pub enum EventualMessage {
     /// Member to owner: carry out this request for my client. It is sent once and never forwarded again.
     Forward {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's epoch.
         epoch: Epoch,
         /// A write or a watch.
@@ -87,15 +87,15 @@ pub enum EventualMessage {
     },
     /// Owner to member: the result of a forwarded request.
     Forwarded {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The result to give to the client.
         result: Result<Box<EventualReply>, RequestError>,
     },
     /// Member to new owner: objects from partitions that you now own.
     HandOff {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The epoch in which the copying began.
         epoch: Epoch,
         /// The keys with their objects.
@@ -110,16 +110,16 @@ pub enum EventualMessage {
     },
     /// New owner to member: what you have handed over is durable.
     HandedOff {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
     },
     /// Owner to owner: find out where our copies of a partition differ.
     AntiEntropy(anti_entropy::AntiEntropy),
-    /// Member to member: questions and answers for scans of the `eventual` keyspace.
+    /// Member to member: requests and answers for scans of the `eventual` keyspace.
     Scanning(scan::Scanning),
 }
 
-/// Why a replica refused a coordinator's question. Nothing changed on the replica.
+/// Why a replica refused a coordinator's request. Nothing changed on the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// The replica has a later layout. The coordinator will receive it.

@@ -123,12 +123,12 @@ pub enum RaftBody {
     },
     /// Asks which entry must be applied before a linearizable read.
     Read {
-        /// The sender's number for this question, never used again.
+        /// The sender's number for this request, never used again.
         attempt: u64,
     },
-    /// Answers [`RaftBody::Read`]. The leader has confirmed since the question that it still leads.
+    /// Answers [`RaftBody::Read`]. The leader has confirmed since the request that it still leads.
     ReadReply {
-        /// The number from the question.
+        /// The number from the request.
         attempt: u64,
         /// The entry that must be applied first.
         index: Index,

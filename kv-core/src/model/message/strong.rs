@@ -1,37 +1,37 @@
-//! Questions and answers between nodes about the strong keyspace.
+//! Requests and answers between nodes about the strong keyspace.
 //!
 //! ```text
-//! any member ── Ask ──▶ a member that has the shard ── Answer ─▶ any member
+//! any member ── Forward ──▶ a member that has the shard ── Answer ─▶ any member
 //! ```
 //!
-//! A node never forwards a question that it was asked. All messages of a turn to one node travel together.
+//! A node never forwards a request a second time. All messages of a turn to one node travel together.
 
 use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
-use super::Token;
+use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
 
-/// A question or an answer.
+/// A request or an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StrongMessage {
     /// Asks the receiver to carry out a request for the sender's client.
-    Ask {
+    Forward {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The request.
         request: Box<StrongRequest>,
         /// How much longer the client waits.
         timeout: Micros,
     },
-    /// Answers a question.
+    /// Answers a request.
     Answer {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The result.
         result: Result<Box<StrongReply>, StrongRefusal>,
     },

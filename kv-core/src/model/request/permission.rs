@@ -11,7 +11,8 @@
 use super::Request;
 use super::causal::{Access, CausalRequest};
 use super::strong::{Action, Condition, StrongRequest, WriteOperation};
-use crate::model::auth::{KeyRange, Keyspace, Rights};
+use crate::model::Keyspace;
+use crate::model::auth::{KeyRange, Rights};
 use crate::model::request::eventual::EventualRequest;
 
 impl Request {

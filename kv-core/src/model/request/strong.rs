@@ -223,6 +223,6 @@ pub enum StrongReply {
     },
     /// Answers a request for a session with the session's name in this shard.
     Session(Index),
-    /// Answers the question which node leads a shard.
+    /// Says which node leads a shard.
     Leader(NodeId),
 }

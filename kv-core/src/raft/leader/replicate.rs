@@ -54,7 +54,7 @@ impl Leader {
             Appended::UpTo(matched) => {
                 if core.log.last().index < matched {
                     // No replica can have more of this log than its leader.
-                    core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+                    core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
                     return Leadership::Leads;
                 }
                 let is_new = progress.advance(matched);
@@ -109,7 +109,7 @@ impl Leader {
         let Some(progress) = self.peers.get_mut(&from) else { return };
         if self.reads.round() < read {
             // The reply would confirm a round that has not started.
-            core.event(RaftEvent::Dropped { from, reason: DropReason::Nonsense });
+            core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
             return;
         }
         progress.last_contact = now;

@@ -24,10 +24,10 @@ impl Retain {
 
     /// Returns the version in the form in which it must be kept, or `None` if it can be dropped.
     pub(super) fn keep<'a>(&mut self, version: Version<'a>) -> Option<Version<'a>> {
-        // Snapshots divide the revisions into stripes. A reader that can see any version of a stripe reads
+        // Snapshots divide the serial numbers into stripes. A reader that can see any version of a stripe reads
         // at the snapshot that ends the stripe, or later. It therefore sees the newest version of the
         // stripe or a newer one.
-        let stripe = self.snapshots.partition_point(|snapshot| *snapshot < version.revision);
+        let stripe = self.snapshots.partition_point(|snapshot| *snapshot < version.serial);
         if self.key == version.key {
             if self.stripe == Some(stripe) {
                 return None;
@@ -38,16 +38,15 @@ impl Retain {
         }
         self.stripe = Some(stripe);
         let read_at = self.snapshots.get(stripe).copied().unwrap_or(u64::MAX);
-        if !self.ranges.is_empty() && version.revision < self.ranges.covering(version.key, read_at)
-        {
+        if !self.ranges.is_empty() && version.serial < self.ranges.covering(version.key, read_at) {
             // A removed range hides the version from all readers. The range itself is kept as long as it is
             // needed.
             return None;
         }
         if self.last && stripe == 0 {
             // All readers see this version or a newer one, and no older one exists. A removal is therefore
-            // no longer needed, and the revision of a value no longer matters.
-            return version.value.is_some().then_some(Version { revision: 0, ..version });
+            // no longer needed, and the serial number of a value no longer matters.
+            return version.value.is_some().then_some(Version { serial: 0, ..version });
         }
         Some(version)
     }
@@ -65,11 +64,11 @@ mod tests {
         let mut retain = Retain::new(snapshots.to_vec(), Ranges::default(), last);
         versions
             .iter()
-            .filter_map(|(key, revision, value)| {
+            .filter_map(|(key, serial, value)| {
                 let value = value.map(str::as_bytes);
-                retain.keep(Version { key: key.as_bytes(), revision: *revision, value })
+                retain.keep(Version { key: key.as_bytes(), serial: *serial, value })
             })
-            .map(|version| (version.revision, version.value.is_some()))
+            .map(|version| (version.serial, version.value.is_some()))
             .collect()
     }
 

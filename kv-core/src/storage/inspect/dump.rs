@@ -15,7 +15,7 @@ use crate::storage::disk::Disk;
 /// A change that a file contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// In the log, the sequence number of its batch; in a table, its revision. Of two changes of the same
+    /// In the log, the sequence number of its batch; in a table, its serial number. Of two changes of the same
     /// key, the one with the greater number counts.
     pub number: u64,
     /// The change itself.
@@ -46,7 +46,7 @@ pub fn dump_table(file: FileId, disk: &impl Disk, visit: &mut impl Visitor) -> C
                 Some(value) => Change::Put { key, value },
                 None => Change::Remove { key },
             };
-            visit(Ok(Entry { number: version.revision, change }))?;
+            visit(Ok(Entry { number: version.serial, change }))?;
         } else {
             break;
         }
@@ -54,7 +54,7 @@ pub fn dump_table(file: FileId, disk: &impl Disk, visit: &mut impl Visitor) -> C
     }
     let Ok(ranges) = table.ranges() else { return ControlFlow::Continue(()) };
     for piece in ranges.pieces() {
-        for number in &piece.revisions {
+        for number in &piece.serials {
             let change = Change::RemoveRange { start: &piece.start, end: &piece.end };
             visit(Ok(Entry { number: *number, change }))?;
         }

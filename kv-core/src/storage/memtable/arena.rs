@@ -3,7 +3,7 @@
 //! A version is encoded as follows, in little endian, and is never split across chunks:
 //!
 //! ```text
-//! revision u64 | key length u32 | value length + 1, or 0 for a removal, u32 | key | value
+//! serial number u64 | key length u32 | value length + 1, or 0 for a removal, u32 | key | value
 //! ```
 
 use alloc::sync::Arc;
@@ -35,7 +35,7 @@ impl Arena {
         self.bytes
     }
 
-    pub(super) fn add(&mut self, key: &[u8], revision: u64, value: Option<&[u8]>) -> Place {
+    pub(super) fn add(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>) -> Place {
         let size = HEAD + key.len() + value.map_or(0, <[u8]>::len);
         self.bytes += (size - HEAD) as u64;
         if self.chunks.last().is_none_or(|chunk| CHUNK < chunk.len() + size) {
@@ -46,7 +46,7 @@ impl Arena {
         // A memtable has far fewer than 2^32 chunks, and a version far fewer than 2^32 bytes.
         let place = Place { chunk: number as u32, offset: chunk.len() as u32 };
         let mut head = [0; HEAD];
-        head[..8].copy_from_slice(&revision.to_le_bytes());
+        head[..8].copy_from_slice(&serial.to_le_bytes());
         head[8..12].copy_from_slice(&(key.len() as u32).to_le_bytes());
         let value_length = value.map_or(0, |value| value.len() as u32 + 1);
         head[12..].copy_from_slice(&value_length.to_le_bytes());
@@ -58,15 +58,15 @@ impl Arena {
 
     pub(super) fn get(&self, place: Place) -> Version<'_> {
         let bytes = self.from(place);
-        let (key, revision) = key(bytes);
+        let (key, serial) = key(bytes);
         let value = match number(bytes, 12) {
             0 => None,
             length => Some(&bytes[HEAD + key.len()..][..length as usize - 1]),
         };
-        Version { key, revision, value }
+        Version { key, serial, value }
     }
 
-    /// The key and the revision of a version.
+    /// The key and the serial number of a version.
     pub(super) fn key(&self, place: Place) -> (&[u8], u64) {
         key(self.from(place))
     }
@@ -77,8 +77,8 @@ impl Arena {
 }
 
 fn key(bytes: &[u8]) -> (&[u8], u64) {
-    let revision = u64::from(number(bytes, 0)) | u64::from(number(bytes, 4)) << 32;
-    (&bytes[HEAD..][..number(bytes, 8) as usize], revision)
+    let serial = u64::from(number(bytes, 0)) | u64::from(number(bytes, 4)) << 32;
+    (&bytes[HEAD..][..number(bytes, 8) as usize], serial)
 }
 
 fn number(bytes: &[u8], at: usize) -> u32 {

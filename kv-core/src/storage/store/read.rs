@@ -39,7 +39,7 @@ pub(super) struct Counts {
     pub(super) found: u64,
 }
 
-/// The newest version that a reader sees, with its revision. `None` if the key is absent.
+/// The newest version that a reader sees, with its serial number. `None` if the key is absent.
 type Seen<'a> = Option<(u64, Value<'a>)>;
 
 /// A value, either borrowed from a memtable or shared with a block.
@@ -112,7 +112,7 @@ impl Store {
     ) -> Result<Option<(R, LogPosition)>, Unreadable> {
         let Self { active, frozen, tables, cache, counts, log, .. } = self;
         let seen = look_up(active, frozen, tables, key, upto, Some(cache), counts, disk)?;
-        Ok(seen.map(|(revision, value)| (make(value), log.required(revision))))
+        Ok(seen.map(|(serial, value)| (make(value), log.required(serial))))
     }
 }
 
@@ -131,8 +131,8 @@ fn look_up<'a>(
     for memtable in core::iter::once(active).chain(memtables) {
         let removed = memtable.ranges().covering(key, upto);
         if let Some(version) = memtable.get(key, upto) {
-            let value = version.value.filter(|_| removed < version.revision);
-            return Ok(value.map(|value| (version.revision, Value::Borrowed(value))));
+            let value = version.value.filter(|_| removed < version.serial);
+            return Ok(value.map(|value| (version.serial, Value::Borrowed(value))));
         }
         if removed > 0 {
             // All other versions are older than the removal.
@@ -140,7 +140,7 @@ fn look_up<'a>(
         }
     }
     let seen = tables.look_up(key, upto, cache, counts, disk)?;
-    Ok(seen.map(|(revision, value)| (revision, Value::Shared(value))))
+    Ok(seen.map(|(serial, value)| (serial, Value::Shared(value))))
 }
 
 impl Tables {
@@ -184,11 +184,11 @@ impl Tables {
         for table in self.spanning(key) {
             let removed = table.ranges()?.covering(key, upto);
             match table.find(key, hash, upto, cache.as_deref_mut(), disk)? {
-                Found::Version(revision, value) => {
+                Found::Version(serial, value) => {
                     counts.found += 1;
-                    self.check_suspects(key, revision)?;
-                    let value = value.filter(|_| removed <= revision);
-                    return Ok(value.map(|value| (revision, value)));
+                    self.check_suspects(key, serial)?;
+                    let value = value.filter(|_| removed <= serial);
+                    return Ok(value.map(|value| (serial, value)));
                 }
                 Found::FalsePositive => counts.false_positives += 1,
                 Found::FilteredOut => counts.filtered += 1,
@@ -202,12 +202,10 @@ impl Tables {
         Ok(None)
     }
 
-    /// Fails if a version newer than `revision` may have been lost.
-    fn check_suspects(&self, key: &[u8], revision: u64) -> Result<(), Unreadable> {
+    /// Fails if a version newer than `serial` may have been lost.
+    fn check_suspects(&self, key: &[u8], serial: u64) -> Result<(), Unreadable> {
         let suspect = self.root.suspects.iter().find(|suspect| {
-            suspect.start.as_ref() <= key
-                && key < suspect.end.as_ref()
-                && revision <= suspect.revision
+            suspect.start.as_ref() <= key && key < suspect.end.as_ref() && serial <= suspect.serial
         });
         suspect.map_or(Ok(()), |suspect| Err(suspect.fault()))
     }

@@ -98,7 +98,7 @@ impl Store {
         self.tables.root.suspects.iter().any(|suspect| {
             let (first, last) = (start.max(&suspect.start), end.min(&suspect.end));
             let removed: Vec<&Ranges> = self.removed().collect();
-            let after = suspect.revision.saturating_add(1);
+            let after = suspect.serial.saturating_add(1);
             first < last && !range_tombstones::cover(removed, (first, last), after, u64::MAX)
         })
     }
@@ -176,12 +176,12 @@ impl Scan<'_> {
         if !matches!(found, Ok(Some(_))) {
             self.state = State::Done;
         }
-        let Some(revision) = found? else { return Ok(None) };
+        let Some(serial) = found? else { return Ok(None) };
         let value = match &self.value {
             Some(value) => Some(value.as_ref()),
             None => self.merge.current().and_then(|version| version.value),
         };
-        let at = self.store.log.required(revision);
+        let at = self.store.log.required(serial);
         Ok(value.map(|value| Item { key: &self.key, value, at }))
     }
 
@@ -196,13 +196,13 @@ impl Scan<'_> {
                 break;
             }
             let passed = self.state == State::Started && self.key == version.key;
-            if version.revision <= self.upto && !passed {
+            if version.serial <= self.upto && !passed {
                 self.key.clear();
                 self.key.extend_from_slice(version.key);
                 self.state = State::Started;
-                let revision = version.revision;
-                if version.value.is_some() && !self.is_removed(revision) {
-                    return Ok(Some(revision));
+                let serial = version.serial;
+                if version.value.is_some() && !self.is_removed(serial) {
+                    return Ok(Some(serial));
                 }
             }
             self.move_on(disk, Merge::step)?;
@@ -223,8 +223,8 @@ impl Scan<'_> {
             let hidden = lost.is_some_and(|((start, end), table)| {
                 self.hides(&start, &end, table.meta.properties.newest)
             });
-            let is_passing = matches!(unreadable.error, Some(DiskError::Exhausted(_)));
-            let is_skipped = self.skips_damage && !is_passing;
+            let is_transient = matches!(unreadable.error, Some(DiskError::Exhausted(_)));
+            let is_skipped = self.skips_damage && !is_transient;
             if !hidden && !is_skipped {
                 return Err(unreadable);
             }
@@ -234,12 +234,12 @@ impl Scan<'_> {
     }
 
     /// Whether newer removals hide everything from `start` up to but not including `end` that is not newer
-    /// than `revision`. Only keys within the bounds of the scan matter.
-    fn hides(&self, start: &Bytes, end: &Bytes, revision: u64) -> bool {
+    /// than `serial`. Only keys within the bounds of the scan matter.
+    fn hides(&self, start: &Bytes, end: &Bytes, serial: u64) -> bool {
         let start = start.max(&self.bounds.start);
         let end = self.bounds.end.as_ref().map_or(end, |bound| bound.min(end));
         let removed = self.ranges.iter().copied();
-        range_tombstones::cover(removed, (start, end), revision.saturating_add(1), self.upto)
+        range_tombstones::cover(removed, (start, end), serial.saturating_add(1), self.upto)
     }
 
     /// Versions come oldest first, so the last one of each key that is visible at `upto` decides.
@@ -256,25 +256,25 @@ impl Scan<'_> {
             self.key.extend_from_slice(version.key);
             let mut decides = None;
             while let Some(version) = self.merge.current().filter(|v| v.key == self.key) {
-                if version.revision <= self.upto {
-                    decides = Some((version.revision, self.merge.value()));
+                if version.serial <= self.upto {
+                    decides = Some((version.serial, self.merge.value()));
                 }
                 self.move_on(disk, Merge::step)?;
             }
-            if let Some((revision, Some(value))) = decides
-                && !self.is_removed(revision)
+            if let Some((serial, Some(value))) = decides
+                && !self.is_removed(serial)
             {
                 self.value = Some(value);
-                return Ok(Some(revision));
+                return Ok(Some(serial));
             }
         }
         Ok(None)
     }
 
     /// Whether a removed range hides this version of the key.
-    fn is_removed(&self, revision: u64) -> bool {
+    fn is_removed(&self, serial: u64) -> bool {
         !self.ranges.is_empty()
-            && self.ranges.iter().any(|ranges| revision < ranges.covering(&self.key, self.upto))
+            && self.ranges.iter().any(|ranges| serial < ranges.covering(&self.key, self.upto))
     }
 
     /// Fails if the scan has reached suspect keys.
@@ -291,7 +291,7 @@ impl Scan<'_> {
                 Direction::Forward => suspect.start.as_ref() <= &self.key[..],
                 Direction::Backward => &self.key[..] < suspect.end.as_ref(),
             };
-            within && reached && !self.hides(&suspect.start, &suspect.end, suspect.revision)
+            within && reached && !self.hides(&suspect.start, &suspect.end, suspect.serial)
         });
         reached.map_or(Ok(()), |suspect| Err(suspect.fault()))
     }

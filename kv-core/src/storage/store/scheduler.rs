@@ -312,7 +312,7 @@ impl Store {
                 self.install()
             }
             Some(Pick::Merge { runs, level, last }) => {
-                // While keys are suspect, removals and revisions newer than the loss must be kept.
+                // While keys are suspect, removals and serial numbers newer than the loss must be kept.
                 let last = last && root.suspects.is_empty();
                 let bytes: u64 = runs.iter().flatten().map(|table| table.bytes).sum();
                 let tables = bytes / self.options.table_bytes.max(1) + 2;

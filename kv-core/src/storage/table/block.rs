@@ -1,7 +1,7 @@
 //! A block: a few kilobytes of sorted versions, and the unit in which tables are read.
 //!
 //! ```text
-//! version  = shared | rest | tag | revision | key bytes after the shared prefix | value
+//! version  = shared | rest | tag | serial number | key bytes after the shared prefix | value
 //! block    = versions | offset of each restart, u32 each | number of restarts, u32
 //! ```
 //!
@@ -62,7 +62,7 @@ impl Builder {
         varint::put(&mut self.bytes, shared as u64);
         varint::put(&mut self.bytes, (key.len() - shared) as u64);
         varint::put(&mut self.bytes, version.value.map_or(0, |value| value.len() as u64 * 2 + 1));
-        varint::put(&mut self.bytes, version.revision);
+        varint::put(&mut self.bytes, version.serial);
         self.bytes.extend_from_slice(&key[shared..]);
         self.bytes.extend_from_slice(version.value.unwrap_or_default());
         self.last_key.truncate(shared);
@@ -94,7 +94,7 @@ pub(in super::super) struct Block {
 /// The result of a search in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Search {
-    /// The newest version of the key up to the given revision, with its value.
+    /// The newest version of the key up to the given serial number, with its value.
     Found(u64, Option<Bytes>),
     /// The key is neither in this block nor in a later one.
     Absent,
@@ -106,7 +106,7 @@ pub(super) enum Search {
 struct Entry {
     shared: usize,
     rest: Range<usize>,
-    revision: u64,
+    serial: u64,
     value: Option<Range<usize>>,
     next: usize,
 }
@@ -124,7 +124,7 @@ impl Block {
         &self.bytes
     }
 
-    /// Finds the newest version of a key whose revision is at most `upto`.
+    /// Finds the newest version of a key whose serial number is at most `upto`.
     pub(super) fn find(&self, key: &[u8], upto: u64) -> Search {
         let mut restart = self.restart_before(key);
         let mut at = self.restart(restart);
@@ -148,9 +148,9 @@ impl Block {
             match rest.get(same).cmp(&target.get(same)) {
                 Ordering::Less => matched += same,
                 Ordering::Greater => return Search::Absent,
-                Ordering::Equal if entry.revision <= upto => {
+                Ordering::Equal if entry.serial <= upto => {
                     let value = entry.value.map(|range| self.bytes.slice(range));
-                    return Search::Found(entry.revision, value);
+                    return Search::Found(entry.serial, value);
                 }
                 Ordering::Equal => matched += same,
             }
@@ -194,7 +194,7 @@ impl Block {
         let shared = usize::try_from(varint::take(&mut rest)?).ok()?;
         let key_length = usize::try_from(varint::take(&mut rest)?).ok()?;
         let tag = varint::take(&mut rest)?;
-        let revision = varint::take(&mut rest)?;
+        let serial = varint::take(&mut rest)?;
         let key_at = at + all.len() - rest.len();
         let key_end = key_at.checked_add(key_length)?;
         let next = match tag {
@@ -205,7 +205,7 @@ impl Block {
         (next <= self.end && (tag == 0 || tag % 2 == 1)).then_some(Entry {
             shared,
             rest: key_at..key_end,
-            revision,
+            serial,
             value,
             next,
         })
@@ -218,7 +218,7 @@ pub(super) struct Walk {
     block: Block,
     at: usize,
     key: Vec<u8>,
-    revision: u64,
+    serial: u64,
     value: Option<Range<usize>>,
 }
 
@@ -242,7 +242,7 @@ impl Walk {
         };
         self.key.truncate(entry.shared);
         self.key.extend_from_slice(&self.block.bytes[entry.rest]);
-        self.revision = entry.revision;
+        self.serial = entry.serial;
         self.value = entry.value;
         self.at = entry.next;
         true
@@ -257,8 +257,8 @@ impl Walk {
         &self.key
     }
 
-    pub(super) fn revision(&self) -> u64 {
-        self.revision
+    pub(super) fn serial(&self) -> u64 {
+        self.serial
     }
 
     /// `None` if this version is a removal.
@@ -291,10 +291,10 @@ mod tests {
 
     fn rows(rng: &mut Rng, count: u64) -> Vec<Row> {
         let mut rows: Vec<Row> = (0..count)
-            .map(|revision| {
+            .map(|serial| {
                 let key = (0..rng.below(6)).map(|_| b'a' + rng.below(2) as u8).collect();
                 let value = (rng.below(3) > 0).then(|| alloc::vec![7; rng.below(200) as usize]);
-                (key, revision, value)
+                (key, serial, value)
             })
             .collect();
         rows.sort_by(|a, b| a.0.cmp(&b.0).then(b.1.cmp(&a.1)));
@@ -303,8 +303,8 @@ mod tests {
 
     fn block(rows: &[Row]) -> Block {
         let mut builder = Builder::default();
-        for (key, revision, value) in rows {
-            builder.add(Version { key, revision: *revision, value: value.as_deref() });
+        for (key, serial, value) in rows {
+            builder.add(Version { key, serial: *serial, value: value.as_deref() });
         }
         Block::decode(Bytes::from(builder.finish())).unwrap()
     }
@@ -316,9 +316,9 @@ mod tests {
             let rows = rows(&mut rng, count);
             let block = block(&rows);
             let mut walk = Walk::new(block.clone());
-            for (key, revision, value) in &rows {
+            for (key, serial, value) in &rows {
                 assert!(walk.step());
-                assert_eq!((walk.key(), walk.revision()), (&key[..], *revision));
+                assert_eq!((walk.key(), walk.serial()), (&key[..], *serial));
                 assert_eq!(walk.value(), value.as_deref());
             }
             assert!(!walk.step() && walk.is_done());
@@ -329,8 +329,8 @@ mod tests {
                     row.0.cmp(&key).then(upto.cmp(&row.1)) == Ordering::Less
                 });
                 let expected = match rows.get(at) {
-                    Some((found, revision, value)) if *found == key => {
-                        Search::Found(*revision, value.clone().map(Bytes::from))
+                    Some((found, serial, value)) if *found == key => {
+                        Search::Found(*serial, value.clone().map(Bytes::from))
                     }
                     Some(_) => Search::Absent,
                     None => Search::Later,

@@ -34,7 +34,7 @@ enum Way {
 #[derive(Clone, Debug)]
 struct Row {
     key: Vec<u8>,
-    revision: u64,
+    serial: u64,
     value: Option<Range<usize>>,
 }
 
@@ -100,12 +100,12 @@ impl TableWalk {
     pub(in super::super) fn current(&self) -> Option<Version<'_>> {
         match &self.way {
             Way::Forward(walk, true) => {
-                Some(Version { key: walk.key(), revision: walk.revision(), value: walk.value() })
+                Some(Version { key: walk.key(), serial: walk.serial(), value: walk.value() })
             }
             Way::Forward(_, false) => None,
             Way::Backward { block, rows } => rows.last().map(|row| Version {
                 key: &row.key,
-                revision: row.revision,
+                serial: row.serial,
                 value: row.value.clone().map(|range| &block.bytes()[range]),
             }),
         }
@@ -243,7 +243,7 @@ fn decode_versions(block: &Block, rows: &mut Vec<Row>) -> bool {
     let mut walk = Walk::new(block.clone());
     while walk.step() {
         let value = walk.value_range();
-        rows.push(Row { key: walk.key().to_vec(), revision: walk.revision(), value });
+        rows.push(Row { key: walk.key().to_vec(), serial: walk.serial(), value });
     }
     walk.is_done() && !rows.is_empty()
 }

@@ -74,7 +74,7 @@ impl Table {
         })
     }
 
-    /// Finds the newest version of a key whose revision is at most `upto`. `hash` is the hash of the key.
+    /// Finds the newest version of a key whose serial number is at most `upto`. `hash` is the hash of the key.
     pub(in super::super) fn find(
         &self,
         key: &[u8],
@@ -91,7 +91,7 @@ impl Table {
         while let Some(span) = parts.index.span(number) {
             let block = self.block(span, cache.as_deref_mut(), disk)?;
             match block.find(key, upto) {
-                Search::Found(revision, value) => return Ok(Found::Version(revision, value)),
+                Search::Found(serial, value) => return Ok(Found::Version(serial, value)),
                 Search::Absent => break,
                 // The versions of a key may continue in the next block.
                 Search::Later if parts.index.separator(number) == key => number += 1,

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::compression;
 use crate::model::id::FileId;
 
 /// The bytes after the payload: one for the kind of compression, and eight for the checksum.
@@ -13,19 +14,11 @@ pub(super) const TRAILER: u64 = 9;
 const PLAIN: u8 = 0;
 const LZ4: u8 = 1;
 
-/// Longer payloads are not compressed, because above this size the compressor's output differs between
-/// 32-bit and 64-bit machines.
-const COMPRESSED_MAX: usize = 65_534;
-
 /// Encodes a payload as the section at this offset of the file.
 pub(super) fn seal(file: FileId, offset: u64, mut payload: Vec<u8>, compress: bool) -> Vec<u8> {
     let mut kind = PLAIN;
-    if compress && payload.len() <= COMPRESSED_MAX {
-        let packed = lz4_flex::block::compress_prepend_size(&payload);
-        // Compression must save at least an eighth to be worth its cost.
-        if packed.len() < payload.len() - payload.len() / 8 {
-            (payload, kind) = (packed, LZ4);
-        }
+    if compress && let Some(packed) = compression::compress(&payload) {
+        (payload, kind) = (packed, LZ4);
     }
     payload.push(kind);
     let checksum = checksum(file, offset, &payload);
@@ -42,13 +35,7 @@ pub(super) fn open(file: FileId, offset: u64, section: &Bytes) -> Option<Bytes> 
     let (&kind, payload) = sealed.split_last()?;
     match kind {
         PLAIN => Some(section.slice(..payload.len())),
-        LZ4 => {
-            let (size, packed) = payload.split_first_chunk::<4>()?;
-            let size = u32::from_le_bytes(*size) as usize;
-            let plain = (size <= COMPRESSED_MAX)
-                .then(|| lz4_flex::block::decompress(packed, size).ok())??;
-            Some(Bytes::from(plain))
-        }
+        LZ4 => compression::decompress(payload).map(Bytes::from),
         _ => None,
     }
 }

@@ -90,7 +90,7 @@ impl TableWriter {
         self.properties.versions += 1;
         self.properties.removals += u64::from(version.value.is_none());
         self.properties.raw_bytes += (key.len() + version.value.map_or(0, <[u8]>::len)) as u64;
-        self.properties.newest = self.properties.newest.max(version.revision);
+        self.properties.newest = self.properties.newest.max(version.serial);
         self.block.add(version);
         if self.block.len() >= self.form.block_bytes {
             self.finish_block(disk)?;
@@ -154,7 +154,7 @@ impl TableWriter {
         }
         self.properties.end = end;
         self.properties.ranges = ranges.pieces().len() as u64;
-        let newest = ranges.pieces().iter().flat_map(|piece| &piece.revisions).max();
+        let newest = ranges.pieces().iter().flat_map(|piece| &piece.serials).max();
         self.properties.newest = self.properties.newest.max(newest.copied().unwrap_or(0));
     }
 

@@ -97,7 +97,7 @@ pub(super) fn event(event: RaftEvent) -> String {
 fn drop_reason(reason: DropReason) -> &'static str {
     match reason {
         DropReason::Misdirected => "misdirected",
-        DropReason::Nonsense => "nonsense",
+        DropReason::ProtocolViolation => "protocol_violation",
         DropReason::FutureTerm => "future term",
         DropReason::Impostor => "impostor",
         DropReason::LeaderIsThere => "leader is there",

@@ -375,7 +375,7 @@ mod tests {
             from: NodeId(1),
             incarnation: Incarnation(1),
             to: NodeId(2),
-            message: Message::Eventual(EventualMessage::HandedOff { token: 1 }),
+            message: Message::Eventual(EventualMessage::HandedOff { correlation: 1 }),
         };
         assert_eq!(links.send(Lane::Urgent, &envelope), None);
         assert!(matches!(links.send(Lane::Urgent, &envelope), Some(Input::Link { up: false, .. })));

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::PartitionId;
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::version::{Clock, Object};
 
 /// A message of anti-entropy.
@@ -34,8 +34,8 @@ pub enum AntiEntropy {
     Versions(Versions),
     /// I lack parts of these objects.
     Missing {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The keys of the objects.
         keys: Vec<Bytes>,
     },
@@ -58,7 +58,7 @@ pub struct Root {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     /// Returned in the answer.
-    pub token: Token,
+    pub correlation: CorrelationId,
     /// The partition of all keys.
     pub partition: PartitionId,
     /// What the sender has seen of the partition.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Refusal;
 use crate::model::id::{Epoch, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::version::{Clock, Object};
 
 /// A message about a scan.
@@ -16,7 +16,7 @@ pub enum Scanning {
     /// Coordinator to replica: return what you hold in this range.
     Scan {
         /// Returned in the answer.
-        token: Token,
+        correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
         /// Which objects to return.
@@ -24,8 +24,8 @@ pub enum Scanning {
     },
     /// Replica to coordinator: what I hold there. Everything in it is durable.
     Scanned {
-        /// The token of the question.
-        token: Token,
+        /// The correlation id of the request.
+        correlation: CorrelationId,
         /// The objects, or why the replica refused.
         part: Result<ScanPart, Refusal>,
     },

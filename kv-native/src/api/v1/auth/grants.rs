@@ -1,6 +1,7 @@
 //! The grants of roles, in JSON. Keys are percent-encoded, as in a path.
 
-use kv_core::model::auth::{Grant, KeyRange, Keyspace};
+use kv_core::model::Keyspace;
+use kv_core::model::auth::{Grant, KeyRange};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -159,11 +159,11 @@ mod tests {
         links
     }
 
-    fn message(token: u64) -> Envelope {
+    fn message(correlation: u64) -> Envelope {
         let (id, incarnation, message) = (
-            MessageId(token),
+            MessageId(correlation),
             Incarnation(1),
-            Message::Eventual(EventualMessage::HandedOff { token }),
+            Message::Eventual(EventualMessage::HandedOff { correlation }),
         );
         Envelope { id, cluster: None, from: OWN, incarnation, to: NodeId(9), message }
     }
@@ -171,13 +171,16 @@ mod tests {
     #[test]
     fn messages_wait_in_order_for_the_connection_that_the_smaller_node_dials() {
         let mut links = dormant();
-        assert_eq!([1, 2].map(|token| links.send(Lane::Urgent, &message(token))), [None, None]);
+        assert_eq!(
+            [1, 2].map(|correlation| links.send(Lane::Urgent, &message(correlation))),
+            [None, None]
+        );
         assert_eq!(links.admit(connection(2, 9, 1, true), OWN), (Verdict::Duplicate, Vec::new()));
         let (urgent, mut sent) = mpsc::channel(2);
         let dialled = Connection { urgent, ..connection(3, 9, 1, false) };
         assert_eq!(links.admit(dialled, OWN), (Verdict::Kept, Vec::new()));
-        for token in [1, 2] {
-            assert_eq!(sent.try_recv().unwrap(), codec::encode_frame(&message(token)));
+        for correlation in [1, 2] {
+            assert_eq!(sent.try_recv().unwrap(), codec::encode_frame(&message(correlation)));
         }
     }
 

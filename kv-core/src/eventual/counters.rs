@@ -1,14 +1,14 @@
-//! Durable leases for the counters of dots.
+//! The counters of dots, which are reserved on disk before they are used.
 //!
 //! A dot must never name two writes, even if a crash undoes a write that others may have seen. So a node
-//! reserves the counters of each partition in leases: before it uses one, a record in its log says that
-//! all counters up to the end of the lease may be in use. After a restart, it continues after that end,
-//! and the rest of the lease is void. A new lease is written in the same batch as the first write that
-//! needs it, and nothing that depends on the batch leaves the node before it is durable.
+//! reserves the counters of each partition in ranges: before it uses one, a record in its log says that
+//! all counters up to the end of the reservation may be in use. After a restart, it continues after that end,
+//! and the rest of the reservation is void. A new reservation is written in the same batch as the first
+//! write that needs it, and nothing that depends on the batch leaves the node before it is durable.
 //!
 //! Partition clocks claim that an actor has seen all of its own writes. If a node loses objects of a
 //! partition, or removes them because it no longer owns them, it therefore continues there as a new actor
-//! ([`Leases::renew`]).
+//! ([`Counters::renew`]).
 
 use alloc::vec::Vec;
 
@@ -20,18 +20,18 @@ use crate::model::id::{Incarnation, LogPosition, PartitionId};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
-/// The number of counters in one lease.
-const LEASE: u64 = 1_024;
+/// The number of counters in one reservation.
+const RESERVED: u64 = 1_024;
 
-/// The leases of one node, by partition.
+/// The counters of one node, by partition.
 #[derive(Clone, Debug, Default)]
-pub struct Leases(Map<PartitionId, Lease>);
+pub struct Counters(Map<PartitionId, Reservation>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Lease {
+struct Reservation {
     /// The last counter that was used, or may have been.
     used: u64,
-    /// The last counter of the lease.
+    /// The last counter of the reservation.
     end: u64,
     /// How often the node has become a new actor in this partition.
     renewals: u64,
@@ -39,39 +39,42 @@ struct Lease {
     at: LogPosition,
 }
 
-impl Leases {
-    /// Reads all leases of a node that is being opened. Returns `None` if one of them cannot be decoded:
+impl Counters {
+    /// Reads all counters of a node that is being opened. Returns `None` if one of them cannot be decoded:
     /// to count from the beginning would use dots again.
     pub fn read(store: &Store, disk: &impl Disk) -> Result<Option<Self>, Unreadable> {
-        let mut leases = Self::default();
-        let mut scan = store.scan_prefix(LEASES, &[]);
+        let mut counters = Self::default();
+        let mut scan = store.scan_prefix(RESERVATIONS, &[]);
         while let Some(item) = scan.next(disk)? {
             let (Some(partition), Some((end, renewals))) =
-                (parse_lease_key(item.key), parse_lease(item.value))
+                (parse_reservation_key(item.key), parse_reservation(item.value))
             else {
                 return Ok(None);
             };
-            let reused = if is_injected(Bug::DotsReused) { LEASE } else { 0 };
+            let reused = if is_injected(Bug::DotsReused) { RESERVED } else { 0 };
             let used = u64::saturating_sub(end, reused);
-            leases.0.insert(partition, Lease { used, end, renewals, at: item.at });
+            counters.0.insert(partition, Reservation { used, end, renewals, at: item.at });
         }
-        Ok(Some(leases))
+        Ok(Some(counters))
     }
 
-    /// Returns the next counter of a partition, and adds a new lease to `batch` if one is needed. The
+    /// Returns the next counter of a partition, and adds a new reservation to `batch` if one is needed. The
     /// caller writes the batch to the log, then calls [`Self::confirm`].
     pub(super) fn next(&self, partition: PartitionId, batch: &mut Batch) -> u64 {
-        let lease = self.lease(partition);
-        let counter = lease.used + 1;
-        if counter > lease.end {
-            batch.put(lease_key(partition), encode(lease.end + LEASE, lease.renewals));
+        let reservation = self.reservation(partition);
+        let counter = reservation.used + 1;
+        if counter > reservation.end {
+            batch.put(
+                reservation_key(partition),
+                encode(reservation.end + RESERVED, reservation.renewals),
+            );
         }
         counter
     }
 
     /// The actor of this node's next write in a partition.
     pub(super) fn actor(&self, partition: PartitionId, me: Incarnation) -> Incarnation {
-        match self.lease(partition).renewals {
+        match self.reservation(partition).renewals {
             0 => me,
             renewals => Incarnation(hash::of_value(&(me, partition, renewals))),
         }
@@ -80,59 +83,60 @@ impl Leases {
     /// Adds to `batch` that this node is a new actor in a partition from now on, because it no longer has all
     /// of its own writes. The caller writes the batch to the log, then calls [`Self::confirm_renewal`].
     pub(super) fn renew(&self, partition: PartitionId, batch: &mut Batch) {
-        let lease = self.lease(partition);
-        if lease.end > 0 {
-            batch.put(lease_key(partition), encode(lease.end, lease.renewals + 1));
+        let reservation = self.reservation(partition);
+        if reservation.end > 0 {
+            batch
+                .put(reservation_key(partition), encode(reservation.end, reservation.renewals + 1));
         }
     }
 
     /// Continues as a new actor, once the batch is in the log.
     pub(super) fn confirm_renewal(&mut self, partition: PartitionId) {
-        if let Some(lease) = self.0.get_mut(&partition) {
-            lease.renewals += 1;
+        if let Some(reservation) = self.0.get_mut(&partition) {
+            reservation.renewals += 1;
         }
     }
 
     /// Marks a counter as used, once its batch is in the log.
     pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
-        let lease = self.0.entry(partition).or_default();
-        debug_assert!(counter == lease.used + 1, "counters are used in order");
-        lease.used = counter;
-        if counter > lease.end {
-            lease.end += LEASE;
-            lease.at = at;
+        let reservation = self.0.entry(partition).or_default();
+        debug_assert!(counter == reservation.used + 1, "counters are used in order");
+        reservation.used = counter;
+        if counter > reservation.end {
+            reservation.end += RESERVED;
+            reservation.at = at;
         }
     }
 
     /// The last counter of a partition that was used, or may have been.
     pub(super) fn used(&self, partition: PartitionId) -> u64 {
-        self.lease(partition).used
+        self.reservation(partition).used
     }
 
     /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.
     pub(super) fn position(&self, partition: PartitionId) -> LogPosition {
-        self.lease(partition).at
+        self.reservation(partition).at
     }
 
-    fn lease(&self, partition: PartitionId) -> Lease {
+    fn reservation(&self, partition: PartitionId) -> Reservation {
         self.0.get(&partition).copied().unwrap_or_default()
     }
 }
 
-/// The first byte of the keys of all leases in the store.
-const LEASES: &[u8; 1] = b"l";
+/// The first byte of the keys of all reservations in the store.
+const RESERVATIONS: &[u8; 1] = b"l";
 
-fn lease_key(partition: PartitionId) -> Vec<u8> {
-    let mut key = LEASES.to_vec();
+fn reservation_key(partition: PartitionId) -> Vec<u8> {
+    let mut key = RESERVATIONS.to_vec();
     key.extend_from_slice(&partition.0.to_be_bytes());
     key
 }
 
-/// The partition of the lease that is stored under this key.
+/// The partition of the reservation that is stored under this key.
 #[must_use]
-pub fn parse_lease_key(bytes: &[u8]) -> Option<PartitionId> {
+pub fn parse_reservation_key(bytes: &[u8]) -> Option<PartitionId> {
     match bytes {
-        [first, high, low] if [*first] == *LEASES => {
+        [first, high, low] if [*first] == *RESERVATIONS => {
             Some(PartitionId(u16::from_be_bytes([*high, *low])))
         }
         _ => None,
@@ -146,9 +150,9 @@ fn encode(end: u64, renewals: u64) -> Vec<u8> {
     }
 }
 
-/// Decodes a lease: its last counter, and how often the node has become a new actor.
+/// Decodes a reservation: its last counter, and how often the node has become a new actor.
 #[must_use]
-pub fn parse_lease(bytes: &[u8]) -> Option<(u64, u64)> {
+pub fn parse_reservation(bytes: &[u8]) -> Option<(u64, u64)> {
     codec::decode(bytes).map(|end| (end, 0)).or_else(|_| codec::decode(bytes)).ok()
 }
 
@@ -159,47 +163,47 @@ mod tests {
     use crate::storage::disk::memory::MemoryDisk;
 
     #[test]
-    fn after_a_restart_counters_continue_after_the_lease() {
+    fn after_a_restart_counters_continue_after_the_reservation() {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
         for boot in 0..3 {
-            let mut leases = Leases::read(&store, &disk).unwrap().unwrap();
-            assert_eq!(leases.used(PartitionId(7)), boot * LEASE);
-            for counter in boot * LEASE + 1..=boot * LEASE + 3 {
+            let mut counters = Counters::read(&store, &disk).unwrap().unwrap();
+            assert_eq!(counters.used(PartitionId(7)), boot * RESERVED);
+            for counter in boot * RESERVED + 1..=boot * RESERVED + 3 {
                 let mut batch = Batch::default();
-                assert_eq!(leases.next(PartitionId(7), &mut batch), counter);
+                assert_eq!(counters.next(PartitionId(7), &mut batch), counter);
                 assert_eq!(
                     batch.is_empty(),
-                    counter > boot * LEASE + 1,
-                    "one lease covers many counters"
+                    counter > boot * RESERVED + 1,
+                    "one reservation covers many counters"
                 );
                 store.apply(&batch, &mut disk).unwrap();
-                leases.confirm(PartitionId(7), counter, LogPosition::START);
-                assert_eq!(leases.used(PartitionId(7)), counter);
+                counters.confirm(PartitionId(7), counter, LogPosition::START);
+                assert_eq!(counters.used(PartitionId(7)), counter);
             }
-            assert_eq!(leases.used(PartitionId(6)), 0);
+            assert_eq!(counters.used(PartitionId(6)), 0);
         }
     }
 
     #[test]
-    fn a_renewed_lease_belongs_to_another_actor() {
+    fn a_renewed_reservation_belongs_to_another_actor() {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
         let (partition, me) = (PartitionId(7), Incarnation(1));
-        let mut leases = Leases::default();
-        let mut actors = alloc::vec![leases.actor(partition, me)];
+        let mut counters = Counters::default();
+        let mut actors = alloc::vec![counters.actor(partition, me)];
         for _ in 0..3 {
             let mut batch = Batch::default();
-            let counter = leases.next(partition, &mut batch);
+            let counter = counters.next(partition, &mut batch);
             store.apply(&batch, &mut disk).unwrap();
-            leases.confirm(partition, counter, LogPosition::START);
+            counters.confirm(partition, counter, LogPosition::START);
             let mut batch = Batch::default();
-            leases.renew(partition, &mut batch);
+            counters.renew(partition, &mut batch);
             store.apply(&batch, &mut disk).unwrap();
-            leases.confirm_renewal(partition);
-            let read = Leases::read(&store, &disk).unwrap().unwrap();
-            assert_eq!(read.actor(partition, me), leases.actor(partition, me));
-            actors.push(leases.actor(partition, me));
+            counters.confirm_renewal(partition);
+            let read = Counters::read(&store, &disk).unwrap().unwrap();
+            assert_eq!(read.actor(partition, me), counters.actor(partition, me));
+            actors.push(counters.actor(partition, me));
         }
         assert_eq!(actors[0], me);
         actors.sort();
@@ -208,14 +212,16 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_lease_is_reported() {
-        for (key, value) in [(lease_key(PartitionId(7)), &b"\xff"[..]), (b"lx".to_vec(), b"\x01")] {
+    fn an_invalid_reservation_is_reported() {
+        for (key, value) in
+            [(reservation_key(PartitionId(7)), &b"\xff"[..]), (b"lx".to_vec(), b"\x01")]
+        {
             let mut disk = MemoryDisk::default();
             let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
             let mut batch = Batch::default();
             batch.put(&key, value);
             store.apply(&batch, &mut disk).unwrap();
-            assert!(Leases::read(&store, &disk).unwrap().is_none(), "{key:?}");
+            assert!(Counters::read(&store, &disk).unwrap().is_none(), "{key:?}");
         }
     }
 }

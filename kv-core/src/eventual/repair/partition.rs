@@ -5,21 +5,21 @@
 //! whole page, so that nothing depends on the damaged file any more. Only all other owners together know as
 //! much as this node once did, so it waits until they can all be reached.
 //!
-//! A single key that is needed at once is restored by itself ([`super::restore`]).
+//! A single key that is needed at once is restored by itself ([`super::key`]).
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::partition_clock::PartitionClocks;
-use super::read::{Copy, merge_all};
-use super::replica::Changes;
-use super::{Env, Eventual, object_key, parse_object_key};
 use crate::codec;
 use crate::collections::{Map, Set};
+use crate::eventual::partition_clock::PartitionClocks;
+use crate::eventual::read::{Copy, merge_all};
+use crate::eventual::replica::Changes;
+use crate::eventual::{Env, Eventual, object_key, parse_object_key};
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::time::{Micros, Mono};
@@ -35,7 +35,7 @@ const PAGE_OBJECTS: u32 = 500;
 
 /// The partitions to recover, and the recovery in progress.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Recoveries {
+pub(crate) struct Recoveries {
     damaged: Set<PartitionId>,
     current: Option<Recovery>,
 }
@@ -46,7 +46,7 @@ struct Recovery {
     partition: PartitionId,
     /// The first key of the current page.
     start: Bytes,
-    token: Token,
+    correlation: CorrelationId,
     awaited: Set<NodeId>,
     parts: Vec<ScanPart>,
     /// When to give up.
@@ -60,21 +60,21 @@ struct Recovery {
 
 impl Recoveries {
     /// Notes that a partition cannot be read completely.
-    pub(super) fn add(&mut self, partition: PartitionId) {
+    pub(crate) fn add(&mut self, partition: PartitionId) {
         self.damaged.insert(partition);
     }
 
     /// Whether the recovery of a partition can begin.
-    pub(super) fn are_due(&self) -> bool {
+    pub(crate) fn are_due(&self) -> bool {
         self.current.is_none() && !self.damaged.is_empty()
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.current.as_ref().map(|current| current.expires)
     }
 
     /// Gives up on owners that do not answer. The partition is found again when its Merkle tree is built.
-    pub(super) fn expire(&mut self, now: Mono) {
+    pub(crate) fn expire(&mut self, now: Mono) {
         self.current.take_if(|current| current.expires <= now);
     }
 }
@@ -92,7 +92,7 @@ impl Eventual {
     }
 
     /// Examines the partitions that may have lost objects because a compaction could not read them.
-    pub(super) fn check_suspects(&mut self, store: &mut Store) {
+    pub(crate) fn check_suspects(&mut self, store: &mut Store) {
         for partition in (0..self.trees.partitions()).map(PartitionId) {
             let (start, end) = range_of(partition, &[], None);
             if store.has_suspects(&start, &end) {
@@ -104,7 +104,7 @@ impl Eventual {
     }
 
     /// Begins to recover the next damaged partition, if there is one and its other owners can be reached.
-    pub(super) fn recover_next<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(crate) fn recover_next<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         if !self.recoveries.are_due() {
             return;
         }
@@ -126,7 +126,7 @@ impl Eventual {
         if !has_copies || !are_reachable {
             return;
         }
-        recovery.token = self.new_token();
+        recovery.correlation = self.new_correlation();
         recovery.expires = env.now.mono + PATIENCE;
         let range = ScanRange {
             start: Position { partition, key: recovery.start.clone() },
@@ -138,8 +138,9 @@ impl Eventual {
             salvages: true,
         };
         for node in &others {
-            let (token, epoch, range) = (recovery.token, env.layout.epoch, range.clone());
-            let message = EventualMessage::Scanning(Scanning::Scan { token, epoch, range });
+            let (correlation, epoch, range) =
+                (recovery.correlation, env.layout.epoch, range.clone());
+            let message = EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range });
             env.out.send(*node, Some(partition), LogPosition::START, message);
         }
         recovery.awaited = others.into_iter().collect();
@@ -147,15 +148,15 @@ impl Eventual {
     }
 
     /// Handles what another owner holds. Returns it if it belongs to a scan.
-    pub(super) fn on_recovered<D: Disk>(
+    pub(crate) fn on_recovered<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         part: ScanPart,
     ) -> Option<ScanPart> {
         let Some(current) = &mut self.recoveries.current else { return Some(part) };
-        if current.token != token {
+        if current.correlation != correlation {
             return Some(part);
         }
         if current.awaited.remove(&from) {
@@ -220,7 +221,7 @@ impl Eventual {
         }
         if is_first {
             PartitionClocks::remove(partition, &mut changes.batch);
-            self.leases.renew(partition, &mut changes.batch);
+            self.counters.renew(partition, &mut changes.batch);
         }
         let seen = seen.filter(|seen| !seen.is_empty());
         if let Some(seen) = &seen {
@@ -229,7 +230,7 @@ impl Eventual {
         let Ok(at) = self.write_objects(env, &changes) else { return false };
         if is_first {
             self.clocks.forget(partition);
-            self.leases.confirm_renewal(partition);
+            self.counters.confirm_renewal(partition);
         }
         if let Some(seen) = seen {
             self.clocks.confirm(partition, seen, at);

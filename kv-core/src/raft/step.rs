@@ -37,7 +37,7 @@ impl Group {
         } else if from == self.core.me {
             Some(DropReason::Impostor)
         } else if self.contradicts(from, message) {
-            Some(DropReason::Nonsense)
+            Some(DropReason::ProtocolViolation)
         } else {
             None
         }
@@ -167,7 +167,7 @@ impl Group {
     pub(super) fn on_leader(&mut self, now: Mono, from: Replica, body: RaftBody) {
         if self.is_leader() || self.core.leader.is_some_and(|leader| leader != from) {
             // A term has only one leader, so this message cannot be genuine.
-            let reason = DropReason::Nonsense;
+            let reason = DropReason::ProtocolViolation;
             self.core.event(RaftEvent::Dropped { from, reason });
             return;
         }

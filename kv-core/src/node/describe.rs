@@ -9,7 +9,9 @@ use alloc::vec::Vec;
 
 use crate::causal;
 use crate::codec;
-use crate::eventual::{parse_clock_key, parse_lease, parse_lease_key, parse_object_key};
+use crate::eventual::{
+    parse_clock_key, parse_object_key, parse_reservation, parse_reservation_key,
+};
 use crate::model::causality::Version;
 use crate::model::version::Object;
 use crate::raft;
@@ -36,7 +38,7 @@ pub fn describe_key(key: &[u8]) -> String {
     if let Some(partition) = parse_clock_key(key) {
         return format!("clock (partition {})", partition.0);
     }
-    match parse_lease_key(key) {
+    match parse_reservation_key(key) {
         Some(partition) => format!("counters (partition {})", partition.0),
         None => text(key),
     }
@@ -67,8 +69,8 @@ pub fn describe_value(key: &[u8], value: &[u8]) -> String {
     if let Some(value) = strong::value_of(key, value) {
         return describe_bytes(&value);
     }
-    if parse_lease_key(key).is_some()
-        && let Some((end, _)) = parse_lease(value)
+    if parse_reservation_key(key).is_some()
+        && let Some((end, _)) = parse_reservation(value)
     {
         return format!("used up to {end}");
     }

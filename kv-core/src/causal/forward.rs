@@ -10,7 +10,7 @@ use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
 use crate::model::causality::{PARTITIONS, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Reply, check_sizes};
@@ -39,7 +39,7 @@ pub(super) struct Operation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     Client(RequestId),
-    Member(NodeId, Token),
+    Member(NodeId, CorrelationId),
 }
 
 /// What an operation waits for.
@@ -102,7 +102,7 @@ impl Causal {
 
     fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, mut operation: Operation) {
         let Operation { origin, partition, .. } = operation;
-        let token = self.new_token();
+        let correlation = self.new_correlation();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == self.me);
         let replica = if self.ready && self.state.serving.contains(partition) {
@@ -120,17 +120,17 @@ impl Causal {
         operation.awaits = match (origin, replica) {
             _ if !self.has_room(&operation) => return origin.fail(env.out, RequestError::Busy),
             _ if sharding.shards.is_empty() => Awaited::Shards,
-            (Origin::Client(_), Some(replica)) => operation.forward(env, replica, token),
+            (Origin::Client(_), Some(replica)) => operation.forward(env, replica, correlation),
             _ if is_replica => Awaited::Writes,
             (Origin::Client(_), None) => {
                 return origin.fail(env.out, Unavailable::ShardDown.into());
             }
-            (Origin::Member(node, token), _) => {
-                let answer = CausalMessage::Answer { token, result: None };
+            (Origin::Member(node, correlation), _) => {
+                let answer = CausalMessage::Answer { correlation, result: None };
                 return send(env.out, node, LogPosition::START, answer);
             }
         };
-        self.operations.insert(token, operation);
+        self.operations.insert(correlation, operation);
         self.tick_soon(env.now);
     }
 
@@ -161,17 +161,17 @@ impl Causal {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         result: Option<Box<Result<Reply, RequestError>>>,
     ) {
-        let operation = self.operations.get_mut(&token);
+        let operation = self.operations.get_mut(&correlation);
         let Some(operation) = operation.filter(|it| it.awaits == Awaited::Answer(from)) else {
             return;
         };
         operation.awaits = Awaited::Shards;
         if let Some(result) = result {
             operation.origin.answer(env.out, LogPosition::START, *result);
-            self.operations.remove(&token);
+            self.operations.remove(&correlation);
         }
     }
 
@@ -208,7 +208,12 @@ impl Causal {
 }
 
 impl Operation {
-    fn forward<D>(&self, env: &mut Env<'_, D>, replica: NodeId, token: Token) -> Awaited {
+    fn forward<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        replica: NodeId,
+        correlation: CorrelationId,
+    ) -> Awaited {
         // The replica gives up a little earlier, so that the client learns that nothing was changed.
         let left = self.deadline - (env.now.mono + BUSY_TICK);
         let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
@@ -217,7 +222,7 @@ impl Operation {
             env.out,
             replica,
             LogPosition::START,
-            CausalMessage::Forward { token, request, timeout },
+            CausalMessage::Forward { correlation, request, timeout },
         );
         Awaited::Answer(replica)
     }
@@ -241,12 +246,12 @@ impl Origin {
     fn answer(self, out: &mut Outbox, after: LogPosition, result: Result<Reply, RequestError>) {
         match self {
             Self::Client(id) => out.reply(id, after, result),
-            Self::Member(node, token) => {
+            Self::Member(node, correlation) => {
                 send(
                     out,
                     node,
                     after,
-                    CausalMessage::Answer { token, result: Some(Box::new(result)) },
+                    CausalMessage::Answer { correlation, result: Some(Box::new(result)) },
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! Describes events for people, in one sentence each. Some sentences also say what to do.
+//! The text of each event in a node's log output: one sentence. Some sentences also say what to do.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -181,7 +181,7 @@ impl DropReason {
             Self::ForeignCluster => "it is from another cluster",
             Self::NotAMember => "its sender is not a member of this cluster",
             Self::Misdirected => "it is for another node",
-            Self::Nonsense => "its content is invalid",
+            Self::ProtocolViolation => "its content is invalid",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Choosing the node that carries out a request.
 //!
 //! A node carries out a request itself if it can. Otherwise it asks one that can. A node that was asked
-//! never forwards the question: it refuses, and names the leader if it knows it. The node with the client
+//! never forwards the request: it refuses, and names the leader if it knows it. The node with the client
 //! then tries again while there is time, and only if the request cannot take effect twice.
 
 use alloc::boxed::Box;
@@ -14,7 +14,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError};
 use crate::model::id::{Index, LogPosition, NodeId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
-use crate::model::message::{Message, Token};
+use crate::model::message::{CorrelationId, Message};
 use crate::model::request::Reply;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
@@ -37,7 +37,7 @@ const WATCH_TRIES: u32 = 64;
 /// The approximate size of values at which a message is sent without waiting for more.
 const MESSAGE_BYTES: u64 = 256 << 10;
 
-/// The approximate size of a question or answer without its values.
+/// The approximate size of a request or answer without its values.
 const MESSAGE_HEAD: u64 = 32;
 
 impl Strong {
@@ -59,16 +59,16 @@ impl Strong {
                 return;
             }
         };
-        self.last_token += 1;
-        let token = self.last_token;
+        self.last_correlation += 1;
+        let correlation = self.last_correlation;
         if let Origin::Client(id) = origin {
-            self.clients.insert(id, token);
+            self.clients.insert(id, correlation);
         }
-        self.deadlines.insert((operation.deadline, token));
+        self.deadlines.insert((operation.deadline, correlation));
         self.bytes += operation.bytes;
         self.watches += usize::from(operation.is_watch());
-        self.operations.insert(token, Box::new(operation));
-        self.route(env, token);
+        self.operations.insert(correlation, Box::new(operation));
+        self.route(env, correlation);
     }
 
     /// Whether another operation may be opened. A single write always fits. Watches have their own limit,
@@ -84,8 +84,8 @@ impl Strong {
     }
 
     /// Carries out an operation here, asks another node, or waits.
-    pub(super) fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let replica = self.replicas.get_mut(&operation.shard);
         let need = match operation.need() {
             Need::Fresh if is_injected(Bug::ReadUnconfirmed) => Need::Replica,
@@ -96,7 +96,7 @@ impl Strong {
                 if replica.leader == Some(self.me) && !replica.awaits_snapshot =>
             {
                 operation.phase = Phase::Here;
-                replica.to_propose.push_back(token);
+                replica.to_propose.push_back(correlation);
                 self.gathered.insert(operation.shard);
                 self.has_turn_timer = true;
             }
@@ -108,13 +108,13 @@ impl Strong {
                     && !replica.awaits_snapshot =>
             {
                 operation.phase = Phase::Here;
-                replica.to_read.push(token);
+                replica.to_read.push(correlation);
                 self.gathered.insert(operation.shard);
                 self.has_turn_timer = true;
             }
             (Need::Follower, Some(ShardReplica { leader: Some(leader), .. })) => {
                 let reply = StrongReply::Leader(*leader);
-                self.finish(env, token, Ok(reply));
+                self.finish(env, correlation, Ok(reply));
             }
             // A new replica has applied nothing yet, and one without a leader receives no changes.
             (Need::Replica, Some(replica))
@@ -124,20 +124,25 @@ impl Strong {
                     && Index(0) < replica.state.applied() =>
             {
                 operation.phase = Phase::Here;
-                self.read(env, token);
+                self.read(env, correlation);
             }
             (_, replica) => {
                 let leader = replica.and_then(|replica| replica.leader);
-                self.ask_another(env, token, leader);
+                self.forward_to_another(env, correlation, leader);
             }
         }
     }
 
-    fn ask_another<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token, leader: Option<NodeId>) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    fn forward_to_another<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        leader: Option<NodeId>,
+    ) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if let Origin::Peer(..) = operation.origin {
             let refusal = StrongRefusal::NotHere(leader);
-            self.finish(env, token, Err(refusal));
+            self.finish(env, correlation, Err(refusal));
             return;
         }
         let is_available = |node: &NodeId| *node != self.me && env.reachable.contains(node);
@@ -148,56 +153,56 @@ impl Strong {
         // Try other replicas only if no leader is known.
         let other = other.filter(|_| leader.is_none());
         let Some(to) = preferred.filter(is_available).or(other) else {
-            self.retry_later(env, token);
+            self.retry_later(env, correlation);
             return;
         };
-        self.ask(env, token, to);
+        self.forward(env, correlation, to);
     }
 
-    pub(super) fn ask<D>(&mut self, env: &Env<'_, D>, token: Token, to: NodeId) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    pub(super) fn forward<D>(&mut self, env: &Env<'_, D>, correlation: CorrelationId, to: NodeId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let left = operation.deadline - env.now.mono;
         let wait = Micros(left.0 / 4).min(ANSWER_WAIT);
         let may_retry = operation.is_repeatable() && !operation.is_watch();
         let retry_at = may_retry.then_some(env.now.mono + wait);
-        // Each attempt has its own token. A node drops a token that it has seen before as a repeated
-        // question.
-        self.last_token += 1;
-        let question = self.last_token;
-        operation.phase = Phase::Asked(to, question, retry_at);
-        self.questions.insert(question, token);
+        // Each attempt has its own correlation id. A node drops a correlation id that it has seen before as
+        // a repeated request.
+        self.last_correlation += 1;
+        let attempt = self.last_correlation;
+        operation.phase = Phase::Forwarded(to, attempt, retry_at);
+        self.attempts.insert(attempt, correlation);
         if let Some(at) = retry_at {
-            self.retries.insert((at, token));
+            self.retries.insert((at, correlation));
         }
         let request = Box::new(operation.request.clone());
         // Leave time for the answer that nothing has changed.
         let watch_timeout = Micros(left.0 - left.0 / 8).min(WATCH_WAIT);
         let timeout = if operation.is_watch() { watch_timeout } else { left };
-        self.queue_message(to, StrongMessage::Ask { token: question, request, timeout });
+        self.queue_message(to, StrongMessage::Forward { correlation: attempt, request, timeout });
     }
 
     /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can
     /// choose another node.
-    fn retry_later<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+    fn retry_later<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if operation.is_watch() && WATCH_TRIES <= operation.tries {
             let error = operation.timeout_error();
-            self.finish(env, token, Err(StrongRefusal::Error(error)));
+            self.finish(env, correlation, Err(StrongRefusal::Error(error)));
             return;
         }
         let at = env.now.mono + Micros(RETRY_PAUSE.0 << operation.tries.min(4));
         operation.tries = operation.tries.saturating_add(1);
         operation.phase = Phase::Waiting(at);
-        self.retries.insert((at, token));
+        self.retries.insert((at, correlation));
     }
 
     /// Continues after a pause, or after another node has not answered in time.
-    pub(super) fn try_again<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
+    pub(super) fn try_again<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let now = env.now.mono;
-        match self.operations.get(&token).map(|operation| operation.phase) {
-            Some(Phase::Waiting(at)) if at <= now => self.route(env, token),
-            Some(Phase::Asked(.., Some(at))) if at <= now => {
-                self.on_failed_attempt(env, token, true, None)
+        match self.operations.get(&correlation).map(|operation| operation.phase) {
+            Some(Phase::Waiting(at)) if at <= now => self.route(env, correlation),
+            Some(Phase::Forwarded(.., Some(at))) if at <= now => {
+                self.on_failed_attempt(env, correlation, true, None)
             }
             _ => {}
         }
@@ -208,8 +213,8 @@ impl Strong {
         let waiting = self.operations.iter().filter(|(_, operation)| {
             operation.shard == shard && matches!(operation.phase, Phase::Waiting(_))
         });
-        for token in waiting.map(|(token, _)| *token).collect::<Vec<_>>() {
-            self.route(env, token);
+        for correlation in waiting.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+            self.route(env, correlation);
         }
     }
 
@@ -218,36 +223,36 @@ impl Strong {
     pub(super) fn on_failed_attempt<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         is_unknown: bool,
         hint: Option<NodeId>,
     ) {
-        let Some(operation) = self.operations.get_mut(&token) else { return };
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
         operation.hint = hint.filter(|node| *node != self.me);
         operation.in_doubt |= is_unknown;
-        if let Phase::Asked(_, question, _) = operation.phase {
-            self.questions.remove(&question);
+        if let Phase::Forwarded(_, attempt, _) = operation.phase {
+            self.attempts.remove(&attempt);
         }
         operation.phase = Phase::Here;
         let is_repeatable = operation.is_repeatable();
         match operation.origin {
             _ if is_unknown && !is_repeatable => {
-                self.finish(env, token, Err(StrongRefusal::Error(unknown_outcome())));
+                self.finish(env, correlation, Err(StrongRefusal::Error(unknown_outcome())));
             }
             Origin::Peer(..) => {
                 let refusal = match is_unknown {
                     true if operation.may_take_effect() => StrongRefusal::Error(unknown_outcome()),
                     _ => StrongRefusal::NotHere(hint),
                 };
-                self.finish(env, token, Err(refusal));
+                self.finish(env, correlation, Err(refusal));
             }
             // Ask a newly named leader at once, but only after every other failure. Wrong hints could
             // otherwise cause a busy loop.
             _ if hint.is_some() && operation.tries.is_multiple_of(2) => {
                 operation.tries += 1;
-                self.route(env, token);
+                self.route(env, correlation);
             }
-            _ => self.retry_later(env, token),
+            _ => self.retry_later(env, correlation),
         }
     }
 
@@ -255,71 +260,74 @@ impl Strong {
         &mut self,
         env: &mut Env<'_, D>,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<StrongReply, StrongRefusal>,
     ) {
-        let question = token;
-        // The question is no longer known if the answer is late and another node has been asked since.
-        let Some(&token) = self.questions.get(&question) else { return };
-        let operation = self.operations.get(&token);
-        if !operation.is_some_and(|one| matches!(one.phase, Phase::Asked(to, ..) if to == from)) {
+        let attempt = correlation;
+        // The request is no longer known if the answer is late and another node has been asked since.
+        let Some(&correlation) = self.attempts.get(&attempt) else { return };
+        let operation = self.operations.get(&correlation);
+        if !operation.is_some_and(|one| matches!(one.phase, Phase::Forwarded(to, ..) if to == from))
+        {
             return;
         }
         match result {
-            Err(StrongRefusal::NotHere(hint)) => self.on_failed_attempt(env, token, false, hint),
+            Err(StrongRefusal::NotHere(hint)) => {
+                self.on_failed_attempt(env, correlation, false, hint)
+            }
             Err(StrongRefusal::Error(RequestError::Unknown(_))) => {
-                self.on_failed_attempt(env, token, true, None);
+                self.on_failed_attempt(env, correlation, true, None);
             }
             Err(StrongRefusal::Error(
                 error @ RequestError::Conflict(Conflict::Compacted { .. }),
             )) if operation.is_some_and(|operation| operation.is_watch()) => {
-                self.questions.remove(&question);
-                self.try_next_replica(env, token, from, error);
+                self.attempts.remove(&attempt);
+                self.try_next_replica(env, correlation, from, error);
             }
-            result => self.finish(env, token, result),
+            result => self.finish(env, correlation, result),
         }
     }
 
-    /// Handles a lost link. The questions sent over it have an unknown outcome.
+    /// Handles a lost link. The requests sent over it have an unknown outcome.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
-        self.fail_questions(env, |node| node == peer);
+        self.fail_attempts(env, |node| node == peer);
     }
 
     /// Handles a new layout. Nodes that are no longer members will not answer.
     pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         let layout = env.layout;
-        self.fail_questions(env, |node| !layout.members.contains_key(&node));
+        self.fail_attempts(env, |node| !layout.members.contains_key(&node));
     }
 
-    /// Fails all questions to the lost nodes, with an unknown outcome.
-    fn fail_questions<D: Disk>(&mut self, env: &mut Env<'_, D>, is_lost: impl Fn(NodeId) -> bool) {
+    /// Fails all requests to the lost nodes, with an unknown outcome.
+    fn fail_attempts<D: Disk>(&mut self, env: &mut Env<'_, D>, is_lost: impl Fn(NodeId) -> bool) {
         self.now = env.now.mono;
-        let questions = self.operations.iter().filter(
-            |(_, operation)| matches!(operation.phase, Phase::Asked(to, ..) if is_lost(to)),
+        let attempts = self.operations.iter().filter(
+            |(_, operation)| matches!(operation.phase, Phase::Forwarded(to, ..) if is_lost(to)),
         );
-        for token in questions.map(|(token, _)| *token).collect::<Vec<_>>() {
-            self.on_failed_attempt(env, token, true, None);
+        for correlation in attempts.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+            self.on_failed_attempt(env, correlation, true, None);
         }
     }
 
-    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, token: Token) {
-        let Some(operation) = self.operations.get(&token) else { return };
+    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if operation.is_watch() && operation.phase == Phase::Here {
-            self.end_watch(env, token);
+            self.end_watch(env, correlation);
             return;
         }
         let error = operation.timeout_error();
-        self.finish(env, token, Err(StrongRefusal::Error(error)));
+        self.finish(env, correlation, Err(StrongRefusal::Error(error)));
     }
 
     /// Answers an operation and removes it.
     pub(super) fn finish<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         result: Result<StrongReply, StrongRefusal>,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let in_doubt =
             operation.in_doubt && matches!(operation.request, StrongRequest::Write { .. });
         // An error of the last attempt says nothing about earlier ones that may have taken effect.
@@ -328,20 +336,20 @@ impl Strong {
             refusal => refusal,
         });
         let origin = operation.origin;
-        self.forget(token);
+        self.forget(correlation);
         self.answer(env, origin, result);
     }
 
-    pub(super) fn forget(&mut self, token: Token) {
-        let Some(operation) = self.operations.remove(&token) else { return };
-        self.deadlines.remove(&(operation.deadline, token));
+    pub(super) fn forget(&mut self, correlation: CorrelationId) {
+        let Some(operation) = self.operations.remove(&correlation) else { return };
+        self.deadlines.remove(&(operation.deadline, correlation));
         self.bytes -= operation.bytes;
         self.watches -= usize::from(operation.is_watch());
-        if let Phase::Asked(_, question, _) = operation.phase {
-            self.questions.remove(&question);
+        if let Phase::Forwarded(_, attempt, _) = operation.phase {
+            self.attempts.remove(&attempt);
         }
-        if let Phase::Waiting(at) | Phase::Asked(.., Some(at)) = operation.phase {
-            self.retries.remove(&(at, token));
+        if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
+            self.retries.remove(&(at, correlation));
         }
         if let Origin::Client(id) = operation.origin {
             self.clients.remove(&id);
@@ -364,10 +372,10 @@ impl Strong {
                 // Applied entries are already durable, so the answer need not wait for a sync.
                 env.out.reply(id, LogPosition::START, result);
             }
-            Origin::Peer(node, token) => {
+            Origin::Peer(node, correlation) => {
                 self.queue_message(
                     node,
-                    StrongMessage::Answer { token, result: result.map(Box::new) },
+                    StrongMessage::Answer { correlation, result: result.map(Box::new) },
                 );
             }
         }
@@ -399,10 +407,12 @@ impl Strong {
     }
 }
 
-/// The approximate size of a question or an answer.
+/// The approximate size of a request or an answer.
 fn bytes_of(message: &StrongMessage) -> u64 {
     let bytes = match message {
-        StrongMessage::Ask { request, .. } => return operation::bytes_of(request) + MESSAGE_HEAD,
+        StrongMessage::Forward { request, .. } => {
+            return operation::bytes_of(request) + MESSAGE_HEAD;
+        }
         StrongMessage::Answer { result: Ok(reply), .. } => match &**reply {
             StrongReply::Value { record: Some(record), .. } => record.value.len(),
             StrongReply::Page { records, .. } => {

@@ -1,4 +1,4 @@
-//! The routing of messages: which machine each one is for, and which ones are dropped.
+//! Dispatches messages: which machine each one is for, and which ones are dropped.
 
 use alloc::boxed::Box;
 
@@ -186,7 +186,7 @@ impl Node {
         let has_own_name = NodeId::of_name(&who.name) == from && who.node == from;
         let is_authentic = has_own_name && who.incarnation == incarnation;
         if !is_authentic {
-            self.out.dropped(from, DropReason::Nonsense);
+            self.out.dropped(from, DropReason::ProtocolViolation);
         }
         is_authentic
     }

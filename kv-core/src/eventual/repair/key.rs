@@ -6,22 +6,22 @@
 //! answers could lack. If it can read the key again in between and has written it, the answers are void.
 //! Coordinators that ask for the key meanwhile wait until it is restored, or until they time out.
 //!
-//! Meanwhile, the whole partition is examined and recovered in the background ([`super::recovery`]).
+//! Meanwhile, the whole partition is examined and recovered in the background ([`super::partition`]).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Intent, Operation, Origin, Phase};
-use super::partition_clock::PartitionClocks;
-use super::replica::Changes;
-use super::{Env, Eventual, object_key};
 use crate::codec;
+use crate::eventual::operation::{Intent, Operation, Origin, Phase};
+use crate::eventual::partition_clock::PartitionClocks;
+use crate::eventual::replica::Changes;
+use crate::eventual::{Env, Eventual, object_key};
 use crate::hash;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::message::Token;
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::Refusal;
 use crate::model::request::eventual::{EventualRequest, QuorumOptions};
 use crate::model::version::Object;
@@ -29,11 +29,11 @@ use crate::storage::disk::Disk;
 
 /// A key that is being restored.
 #[derive(Clone, Debug)]
-pub(super) struct Restoring {
+pub(crate) struct Restoring {
     /// The operation that asks the other replicas.
-    pub(super) token: Token,
-    /// The coordinators that wait for the key, with the token and the epoch of each request.
-    waiting: Vec<(NodeId, Token, Epoch)>,
+    pub(crate) correlation: CorrelationId,
+    /// The coordinators that wait for the key, with the correlation id and the epoch of each request.
+    waiting: Vec<(NodeId, CorrelationId, Epoch)>,
 }
 
 /// The maximum number of keys that are restored at a time.
@@ -44,7 +44,7 @@ const WAITING_MAX: usize = 64;
 
 impl Eventual {
     /// Starts to restore a key that this node should hold but cannot read, unless that is in progress.
-    pub(super) fn restore<D: Disk>(&mut self, env: &mut Env<'_, D>, key: &Bytes) {
+    pub(crate) fn restore<D: Disk>(&mut self, env: &mut Env<'_, D>, key: &Bytes) {
         if self.restoring.contains_key(key) || self.restoring.len() >= RESTORING_MAX {
             return;
         }
@@ -54,46 +54,47 @@ impl Eventual {
         };
         operation.intent = Intent::Restore;
         self.trees.rebuild(operation.partition);
-        let token = self.new_token();
-        self.restoring.insert(key.clone(), Restoring { token, waiting: Vec::new() });
-        self.deadlines.insert((operation.deadline, token));
-        self.operations.insert(token, Box::new(operation));
-        self.begin_read(env, token);
+        let correlation = self.new_correlation();
+        self.restoring.insert(key.clone(), Restoring { correlation, waiting: Vec::new() });
+        self.deadlines.insert((operation.deadline, correlation));
+        self.operations.insert(correlation, Box::new(operation));
+        self.begin_read(env, correlation);
     }
 
     /// Lets a coordinator wait for a key that is being restored. Returns false if it cannot wait.
-    pub(super) fn wait_for_restore(
+    pub(crate) fn wait_for_restore(
         &mut self,
         key: &Bytes,
         from: NodeId,
-        token: Token,
+        correlation: CorrelationId,
         epoch: Epoch,
     ) -> bool {
         let Some(restoring) = self.restoring.get_mut(key) else { return false };
         let may_wait = restoring.waiting.len() < WAITING_MAX;
         if may_wait {
-            restoring.waiting.push((from, token, epoch));
+            restoring.waiting.push((from, correlation, epoch));
         }
         may_wait
     }
 
     /// Voids the answers for a key that this node has written since, because they may lack that write.
-    pub(super) fn cancel_restore(&mut self, key: &Bytes) {
+    pub(crate) fn cancel_restore(&mut self, key: &Bytes) {
         self.restoring.remove(key);
     }
 
     /// Writes the merged answers of all other replicas.
-    pub(super) fn end_restore<D: Disk>(
+    pub(in crate::eventual) fn end_restore<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        token: Token,
+        correlation: CorrelationId,
         merged: &Object,
     ) {
-        let Some(operation) = self.operations.get(&token) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         let (key, partition) = (operation.key.clone(), operation.partition);
-        let restoring = self.restoring.get(&key).filter(|restoring| restoring.token == token);
+        let restoring =
+            self.restoring.get(&key).filter(|restoring| restoring.correlation == correlation);
         let waiting = restoring.map(|restoring| restoring.waiting.clone());
-        self.forget(token);
+        self.forget(correlation);
         let Some(waiting) = waiting else { return };
         let stored = match Self::load(env, partition, &key) {
             Ok(_) => self.store_merged(env, &[(key.clone(), merged.clone())]),
@@ -102,8 +103,8 @@ impl Eventual {
         if stored.is_err() {
             return; // The disk is full. The next request for the key starts again.
         }
-        for (from, token, epoch) in waiting {
-            self.on_fetch(env, from, token, epoch, &key);
+        for (from, correlation, epoch) in waiting {
+            self.on_fetch(env, from, correlation, epoch, &key);
         }
         self.resume_reads(env, &key);
     }
@@ -125,12 +126,12 @@ impl Eventual {
             false => changes.batch.put(store_key, codec::encode(object)),
         }
         PartitionClocks::remove(partition, &mut changes.batch);
-        self.leases.renew(partition, &mut changes.batch);
+        self.counters.renew(partition, &mut changes.batch);
         env.out.event(EventKind::Repaired { replica: self.me, key: hash::of(key) });
         let at = self.write_objects(env, &changes)?;
         self.feed.push(key, env.now.mono);
         self.clocks.forget(partition);
-        self.leases.confirm_renewal(partition);
+        self.counters.confirm_renewal(partition);
         self.trees.rebuild(partition);
         Ok(at)
     }
@@ -146,11 +147,11 @@ impl Eventual {
                 && !operation.answers.contains(self.me)
         };
         let lacking = self.operations.iter().filter(|(_, operation)| lacks_own_copy(operation));
-        for token in lacking.map(|(token, _)| *token).collect::<Vec<_>>() {
-            let Some(operation) = self.operations.get(&token) else { continue };
+        for correlation in lacking.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+            let Some(operation) = self.operations.get(&correlation) else { continue };
             let Ok(found) = Self::load(env, operation.partition, key) else { return };
-            self.answer_from_own_copy(token, found);
-            self.check_read(env, token);
+            self.answer_from_own_copy(correlation, found);
+            self.check_read(env, correlation);
         }
     }
 }

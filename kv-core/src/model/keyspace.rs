@@ -1,0 +1,14 @@
+//! The three keyspaces. The same key names a different value in each of them.
+
+use serde::{Deserialize, Serialize};
+
+/// A set of keys with one consistency model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Keyspace {
+    /// The eventually consistent keyspace.
+    Eventual,
+    /// The linearizable keyspace.
+    Strong,
+    /// The causally consistent keyspace.
+    Causal,
+}

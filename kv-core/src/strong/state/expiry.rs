@@ -1,0 +1,60 @@
+//! Removes the keys of a shard whose time to live has passed.
+//!
+//! The store lists these keys in the order in which they expire. Each entry of the log removes the first
+//! few that are due by its stamp, so all replicas remove the same keys at the same revision.
+
+use bytes::Bytes;
+
+use super::{Draft, State};
+use crate::model::id::Index;
+use crate::model::request::strong::KeyChange;
+use crate::model::time::LogTime;
+use crate::storage::disk::Disk;
+use crate::storage::{Store, Unreadable};
+use crate::strong::store_key;
+
+/// How many expired keys one entry removes. The next entries remove the rest.
+const EXPIRED_PER_ENTRY: usize = 64;
+
+impl State {
+    /// Adds the removal of expired keys to the batch, at most [`EXPIRED_PER_ENTRY`] of them.
+    pub(super) fn remove_expired(
+        &self,
+        index: Index,
+        draft: &mut Draft,
+        store: &Store,
+        disk: &impl Disk,
+    ) -> Result<(), Unreadable> {
+        if self.next_expiry.is_none_or(|at| draft.clock < at) {
+            return Ok(());
+        }
+        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
+        let mut scan = store.scan_prefix(&prefix, &prefix);
+        while draft.applied.changes.len() < EXPIRED_PER_ENTRY
+            && let Some(item) = scan.next(disk)?
+        {
+            let Some((at, key)) = store_key::parse_expiring(item.key) else { continue };
+            if draft.clock < at {
+                break;
+            }
+            draft.batch.remove(item.key);
+            draft.batch.remove(store_key::data(self.shard, key));
+            let key = Bytes::copy_from_slice(key);
+            draft.applied.changes.push(KeyChange { revision: index, key, record: None });
+        }
+        draft.expiries_changed = true;
+        Ok(())
+    }
+
+    /// When the first of the stored keys expires.
+    pub(super) fn find_expiry(
+        &self,
+        store: &Store,
+        disk: &impl Disk,
+    ) -> Result<Option<LogTime>, Unreadable> {
+        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
+        let mut scan = store.scan_prefix(&prefix, &prefix);
+        let first = scan.next(disk)?;
+        Ok(first.and_then(|item| store_key::parse_expiring(item.key)).map(|(at, _)| at))
+    }
+}
