@@ -61,7 +61,7 @@ impl Identity {
 
     /// Signs a text, so that only this user can send it back.
     pub(crate) fn seal(&self, text: &str) -> String {
-        let code = hmac::sign(&Key::new(HMAC_SHA256, &self.key.0), text.as_bytes());
+        let code = hmac::sign(&self.sealing_key(), text.as_bytes());
         format!("{text}-{}", URL_SAFE_NO_PAD.encode(code))
     }
 
@@ -69,8 +69,15 @@ impl Identity {
     pub(crate) fn open<'a>(&self, sealed: &'a str) -> Option<&'a str> {
         let (text, code) = sealed.split_once('-')?;
         let code = URL_SAFE_NO_PAD.decode(code).ok()?;
-        hmac::verify(&Key::new(HMAC_SHA256, &self.key.0), text.as_bytes(), &code).ok()?;
+        hmac::verify(&self.sealing_key(), text.as_bytes(), &code).ok()?;
         Some(text)
+    }
+
+    /// Derives a key for seals only, so that no seal is the signature of a token, whatever its text is.
+    fn sealing_key(&self) -> Key {
+        // The extraction step of HKDF (RFC 5869), with the purpose as its salt.
+        let derived = hmac::sign(&Key::new(HMAC_SHA256, b"kv sealed texts"), &self.key.0);
+        Key::new(HMAC_SHA256, derived.as_ref())
     }
 }
 
@@ -140,6 +147,18 @@ mod tests {
         assert!(user_of(&token, &renewed).unwrap_err().contains("new password"));
         renewed.users.remove("jörg.b");
         assert!(user_of(&token, &renewed).is_err());
+    }
+
+    #[test]
+    fn seals_and_tokens_cannot_stand_in_for_each_other() {
+        let mut auth = Auth::default();
+        auth.users.insert("ann".into(), user());
+        let token = sign("ann", &auth.users["ann"], Lifetime::LOGIN);
+        let ann = user_of(&token, &auth).unwrap();
+        let endless = format!("kv.{}.{}", URL_SAFE_NO_PAD.encode("ann"), u64::MAX);
+        assert!(user_of(&ann.seal(&endless).replacen('-', ".", 1), &auth).is_err());
+        let (signed, code) = token.rsplit_once('.').unwrap();
+        assert_eq!(ann.open(&format!("{signed}-{code}")), None);
     }
 
     #[test]
