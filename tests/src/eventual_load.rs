@@ -15,9 +15,8 @@ use std::collections::BTreeMap;
 
 use kv_core::model::id::Incarnation;
 use kv_core::model::version::{Context, Dot};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::connection::Sent;
 use crate::history::Outcome;
 use crate::load::{self, CLIENTS};
 
@@ -124,11 +123,11 @@ impl Client {
         };
         let path = self.client.path(key);
         let (outcome, dot, received) = match self.client.send(method, &path, &headers, body) {
-            Sent::Answered(response) if response.status == 200 => {
+            response if response.status == 200 => {
                 self.client.count_write();
-                let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
+                let (body, context) = (response.json(), response.header("kv-context").to_owned());
                 let dot = body["dot"].as_str().and_then(parse_dot);
-                (Outcome::Ok, Some(dot.expect("a write returns its dot")), Some(response.context))
+                (Outcome::Ok, Some(dot.expect("a write returns its dot")), Some(context))
             }
             other => (self.client.failed(key, other), None, None),
         };

@@ -1,10 +1,14 @@
-//! Sends single HTTP requests, each on its own connection.
+//! The HTTP client of the tests.
+//!
+//! It never repeats a request by itself, and it tells a request that certainly never arrived from one that got no
+//! response. Checked histories depend on both.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use serde_json::Value;
-use ureq::Agent;
 use ureq::http::{HeaderMap, Request, Response};
+use ureq::{Agent, Error, Timeout};
 
 /// The response to a request.
 #[derive(Debug)]
@@ -15,6 +19,8 @@ pub struct Answer {
     pub headers: HeaderMap,
     /// The body, or the reason why there was no response.
     pub body: Vec<u8>,
+    /// False if no connection could be opened. Otherwise, the request may take effect even without a response.
+    pub was_sent: bool,
 }
 
 impl Answer {
@@ -42,7 +48,7 @@ impl Answer {
     }
 }
 
-/// Sends a request and waits for the response.
+/// Sends a request on a connection of its own, and waits for the response.
 pub fn call(method: &str, url: &str, headers: &[(&str, &str)], body: Option<&[u8]>) -> Answer {
     call_within(Duration::from_secs(10), method, url, headers, body)
 }
@@ -55,35 +61,75 @@ pub fn call_within(
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
 ) -> Answer {
-    let config = Agent::config_builder()
-        .http_status_as_error(false)
-        // Here, status 300 lists siblings and is not a redirect.
-        .max_redirects(0)
-        .timeout_global(Some(limit))
-        .build();
-    let agent = Agent::from(config);
-    let mut request = Request::builder().method(method).uri(url);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
+    Client::new(limit).call(method, url, headers, body)
+}
+
+/// A client that keeps its connections open between requests.
+#[derive(Debug)]
+pub struct Client(Agent);
+
+impl Client {
+    /// A client that waits up to `limit` for each step: connecting, sending and receiving.
+    pub fn new(limit: Duration) -> Self {
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            // Here, status 300 lists siblings and is not a redirect.
+            .max_redirects(0)
+            // A limit for the whole request would start a thread each time, to resolve the address.
+            .timeout_connect(Some(limit))
+            .timeout_send_request(Some(limit))
+            .timeout_send_body(Some(limit))
+            .timeout_recv_response(Some(limit))
+            .timeout_recv_body(Some(limit))
+            .proxy(None)
+            .build();
+        Self(config.into())
     }
-    if body.is_some() && !headers.iter().any(|(name, _)| *name == "content-type") {
-        request = request.header("content-type", "application/json");
-    }
-    let answer = match body {
-        Some(body) => {
-            request.body(body).map_err(ureq::Error::from).and_then(|request| agent.run(request))
+
+    /// Sends a request and waits for the response.
+    pub fn call(
+        &self,
+        method: &str,
+        url: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Answer {
+        let mut request = Request::builder().method(method).uri(url);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
         }
-        None => request.body(()).map_err(ureq::Error::from).and_then(|request| agent.run(request)),
-    };
-    match answer.and_then(read) {
-        Ok(answer) => answer,
-        Err(error) => {
-            Answer { status: 0, headers: HeaderMap::new(), body: error.to_string().into_bytes() }
+        if body.is_some() && !headers.iter().any(|(name, _)| *name == "content-type") {
+            request = request.header("content-type", "application/json");
         }
+        let answer = match body {
+            Some(body) => {
+                request.body(body).map_err(Error::from).and_then(|request| self.0.run(request))
+            }
+            None => request.body(()).map_err(Error::from).and_then(|request| self.0.run(request)),
+        };
+        answer.and_then(read).unwrap_or_else(|error| Answer {
+            status: 0,
+            headers: HeaderMap::new(),
+            body: error.to_string().into_bytes(),
+            was_sent: !failed_to_connect(&error),
+        })
     }
 }
 
-fn read(mut response: Response<ureq::Body>) -> Result<Answer, ureq::Error> {
+/// Whether an error can only occur before anything is sent.
+fn failed_to_connect(error: &Error) -> bool {
+    match error {
+        Error::Io(error) => error.kind() == ErrorKind::ConnectionRefused,
+        other => matches!(other, Error::Timeout(Timeout::Connect) | Error::ConnectionFailed),
+    }
+}
+
+fn read(mut response: Response<ureq::Body>) -> Result<Answer, Error> {
     let body = response.body_mut().with_config().limit(256 << 20).read_to_vec()?;
-    Ok(Answer { status: response.status().as_u16(), headers: response.headers().clone(), body })
+    Ok(Answer {
+        status: response.status().as_u16(),
+        headers: response.headers().clone(),
+        body,
+        was_sent: true,
+    })
 }

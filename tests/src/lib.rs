@@ -3,7 +3,6 @@
 
 pub mod batches;
 pub mod cluster;
-pub mod connection;
 pub mod events;
 pub mod eventual_load;
 pub mod history;

@@ -3,7 +3,6 @@
 //! `strong_load.rs` and `eventual_load.rs` say what the clients of each keyspace ask. Every request goes to a
 //! random node.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use std::thread::{self, JoinHandle};
@@ -12,8 +11,8 @@ use std::time::Duration;
 use kv_core::rng::Rng;
 use serde_json::json;
 
-use crate::connection::{Connection, Response, Sent};
 use crate::history::{History, Outcome};
+use crate::http::{self, Answer};
 use crate::process::eventually;
 
 /// The number of clients. A multiple of 6 gives each kind the same number.
@@ -139,7 +138,7 @@ pub(crate) struct Client<W> {
     pub(crate) number: usize,
     pub(crate) rng: Rng,
     shared: Arc<Shared<W>>,
-    connections: BTreeMap<String, Connection>,
+    http: http::Client,
     values: u64,
 }
 
@@ -155,7 +154,7 @@ impl<W> Client<W> {
             number,
             rng: Rng::new(seed * 1_000 + number as u64),
             shared: Arc::clone(shared),
-            connections: BTreeMap::new(),
+            http: http::Client::new(Duration::from_secs(3)),
             values: 0,
         }
     }
@@ -190,12 +189,10 @@ impl<W> Client<W> {
     pub(crate) fn read(&mut self, key: &str) -> Option<Found> {
         let call = self.history().now();
         let found = match self.send("GET", &self.path(key), &[], "") {
-            Sent::Answered(Response { status: 200, body, tag, .. }) => {
-                Found { value: Some(body), tag }
+            answer @ Answer { status: 200, .. } => {
+                Found { value: Some(answer.text()), tag: answer.header("etag").into() }
             }
-            Sent::Answered(Response { status: 404, .. }) => {
-                Found { value: None, tag: String::new() }
-            }
+            Answer { status: 404, .. } => Found { value: None, tag: String::new() },
             other => {
                 self.failed(key, other);
                 return None;
@@ -217,22 +214,23 @@ impl<W> Client<W> {
         path: &str,
         headers: &[(&str, String)],
         body: &str,
-    ) -> Sent {
+    ) -> Answer {
         let address = {
             let all = self.shared.addresses.read().expect("no client has panicked");
             all[self.rng.below(all.len() as u64) as usize].clone()
         };
-        let connection = self.connections.entry(address);
-        let connection = connection.or_insert_with_key(|address| Connection::new(address));
-        connection.send(method, path, headers, body)
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        let body = matches!(method, "PUT" | "POST").then_some(body.as_bytes());
+        self.http.call(method, &format!("http://{address}{path}"), &headers, body)
     }
 
     /// The outcome of an operation whose request has failed.
-    pub(crate) fn failed(&self, what: &str, sent: Sent) -> Outcome {
-        let outcome = match sent {
-            Sent::NotSent | Sent::Answered(Response { status: 503, .. }) => Outcome::Failed,
-            Sent::NoAnswer | Sent::Answered(Response { status: 504, .. }) => Outcome::Unknown,
-            Sent::Answered(Response { status, body, .. }) => {
+    pub(crate) fn failed(&self, what: &str, answer: Answer) -> Outcome {
+        let outcome = match answer {
+            Answer { was_sent: false, .. } | Answer { status: 503, .. } => Outcome::Failed,
+            Answer { status: 0 | 504, .. } => Outcome::Unknown,
+            Answer { status, .. } => {
+                let body = answer.text();
                 let message = format!("client {}, {what}: status {status}: {body}", self.number);
                 self.shared.unexpected.lock().expect("no client has panicked").push(message);
                 Outcome::Unknown

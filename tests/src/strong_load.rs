@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::connection::{Response, Sent};
 use crate::history::Outcome;
+use crate::http::Answer;
 use crate::load::{self, CLIENTS, Found};
 use crate::process::eventually;
 
@@ -90,8 +90,8 @@ impl Client {
 
     fn open_session(&mut self) {
         match self.client.send("POST", "/v1/strong/sessions", &[], "") {
-            Sent::Answered(Response { status: 200, body, .. }) => {
-                let body: Value = serde_json::from_str(&body).unwrap_or_default();
+            answer @ Answer { status: 200, .. } => {
+                let body = answer.json();
                 let token = body["session"].as_str().unwrap_or_default().to_owned();
                 self.session = Some(Session { token, seq: 0 });
             }
@@ -146,8 +146,8 @@ impl Client {
         let mut may_have_taken_effect = false;
         let outcome = loop {
             let outcome = match self.client.send(change.method, &path, &headers, &change.body) {
-                Sent::Answered(Response { status: 200, .. }) => break Outcome::Ok,
-                Sent::Answered(Response { status: 412, .. }) => break Outcome::Failed,
+                Answer { status: 200, .. } => break Outcome::Ok,
+                Answer { status: 412, .. } => break Outcome::Failed,
                 other => self.client.failed(key, other),
             };
             may_have_taken_effect |= outcome == Outcome::Unknown;

@@ -60,16 +60,15 @@ fn metric(node: &NodeProcess, name: &str) -> usize {
 #[test]
 #[cfg(target_os = "linux")]
 fn without_free_file_descriptors_writes_are_refused() {
-    use kv_tests::connection::{Connection, Sent};
+    use kv_tests::http::Client;
     use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
     let (_folder, mut node) = node(&[]);
     // Connect before the limit is lowered, because the node cannot accept connections afterwards.
-    let mut client = Connection::new(&node.address);
+    let (client, address) = (Client::new(Duration::from_secs(10)), node.address.clone());
     let value = "x".repeat(MIB);
-    let mut put = |key: &str| match client.send("PUT", key, &[], &value) {
-        Sent::Answered(response) => response,
-        other => panic!("{other:?}"),
+    let put = |path: &str| {
+        client.call("PUT", &format!("http://{address}{path}"), &[], Some(value.as_bytes()))
     };
     let path = |number| format!("/v1/eventual/keys/k{number}");
     assert_eq!(put(&path(0)).status, 200);
@@ -86,8 +85,8 @@ fn without_free_file_descriptors_writes_are_refused() {
         stored += 1;
         assert!(stored < 100, "a log segment cannot contain so many values");
     };
-    assert_eq!(refused.status, 503, "{}", refused.body);
-    assert!(refused.body.contains("nothing was changed"), "{}", refused.body);
+    assert_eq!(refused.status, 503, "{}", refused.text());
+    assert!(refused.text().contains("nothing was changed"), "{}", refused.text());
     assert!(node.is_running());
 
     prlimit(id, Resource::Nofile, limit).unwrap();
