@@ -12,10 +12,12 @@
 //! matter.
 
 mod accept;
+mod close;
 mod dial;
 mod parts;
 
 pub(crate) use accept::accept;
+pub(crate) use close::CloseReason;
 pub(crate) use dial::{DialError, keep_dialling};
 pub(crate) use parts::PART_BYTES;
 use parts::{Joiner, Splitter};
@@ -53,16 +55,6 @@ const LANE: usize = 16_384;
 const PING_AFTER: Duration = Duration::from_secs(4);
 /// A connection is closed after this time without a complete frame.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// The close reason for a peer that has the same name as another node.
-pub(crate) const SAME_NAME: &str =
-    "another node already has this name; give each node a --name of its own";
-/// The close reason for a process whose data folder, or a copy of it, is used by another process. The
-/// process then stops.
-pub(crate) const COPIED: &str = "another process is using this data folder or a copy of it";
-/// The close reason for a process whose data folder is older than one seen before. The process then stops.
-pub(crate) const OUTDATED: &str = "this is an old copy of the node's data folder";
-/// The close reason for a connection whose link becomes dormant.
-const UNUSED: &str = "the connection is not needed at the moment";
 /// How long the peer may take to send its hello.
 const HELLO_WAIT: Duration = Duration::from_secs(5);
 
@@ -117,7 +109,7 @@ enum Frame {
     Pong(u64),
     Text,
     /// The end of the connection, with the reason if one is given.
-    Close(String),
+    Close(Option<CloseReason>),
 }
 
 /// Why a connection has ended.
@@ -126,7 +118,7 @@ enum ConnectionError {
     /// The peer closed it, the network failed, or nothing was received for too long.
     Lost(String),
     /// The peer closed it and gave this reason.
-    Refused(String),
+    Refused(CloseReason),
     /// The cluster secret that the peer used is no longer accepted.
     SecretRetired,
     /// The peer is this node itself.
@@ -185,16 +177,16 @@ impl Transport {
                 return Err(ConnectionError::Myself);
             }
             if process < self.process {
-                return Err(ConnectionError::Refused(COPIED.into()));
+                return Err(ConnectionError::Refused(CloseReason::Copied));
             }
             // The other process is newer. It notices the conflict by itself as well.
-            let _ = sink.send(Out::Close(COPIED)).await;
-            return Err(ConnectionError::Protocol(COPIED.into()));
+            let _ = sink.send(Out::Close(CloseReason::Copied)).await;
+            return Err(ConnectionError::Protocol(CloseReason::Copied.text().into()));
         }
         if peer.node == own.node {
             // Sent before the connection closes, so that both nodes log the reason.
-            let _ = sink.send(Out::Close(SAME_NAME)).await;
-            return Err(ConnectionError::Protocol(SAME_NAME.into()));
+            let _ = sink.send(Out::Close(CloseReason::SameName)).await;
+            return Err(ConnectionError::Protocol(CloseReason::SameName.text().into()));
         }
         debug!(who, peer = peer.name, "received a hello");
         Ok((peer, process))
@@ -242,7 +234,7 @@ impl Transport {
                 Some(Running { id, peer: peer.clone(), key, lanes, closed })
             }
             Ok(Verdict::Refused(reason)) => {
-                let error = ConnectionError::Protocol(reason.into());
+                let error = ConnectionError::Protocol(reason.text().into());
                 self.report(&peer.address, &error);
                 // If the peer has closed the connection meanwhile, it needs no reason.
                 let _ = sink.send(Out::Close(reason)).await;
@@ -284,8 +276,8 @@ impl Transport {
         self.peer_keys().remove(&id);
         if is_unused || closed.try_recv().is_ok() {
             // If the reason does not arrive, the peer takes the link down and dials again.
-            let _ = timeout(SILENCE_MAX, sink.send(Out::Close(UNUSED))).await;
-        } else if matches!(&error, ConnectionError::Refused(reason) if reason == UNUSED) {
+            let _ = timeout(SILENCE_MAX, sink.send(Out::Close(CloseReason::Unused))).await;
+        } else if error == ConnectionError::Refused(CloseReason::Unused) {
             self.handle.control(Control::Unused(id));
         } else {
             self.handle.control(Control::Disconnected(id));
@@ -335,7 +327,7 @@ impl Transport {
             }
             ConnectionError::Refused(reason) => {
                 warn!(who, "connection closed: {error}");
-                if let Some(reason) = reason_to_stop(reason) {
+                if let Some(reason) = reason.reason_to_stop() {
                     self.handle.control(Control::Refuse(reason));
                 }
             }
@@ -370,7 +362,7 @@ enum Out {
     Binary(Bytes),
     /// A ping with its number.
     Ping(u64),
-    Close(&'static str),
+    Close(CloseReason),
 }
 
 /// Sends waiting frames, urgent ones first, and flushes when none are left.
@@ -431,27 +423,14 @@ async fn next_binary(
                     "it sent a text frame; is it a kv node?".into(),
                 ));
             }
-            Some(Ok(Frame::Close(reason))) if !reason.is_empty() => {
+            Some(Ok(Frame::Close(Some(reason)))) => {
                 return Err(ConnectionError::Refused(reason));
             }
-            Some(Ok(Frame::Close(_))) | None => {
+            Some(Ok(Frame::Close(None))) | None => {
                 return Err(ConnectionError::Lost("the peer closed the connection".into()));
             }
             Some(Err(error)) => return Err(error),
         }
-    }
-}
-
-/// Why this node must not serve, if the close reason of a peer says so.
-fn reason_to_stop(reason: &str) -> Option<&'static str> {
-    match reason {
-        COPIED => Some(
-            "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
-        ),
-        OUTDATED => Some(
-            "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
-        ),
-        _ => None,
     }
 }
 
@@ -482,7 +461,7 @@ impl fmt::Display for ConnectionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Lost(reason) => f.write_str(reason),
-            Self::Refused(reason) => write!(f, "the other node refused it: {reason}"),
+            Self::Refused(reason) => write!(f, "the other node refused it: {}", reason.text()),
             Self::SecretRetired => {
                 f.write_str("the cluster secret that the peer used is no longer accepted")
             }

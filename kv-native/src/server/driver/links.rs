@@ -24,9 +24,7 @@ use kv_core::model::message::{Envelope, Hello, Lane};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
-use crate::server::transport::{
-    COPIED, FRAME_BYTES_MAX, OUTDATED, PART_BYTES, Pings, Process, SAME_NAME,
-};
+use crate::server::transport::{CloseReason, FRAME_BYTES_MAX, PART_BYTES, Pings, Process};
 
 /// The most bytes that may wait on the bulk lane of one link.
 const BULK_BYTES_MAX: u64 = 256 << 20;
@@ -74,7 +72,7 @@ pub(crate) enum Verdict {
     /// Another connection remains the link, at least until the next dial; this one closes.
     Duplicate,
     /// The peer must not use this name or data folder. The connection closes with this reason.
-    Refused(&'static str),
+    Refused(CloseReason),
 }
 
 /// A new process that claims the data folder of a linked one. Open until it is known whether the linked
@@ -102,14 +100,14 @@ impl Links {
         let mut inputs = Vec::new();
         let Hello { node, incarnation, boot, .. } = new.peer;
         if self.seen.get(&node).is_some_and(|seen| seen.0 == incarnation && boot < seen.1) {
-            return (Verdict::Refused(OUTDATED), inputs);
+            return (Verdict::Refused(CloseReason::Outdated), inputs);
         }
         if let Some(link) = self.dormant.remove(&node) {
             return self.wake(link, new, own);
         }
         if let Some(old) = self.links.get(&node) {
             if incarnation != old.peer.incarnation {
-                return (Verdict::Refused(SAME_NAME), inputs);
+                return (Verdict::Refused(CloseReason::SameName), inputs);
             }
             if new.process != old.process {
                 if let Some(verdict) = challenge(&mut self.challenges, &new, old) {
@@ -234,7 +232,7 @@ fn challenge(
         *challenge = begin();
     }
     if challenge.after < old.pings.answered.load(Ordering::Relaxed) {
-        return Some(Verdict::Refused(COPIED));
+        return Some(Verdict::Refused(CloseReason::Copied));
     }
     old.pings.wanted.notify_one();
     (challenge.since.elapsed() < PONG_WAIT).then_some(Verdict::Duplicate)
@@ -340,7 +338,7 @@ mod tests {
         }
         pings.answered.store(6, Ordering::Relaxed);
         let verdict = links.admit(connection(3, 9, 2, true), NodeId(1)).0;
-        assert_eq!(verdict, Verdict::Refused(COPIED));
+        assert_eq!(verdict, Verdict::Refused(CloseReason::Copied));
         assert!(links.is_current(NodeId(9), 1));
     }
 
@@ -350,7 +348,7 @@ mod tests {
         links.admit(connection(1, 9, 7, false), NodeId(1));
         links.remove(1);
         let verdict = links.admit(connection(2, 9, 6, true), NodeId(1)).0;
-        assert_eq!(verdict, Verdict::Refused(OUTDATED));
+        assert_eq!(verdict, Verdict::Refused(CloseReason::Outdated));
     }
 
     #[test]
@@ -360,7 +358,7 @@ mod tests {
         let mut second = connection(2, 9, 5, true);
         second.peer.incarnation = Incarnation(77);
         let (verdict, inputs) = links.admit(second, NodeId(1));
-        assert_eq!((verdict, inputs), (Verdict::Refused(SAME_NAME), Vec::new()));
+        assert_eq!((verdict, inputs), (Verdict::Refused(CloseReason::SameName), Vec::new()));
         assert!(links.is_current(NodeId(9), 1));
     }
 

@@ -4,14 +4,14 @@ use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{ConnectInfo, State};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use tokio_tungstenite::tungstenite;
 
-use super::{ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
+use super::{CloseReason, ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
 use crate::api::App;
 use crate::server::connections::Peer;
 use crate::server::secure::{Channel, Key};
@@ -62,7 +62,7 @@ fn message(out: Out) -> Message {
         Out::Binary(bytes) => Message::Binary(bytes),
         Out::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
         Out::Close(reason) => {
-            Message::Close(Some(CloseFrame { code: close_code::POLICY, reason: reason.into() }))
+            Message::Close(Some(CloseFrame { code: reason as u16, reason: reason.text().into() }))
         }
     }
 }
@@ -74,7 +74,7 @@ fn frame(message: Message) -> Frame {
         Message::Pong(payload) => super::pong(&payload),
         Message::Text(_) => Frame::Text,
         Message::Close(frame) => {
-            Frame::Close(frame.map(|frame| frame.reason.to_string()).unwrap_or_default())
+            Frame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code)))
         }
     }
 }

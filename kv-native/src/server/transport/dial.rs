@@ -28,7 +28,7 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
-use super::{ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
+use super::{CloseReason, ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
 use crate::api::LINK;
 use crate::server::driver::{Control, NodeStatus};
 use crate::server::secure::{Key, tls_error};
@@ -330,9 +330,10 @@ fn message(out: Out) -> Message {
     match out {
         Out::Binary(bytes) => Message::Binary(bytes),
         Out::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
-        Out::Close(reason) => {
-            Message::Close(Some(CloseFrame { code: CloseCode::Policy, reason: reason.into() }))
-        }
+        Out::Close(reason) => Message::Close(Some(CloseFrame {
+            code: CloseCode::from(reason as u16),
+            reason: reason.text().into(),
+        })),
     }
 }
 
@@ -341,7 +342,7 @@ fn frame(message: Message) -> Frame {
         Message::Binary(bytes) => Frame::Binary(bytes),
         Message::Text(_) => Frame::Text,
         Message::Close(frame) => {
-            Frame::Close(frame.map(|frame| frame.reason.to_string()).unwrap_or_default())
+            Frame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code.into())))
         }
         Message::Pong(payload) => super::pong(&payload),
         Message::Ping(_) | Message::Frame(_) => Frame::Ping,

@@ -1,0 +1,49 @@
+//! Why a node closes a connection on purpose. The peer acts on the code in the close frame.
+
+/// A reason with its close code, from the range that RFC 6455 leaves to applications.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u16)]
+pub(crate) enum CloseReason {
+    /// The link becomes dormant.
+    Unused = 4000,
+    /// Another node has the peer's name.
+    SameName = 4001,
+    /// An older process uses the peer's data folder, or a copy of it.
+    Copied = 4002,
+    /// The peer's data folder is an old copy.
+    Outdated = 4003,
+}
+
+impl CloseReason {
+    /// The reason with this close code, if there is one.
+    pub(super) fn of_code(code: u16) -> Option<Self> {
+        [Self::Unused, Self::SameName, Self::Copied, Self::Outdated]
+            .into_iter()
+            .find(|reason| *reason as u16 == code)
+    }
+
+    /// The reason for people. A close frame has room for 123 bytes.
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Self::SameName => {
+                "another node already has this name; give each node a --name of its own"
+            }
+            Self::Copied => "another process is using this data folder or a copy of it",
+            Self::Outdated => "this is an old copy of the node's data folder",
+            Self::Unused => "the connection is not needed at the moment",
+        }
+    }
+
+    /// Why a node that is given this reason must stop serving, if it must.
+    pub(super) fn reason_to_stop(self) -> Option<&'static str> {
+        match self {
+            Self::Copied => Some(
+                "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
+            ),
+            Self::Outdated => Some(
+                "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
+            ),
+            Self::Unused | Self::SameName => None,
+        }
+    }
+}
