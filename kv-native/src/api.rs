@@ -4,6 +4,7 @@
 //! together with its [`Operation`], so `/openapi.json` always describes what the router serves.
 
 pub(crate) mod compat;
+mod dialect;
 pub(crate) mod http;
 pub(crate) mod v1;
 
@@ -16,6 +17,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, any, get, on};
+use kv_core::model::error::Code;
 
 use crate::server::config::ShardFormat;
 use crate::server::connections::{Connections, Peer};
@@ -26,9 +28,10 @@ use crate::server::{connections, transport};
 use crate::service::Service;
 use compat::items::{self, peers};
 use compat::{dkv, pairs};
-pub(crate) use dkv::is_grpc;
+use dialect::Dialect;
+use dkv::is_grpc;
 pub(crate) use guard::Guarded;
-pub(crate) use http::error::{Failure, Style};
+pub(crate) use http::error::Failure;
 use http::{guard, headers};
 use v1::{
     auth, causal, docs, eventual, members, metrics, plan, ready, settings, shards, status, strong,
@@ -92,7 +95,8 @@ async fn check_all<G: Guarded>(
     let identify = |request| program.identify(&peer, request, next);
     let serve = |request| headers::serve(request, identify);
     let admit = |request| connections::admit(&peer, request, serve);
-    guard::check(&*program, &peer, request, admit).await
+    let dialect = Dialect::of(&request);
+    dialect.translate(guard::check(&*program, &peer, request, admit).await)
 }
 
 /// The parts of the API that `/openapi.json` describes.
@@ -196,17 +200,7 @@ async fn unknown_path(method: Method, uri: Uri, headers: HeaderMap) -> Response 
         return dkv::unknown_method(&uri);
     }
     let message = format!("unknown path {}; GET /docs lists all paths", uri.path());
-    Failure::new(Style::of_path(uri.path()), StatusCode::NOT_FOUND, message).into()
-}
-
-/// Refuses a request before its handler has seen it, in the format of that part of the API. Nothing was
-/// changed.
-pub(crate) fn refusal(path: &str, is_grpc: bool, status: StatusCode, message: String) -> Response {
-    match path.split('/').nth(1) {
-        _ if is_grpc => dkv::refused_call(status, message),
-        Some("v0") => dkv::refused(status, message),
-        _ => Failure::new(Style::of_path(path), status, message).into(),
-    }
+    Failure::new(Code::UnknownPath, message).into()
 }
 
 /// Refuses a method that a path does not have.
@@ -219,7 +213,7 @@ pub(crate) async fn wrong_method(method: Method, uri: Uri) -> Response {
         "{method} is not allowed on {}; the Allow header lists the allowed methods",
         uri.path()
     );
-    Failure::new(Style::of_path(uri.path()), StatusCode::METHOD_NOT_ALLOWED, message).into()
+    Failure::new(Code::MethodNotAllowed, message).into()
 }
 
 #[cfg(test)]

@@ -25,13 +25,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use clap::Args;
+use kv_core::model::error::Code;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::info;
 
-use crate::api::{Failure, Style};
+use crate::api::Failure;
 use crate::cli::{Exit, serve};
 use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
 use crate::server::connections::{Connections, LimitedListener};
@@ -118,7 +119,7 @@ async fn run_until_stopped(
     let security = Security::open(&files, plain_from, Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);
     let waiting = "no server has answered yet; nothing was changed. Try again shortly";
-    let waiting = Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, waiting);
+    let waiting = Failure::new(Code::NodeUnreachable, waiting);
     let proxy = Arc::new(Proxy {
         headers: own_headers(args)?,
         placement: watch::Sender::new(Arc::new(Placement::Unknown(waiting))),

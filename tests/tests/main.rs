@@ -11,6 +11,7 @@ mod cluster;
 mod containers;
 mod disks;
 mod dkv;
+mod errors;
 mod eventual;
 #[cfg(target_os = "linux")]
 mod faults;

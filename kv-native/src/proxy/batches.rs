@@ -7,16 +7,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use futures_util::future::join_all;
+use kv_core::model::error::Code;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
+use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
-use crate::api::{Failure, Style};
 
 /// For how long failed keys are sent to other servers.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -198,8 +199,7 @@ pub(super) fn no_server(placement: &Placement) -> Failure {
     match placement {
         Placement::Unknown(failure) => failure.clone(),
         Placement::Cluster(_) | Placement::Separate(_) => Failure::new(
-            Style::Error,
-            StatusCode::SERVICE_UNAVAILABLE,
+            Code::NodeUnreachable,
             "the proxy knows of no server for this key; nothing was changed. Try again shortly",
         ),
     }

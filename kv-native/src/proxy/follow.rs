@@ -6,13 +6,14 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kv_core::model::error::Code;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::Proxy;
 use super::placement::Placement;
 use super::server::Server;
-use crate::api::{Failure, Style};
+use crate::api::Failure;
 use crate::service::status::Ring;
 
 /// How long a server may take to answer.
@@ -60,7 +61,7 @@ impl Proxy {
 /// The placement as long as no server has said where keys are, with the failure of one of them.
 fn unknown(failure: &Failure) -> Placement {
     let message = format!("the proxy does not yet know where keys are: {}", failure.message());
-    Placement::Unknown(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message))
+    Placement::Unknown(Failure::new(Code::NodeUnreachable, message))
 }
 
 fn log_change(before: &Placement, after: &Placement) {

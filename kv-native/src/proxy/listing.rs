@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kv_core::model::error::Code;
 use serde::Deserialize;
 
 use super::batches::no_server;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Answer;
+use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Page, Pair, Position};
 use crate::api::http::query;
-use crate::api::{Failure, Style};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;
@@ -57,7 +58,7 @@ impl RemotePairs {
         let page: Records = serde_json::from_slice(&answer.body).map_err(|error| {
             let message =
                 format!("a server sent an invalid list of keys: {error}. Check its version of kv");
-            Failure::new(Style::Error, StatusCode::BAD_GATEWAY, message)
+            Failure::new(Code::BadPeer, message)
         })?;
         let pairs = page.records.iter().filter_map(pair).collect();
         let pairs = self.at_home(pairs, &placement, from.part).await?;

@@ -159,8 +159,7 @@ fn ordered<'a>(servers: &'a [Arc<Server>], key: &[u8]) -> Vec<&'a Arc<Server>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::Style;
-    use axum::http::StatusCode;
+    use kv_core::model::error::Code;
 
     fn servers(numbers: std::ops::Range<u16>) -> Vec<Arc<Server>> {
         numbers.map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}")))).collect()
@@ -171,7 +170,7 @@ mod tests {
     }
 
     fn unknown() -> Placement {
-        Placement::Unknown(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, "no answer"))
+        Placement::Unknown(Failure::new(Code::NodeUnreachable, "no answer"))
     }
 
     #[test]

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use bytes::Bytes;
+use kv_core::model::error::Code;
 use serde_json::{Value, json};
 
 use super::placement::Placement;
@@ -18,7 +19,7 @@ use super::{PROXY, Proxy};
 use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
-use crate::api::{Failure, Guarded, Style};
+use crate::api::{Failure, Guarded};
 use crate::server::connections::Peer;
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
@@ -104,7 +105,7 @@ impl Guarded for Proxy {
             return next.run(request).await;
         }
         let message = "this is a proxy, not a node; nothing was changed. List only nodes as the other proxy's servers";
-        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message).into()
+        Failure::new(Code::InvalidRequest, message).into()
     }
 
     fn is_known_host(&self, host: &str) -> bool {

@@ -9,12 +9,13 @@ use axum::http::header::HOST;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
 use kv_core::hash;
-use serde_json::Value;
+use kv_core::model::error::Code;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};
+use crate::api::Failure;
 use crate::api::compat::pairs::ERROR;
-use crate::api::{Failure, Style};
+use crate::api::http::error::ErrorBody;
 use crate::server::config::normalized;
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
@@ -127,7 +128,7 @@ impl Server {
 
     fn unavailable(&self, problem: &str) -> Failure {
         let message = format!("{} {problem}", self.address);
-        Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message)
+        Failure::new(Code::NodeUnreachable, message)
     }
 
     fn no_answer(&self, problem: &str) -> Failure {
@@ -135,7 +136,7 @@ impl Server {
             "{} {problem}; a write may still have taken effect, so read the key before you retry",
             self.address
         );
-        Failure::new(Style::Error, StatusCode::GATEWAY_TIMEOUT, message).unknown()
+        Failure::new(Code::Timeout, message)
     }
 }
 
@@ -176,26 +177,21 @@ pub(super) struct Answer {
 impl Answer {
     /// The failure that an unexpected answer stands for.
     pub(super) fn failure(&self, server: &Server) -> Failure {
-        let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
-        let message = match body["error"].as_str() {
-            Some(message) => message.to_owned(),
-            None => format!(
-                "{} does not appear to be a kv node ({}); check its address",
-                server.address, self.status
-            ),
-        };
-        let is_error = self.status.is_client_error() || self.status.is_server_error();
-        let status = if is_error { self.status } else { StatusCode::BAD_GATEWAY };
-        let failure = Failure::new(Style::Error, status, message);
-        // Nodes always say whether they have changed anything.
-        let is_unchanged = body["outcome"] == "unchanged" || self.status.is_client_error();
-        if is_unchanged { failure } else { failure.unknown() }
+        if let Ok(body) = serde_json::from_slice::<ErrorBody>(&self.body) {
+            return body.into();
+        }
+        let message = format!(
+            "{} does not appear to be a kv node ({}); check its address",
+            server.address, self.status
+        );
+        let failure = Failure::new(Code::BadPeer, message);
+        if self.status.is_client_error() { failure } else { failure.unknown() }
     }
 
     /// Why some keys of a list failed.
     pub(super) fn partial_failure(&self) -> Failure {
         let reason = self.headers.get(ERROR).and_then(|reason| reason.to_str().ok());
         let message = reason.unwrap_or("the server could not serve this key");
-        Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message)
+        Failure::new(Code::NodeUnreachable, message)
     }
 }

@@ -83,11 +83,6 @@ impl Error {
         }
     }
 
-    /// Whether the call may have taken effect.
-    pub(crate) fn is_unknown(&self) -> bool {
-        matches!(self, Self::Request(RequestError::Unknown(_)) | Self::UnexpectedReply)
-    }
-
     /// Logs a reply that does not fit its request.
     pub(super) fn unexpected(reply: &dyn fmt::Debug) -> Self {
         tracing::error!(?reply, "the core's reply does not match the request");

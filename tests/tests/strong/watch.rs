@@ -35,6 +35,7 @@ fn ends(events: &mut Events, why: &str) {
     let error = end.data["error"].as_str().unwrap_or_default();
     assert!(end.name == "end" && error.contains(why), "{end:?}");
     assert!(error.contains("another node"), "{error}");
+    assert!(end.data["code"].is_string(), "{end:?}");
     assert!(events.next().is_none());
 }
 
@@ -233,6 +234,7 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
         last = event.id;
     };
     assert!(end.data["error"].as_str().unwrap().contains("no longer available"), "{}", end.data);
+    assert!(end.data["code"] == "compacted" && end.data["oldest"].is_u64(), "{}", end.data);
     assert!(events.next().is_none());
     for after in [begin, last] {
         let header = [("last-event-id", &*after)];

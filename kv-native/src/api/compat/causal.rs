@@ -1,5 +1,6 @@
 //! The causal API: the keys, shards and view of the `causal` keyspace in JSON.
 
+pub(crate) mod error;
 mod shards;
 mod store;
 

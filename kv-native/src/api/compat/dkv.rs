@@ -8,13 +8,14 @@
 //! Left out: compression and gRPC-Web.
 
 mod base64;
+pub(crate) mod error;
 mod grpc;
 mod health;
 mod rest;
 mod service;
 
-pub(crate) use grpc::{is_grpc, refused_call, services as grpc_services, unknown_method};
-pub(crate) use rest::{refused, register};
+pub(crate) use grpc::{is_grpc, services as grpc_services, unknown_method};
+pub(crate) use rest::register;
 
 /// The messages and services, generated from their definition.
 #[allow(

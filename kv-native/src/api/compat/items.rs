@@ -6,12 +6,13 @@
 //! and replaces what it has read, so plain overwrites leave no siblings.
 
 pub(crate) mod config;
+pub(crate) mod error;
 pub(crate) mod peers;
 
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -20,11 +21,10 @@ use kv_core::model::request::eventual::{Basis, QuorumOptions};
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::api::http::error::{Failure, Style};
+use self::error::ItemsError;
 use crate::api::http::names::SIBLINGS;
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
-use crate::service::Error;
 
 const PATH: &str = "/items/{key}";
 
@@ -62,17 +62,17 @@ pub(crate) fn register(api: Api) -> Api {
     )
 }
 
-async fn get(app: App, uri: Uri) -> Result<Response, Failure> {
+async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
-    let read = app.service.eventual().get(key, QuorumOptions::default()).await.map_err(failure)?;
+    let read = app.service.eventual().get(key, QuorumOptions::default()).await?;
     let Some(newest) = read.values.first() else {
-        return Err(Failure::new(Style::Detail, StatusCode::NOT_FOUND, "Item not found"));
+        return Err(ItemsError::not_found());
     };
     let siblings = u32::try_from(read.values.len()).unwrap_or(u32::MAX);
     Ok(answer(siblings, format!("{{{}}}", value_fields(&newest.value))))
 }
 
-async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let value = value_of(&body::wrapped(&app, &headers, body).await?)?;
     let name = json!(String::from_utf8_lossy(&key));
@@ -80,28 +80,18 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
     let written = app.service.eventual().put(key, value, Basis::ReadFirst, options).await;
-    Ok(answer(written.map_err(failure)?.siblings, text))
-}
-
-/// A failed call, in the words of this API.
-fn failure(error: Error) -> Failure {
-    let (status, message) = match error {
-        Error::OwnAddress => (StatusCode::BAD_REQUEST, "You cannot add yourself as a peer"),
-        Error::AlreadyMember { .. } => (StatusCode::CONFLICT, "This peer has already been added"),
-        other => return Failure::of_call(Style::Detail, &other),
-    };
-    Failure::new(Style::Detail, status, message)
+    Ok(answer(written?.siblings, text))
 }
 
 /// The JSON text of the value in the body of a put.
-fn value_of(body: &[u8]) -> Result<String, Failure> {
+fn value_of(body: &[u8]) -> Result<String, ItemsError> {
     let fields: BTreeMap<String, Box<RawValue>> =
         serde_json::from_slice(body).map_err(|error| {
             let message = format!("the body must be a JSON object like {{\"value\": 1}}: {error}");
-            Failure::malformed("json_invalid", "value", &message)
+            ItemsError::malformed("json_invalid", "value", &message)
         })?;
     let value = fields.get("value").ok_or_else(|| {
-        Failure::malformed("missing", "value", "Field required: send {\"value\": any JSON}")
+        ItemsError::malformed("missing", "value", "Field required: send {\"value\": any JSON}")
     })?;
     Ok(compact(value.get()))
 }

@@ -19,6 +19,7 @@ use std::future::Future;
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use serde::Serialize;
 
 pub(crate) use element::{Element, Encoding, Pair};
@@ -26,7 +27,7 @@ use incoming::{Incoming, Refusal};
 pub(crate) use keyspace::register;
 pub(crate) use listing::{Page, Position, list};
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
 
 /// Why the first of the failed keys failed.
@@ -120,11 +121,10 @@ impl Outcome {
 
     /// The failure if the rest of the list cannot be read.
     fn interrupted(&self, refusal: &Refusal) -> Failure {
-        let Refusal { status, message } = refusal;
+        let Refusal { code, message } = refusal;
         if self.keys_added == 0 && self.keys_failed.is_empty() {
             return Failure::new(
-                Style::Error,
-                *status,
+                *code,
                 format!(
                     "{message}; nothing was changed. Send a list like [{{\"key\": {{\"encoding\": \"string\", \"data\": \"foo\"}}, \"value\": …}}]"
                 ),
@@ -135,7 +135,7 @@ impl Outcome {
             self.keys_added,
             self.keys_failed.len()
         );
-        Failure::new(Style::Error, *status, message).unknown()
+        Failure::new(*code, message).unknown()
     }
 }
 
@@ -198,7 +198,7 @@ pub(crate) fn too_much() -> Failure {
         "the values of these keys take more than {} MiB; ask for fewer keys at a time",
         ANSWER_BYTES_MAX >> 20
     );
-    Failure::new(Style::Error, StatusCode::PAYLOAD_TOO_LARGE, message)
+    Failure::new(Code::BodyTooLarge, message)
 }
 
 /// A key in the answer to a read.
@@ -230,14 +230,14 @@ pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
 }
 
 fn invalid(fault: String) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, fault)
+    Failure::new(Code::InvalidRequest, fault)
 }
 
 fn unreadable(refusal: &Refusal) -> Failure {
-    let Refusal { status, message } = refusal;
+    let Refusal { code, message } = refusal;
     let message =
         format!("{message}. Send a list like [{{\"encoding\": \"string\", \"data\": \"foo\"}}]");
-    Failure::new(Style::Error, *status, message)
+    Failure::new(*code, message)
 }
 
 /// Answers with JSON: 200, or 206 if some keys failed. A client that may access none of the keys gets only

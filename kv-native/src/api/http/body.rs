@@ -1,12 +1,12 @@
 //! Reads request bodies up to a limit, and explains why a body is refused.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use tonic::Code;
+use kv_core::model::error::Code;
 
-use super::error::{Failure, Style};
+use super::error::Failure;
 use crate::api::App;
 use crate::server::connections;
 use crate::service::Error;
@@ -23,13 +23,13 @@ const SMALL: u64 = 64 << 10;
 /// Reads a body that is a value.
 pub(crate) async fn value(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
-    read(Style::Error, headers, body, limit, limit).await
+    read(headers, body, limit, limit).await
 }
 
 /// Reads a JSON body around a value.
 pub(crate) async fn wrapped(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
-    read(Style::Detail, headers, body, limit.saturating_add(WRAPPING), limit).await
+    read(headers, body, limit.saturating_add(WRAPPING), limit).await
 }
 
 /// Reads a body that may be larger than a value by `wrapping` bytes.
@@ -40,43 +40,42 @@ pub(crate) async fn around_value(
     body: Body,
 ) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
-    read(Style::Error, headers, body, limit.saturating_add(wrapping), limit).await
+    read(headers, body, limit.saturating_add(wrapping), limit).await
 }
 
 /// Reads a JSON body around several base64 values, which together may be as large as one.
 pub(crate) async fn batch(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
     let encoded = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING);
-    read(Style::Error, headers, body, encoded, limit).await
+    read(headers, body, encoded, limit).await
 }
 
 /// Reads a body that holds no value.
-pub(crate) async fn small(style: Style, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+pub(crate) async fn small(headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let message = format!("the body is larger than {SMALL} bytes; nothing was changed");
     match up_to(SMALL, headers, body).await {
         Err(ReadError::TooLarge) => {
-            Err(Failure::new(style, StatusCode::PAYLOAD_TOO_LARGE, message))
+            Err(Failure::new(Code::BodyTooLarge, message).with_limit(SMALL))
         }
-        read => read.map_err(|error| refusal(style, SMALL, error)),
+        read => read.map_err(|error| refusal(SMALL, error)),
     }
 }
 
 async fn read(
-    style: Style,
     headers: &HeaderMap,
     body: Body,
     limit: u64,
     reported_limit: u64,
 ) -> Result<Bytes, Failure> {
-    up_to(limit, headers, body).await.map_err(|error| refusal(style, reported_limit, error))
+    up_to(limit, headers, body).await.map_err(|error| refusal(reported_limit, error))
 }
 
-fn refusal(style: Style, limit: u64, error: ReadError) -> Failure {
+fn refusal(limit: u64, error: ReadError) -> Failure {
     match error {
-        ReadError::TooLarge => Failure::of_call(style, &Error::ValueTooLarge { limit }),
-        ReadError::Broken(message) => Failure::new(style, StatusCode::BAD_REQUEST, message),
-        ReadError::Stalled(message) => Failure::new(style, StatusCode::REQUEST_TIMEOUT, message),
-        ReadError::NoRoom(message) => Failure::new(style, StatusCode::SERVICE_UNAVAILABLE, message),
+        ReadError::TooLarge => Error::ValueTooLarge { limit }.into(),
+        ReadError::Broken(message) => Failure::new(Code::InvalidBody, message),
+        ReadError::Stalled(message) => Failure::new(Code::BodyTimeout, message),
+        ReadError::NoRoom(message) => Failure::new(Code::Busy, message),
     }
 }
 
@@ -135,7 +134,7 @@ pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result
 fn read_error(error: &axum::Error) -> ReadError {
     let status = connections::status_of(error);
     match status.map(|status| (status.code(), status.message().to_owned())) {
-        Some((Code::ResourceExhausted, message)) => ReadError::NoRoom(message),
+        Some((tonic::Code::ResourceExhausted, message)) => ReadError::NoRoom(message),
         Some((_, message)) => ReadError::Stalled(message),
         None => {
             let message = format!(

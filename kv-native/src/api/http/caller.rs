@@ -15,8 +15,10 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::auth::Auth;
+use kv_core::model::error::Code;
 
-use crate::api::{App, LINK, is_grpc, refusal};
+use super::error::Failure;
+use crate::api::{App, LINK};
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;
@@ -69,7 +71,7 @@ pub(crate) async fn authenticate(
         Err(message) => {
             let from = peer.address.ip();
             app.audit_log.refused(from, &format!("{method} {}: {message}", uri.path()));
-            return no_token(&request, message);
+            return no_token(message);
         }
     };
     let name = Arc::clone(&user.name);
@@ -120,10 +122,8 @@ fn user(auth: &Auth, headers: &HeaderMap) -> Result<Identity, &'static str> {
     user_of(token, auth)
 }
 
-fn no_token(request: &Request, message: &str) -> Response {
-    let path = request.uri().path();
-    let mut response =
-        refusal(path, is_grpc(request.headers()), StatusCode::UNAUTHORIZED, message.into());
+fn no_token(message: &str) -> Response {
+    let mut response = Response::from(Failure::new(Code::Unauthenticated, message));
     response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     response
 }

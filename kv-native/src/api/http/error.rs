@@ -1,31 +1,21 @@
-//! Failures as HTTP answers: a status, a message that says what to do, and whether anything was changed.
+//! Failures as HTTP responses: a stable code, a message that says what to do, and whether anything changed.
+//!
+//! This is the format of `/v1` and of the pairs API. The code decides the status. `docs/errors.md` lists both.
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::error::{Code, RequestError};
+use kv_core::model::error::{Code, Conflict, Invalid, RequestError};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use crate::service::Error;
 
-/// The format of failures in a part of the API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Style {
-    /// `{"detail": …}`.
-    Detail,
-    /// `{"error": …, "outcome": …}`.
-    Error,
-}
-
 /// A request that was not carried out, or whose outcome is unknown.
+///
+/// Its response carries it as an extension, so that the router can rewrite it for another dialect.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure {
-    status: StatusCode,
-    body: Box<ErrorBody>,
-    detail: Option<Value>,
-}
+pub(crate) struct Failure(Box<ErrorBody>);
 
 /// The body of every error of `/v1`, and the data of the event that ends a watch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -36,13 +26,13 @@ pub(crate) struct ErrorBody {
     #[schema(value_type = String, example = "no_quorum")]
     pub(crate) code: Code,
     pub(crate) outcome: Outcome,
-    /// With `condition_failed`: the revision of the key, if it exists.
+    /// With `condition_failed` from a write: the revision of the key, if it exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) found: Option<u64>,
     /// The operation of a batch that is at fault, counted from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) operation: Option<u64>,
-    /// With `compacted`: the oldest revision of the shard after which a watch can begin.
+    /// With `compacted` in `strong`: the oldest revision of the shard after which a watch can begin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) oldest: Option<u64>,
     /// With `value_too_large` and `body_too_large`: the limit, in bytes.
@@ -60,97 +50,101 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-impl Style {
-    /// The format used for this path.
-    pub(crate) fn of_path(path: &str) -> Self {
-        let first = path.split('/').nth(1).unwrap_or_default();
-        match first {
-            "items" | "peers" | "config" | "healthcheck" => Self::Detail,
-            _ => Self::Error,
-        }
-    }
-}
-
 impl Failure {
-    /// Nothing was changed, for this reason.
-    pub(crate) fn new(style: Style, status: StatusCode, message: impl Into<String>) -> Self {
-        let message = message.into();
-        let detail = (style == Style::Detail).then(|| json!(message));
-        let code = Code::ALL
-            .iter()
-            .copied()
-            .find(|code| status_of(*code) == status)
-            .unwrap_or(Code::Other);
-        let body = ErrorBody {
-            error: message,
-            code,
-            outcome: Outcome::Unchanged,
-            found: None,
-            operation: None,
-            oldest: None,
-            limit: None,
+    /// A failure with the outcome that its code implies.
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+        let outcome = match code {
+            Code::Timeout | Code::Interrupted | Code::Internal => Outcome::Unknown,
+            _ => Outcome::Unchanged,
         };
-        Self { status, body: Box::new(body), detail }
-    }
-
-    /// The body has the wrong shape: 422, with a list of what is wrong and where.
-    pub(crate) fn malformed(kind: &str, field: &str, message: &str) -> Self {
-        let detail = json!([{ "type": kind, "loc": ["body", field], "msg": message }]);
-        Self {
-            detail: Some(detail),
-            ..Self::new(Style::Detail, StatusCode::UNPROCESSABLE_ENTITY, message)
-        }
-    }
-
-    /// The answer to an error of the core.
-    pub(crate) fn of(style: Style, error: &RequestError) -> Self {
-        let mut failure = Self::new(style, status_of(error.code()), error.to_string());
-        failure.body.code = error.code();
-        if let RequestError::Unknown(_) = error { failure.unknown() } else { failure }
+        let (found, operation, oldest, limit) = (None, None, None, None);
+        ErrorBody { error: message.into(), code, outcome, found, operation, oldest, limit }.into()
     }
 
     /// The same failure, but the request may have taken effect.
     pub(crate) fn unknown(mut self) -> Self {
-        self.body.outcome = Outcome::Unknown;
+        self.0.outcome = Outcome::Unknown;
         self
     }
 
-    /// The answer to a failed call.
-    pub(crate) fn of_call(style: Style, error: &Error) -> Self {
-        let mut failure = Self::new(style, status_of(error.code()), error.to_string());
-        failure.body.code = error.code();
-        if error.is_unknown() { failure.unknown() } else { failure }
+    /// Names the operation of a batch that is at fault, counted from 0.
+    pub(crate) fn in_operation(mut self, operation: u64) -> Self {
+        self.0.error = format!("operation {operation}: {}", self.0.error);
+        self.0.operation = Some(operation);
+        self
     }
 
-    /// The status of the answer.
-    pub(crate) fn status(&self) -> StatusCode {
-        self.status
-    }
-
-    /// What went wrong, in the style [`Style::Error`].
-    pub(crate) fn message(&self) -> &str {
-        &self.body.error
+    /// Adds the limit that was exceeded, in bytes.
+    pub(crate) fn with_limit(mut self, limit: u64) -> Self {
+        self.0.limit = Some(limit);
+        self
     }
 
     /// The stable name of the cause.
     pub(crate) fn code(&self) -> Code {
-        self.body.code
+        self.0.code
     }
 
-    /// The failure as `/v1` reports it.
-    pub(crate) fn body(&self) -> &ErrorBody {
-        &self.body
+    /// The status of the response.
+    pub(crate) fn status(&self) -> StatusCode {
+        status_of(self.0.code)
+    }
+
+    /// What went wrong, for people.
+    pub(crate) fn message(&self) -> &str {
+        &self.0.error
     }
 
     /// Whether the request may have taken effect.
     pub(crate) fn is_unknown(&self) -> bool {
-        self.body.outcome == Outcome::Unknown
+        self.0.outcome == Outcome::Unknown
     }
+
+    /// The failure as `/v1` reports it.
+    pub(crate) fn body(&self) -> &ErrorBody {
+        &self.0
+    }
+}
+
+/// An error response with a JSON body in any format.
+pub(crate) fn respond(status: StatusCode, body: impl Serialize) -> Response {
+    let mut response = (status, Json(body)).into_response();
+    if status == StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self::of_call(Style::Error, &error)
+        let Self(mut body) = Self::new(error.code(), error.to_string());
+        match error {
+            Error::ConditionNotMet { found, .. } => body.found = found.map(|revision| revision.0),
+            Error::ValueTooLarge { limit }
+            | Error::Request(RequestError::Invalid(Invalid::ValueSize { max: limit, .. })) => {
+                body.limit = Some(limit)
+            }
+            Error::Request(RequestError::Invalid(
+                Invalid::RepeatedKey { operation } | Invalid::SeveralPartitions { operation },
+            )) => body.operation = Some(operation),
+            Error::Request(RequestError::Conflict(Conflict::Compacted { oldest, .. })) => {
+                body.oldest = Some(oldest.0)
+            }
+            _ => {}
+        }
+        Self(body)
+    }
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        Error::Request(error).into()
+    }
+}
+
+impl From<ErrorBody> for Failure {
+    fn from(body: ErrorBody) -> Self {
+        Self(Box::new(body))
     }
 }
 
@@ -162,15 +156,8 @@ impl From<Failure> for Response {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let body = match &self.detail {
-            Some(detail) if self.is_unknown() => json!({ "detail": detail, "outcome": "unknown" }),
-            Some(detail) => json!({ "detail": detail }),
-            None => json!(self.body()),
-        };
-        let mut response = (self.status, Json(body)).into_response();
-        if self.status == StatusCode::SERVICE_UNAVAILABLE {
-            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-        }
+        let mut response = respond(self.status(), self.body());
+        response.extensions_mut().insert(self);
         response
     }
 }
@@ -233,21 +220,55 @@ fn status_of(code: Code) -> StatusCode {
 #[cfg(test)]
 mod tests {
     use kv_core::model::error::Unknown;
+    use kv_core::model::id::Index;
+    use serde_json::json;
 
     use super::*;
 
+    /// Clients depend on this table. A row may be added, but never changed or removed.
+    #[test]
+    fn the_manual_lists_every_code_with_its_status_and_outcome() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        let rows = page.lines().filter(|line| line.starts_with("| `"));
+        let listed: Vec<String> =
+            rows.map(|row| row.split_inclusive('|').take(4).collect()).collect();
+        let row = |code: &Code| {
+            let failure = Failure::new(*code, "");
+            let outcome = json!(failure.body().outcome);
+            format!("| `{code}` | {} | {} |", failure.status().as_u16(), outcome.as_str().unwrap())
+        };
+        assert_eq!(listed, Code::ALL.iter().map(row).collect::<Vec<_>>());
+    }
+
     #[test]
     fn an_unknown_outcome_is_never_reported_as_a_failure() {
-        let failure = Failure::of(Style::Error, &Unknown::ShardTimeout.into());
-        assert_eq!(failure.status, StatusCode::GATEWAY_TIMEOUT);
-        assert!(failure.is_unknown());
-        let failure = Failure::of(Style::Detail, &Unknown::ShardTimeout.into());
-        assert!(failure.is_unknown());
+        for cause in [Unknown::ShardTimeout, Unknown::LinkLost] {
+            let failure = Failure::from(RequestError::Unknown(cause));
+            assert_eq!(failure.status(), StatusCode::GATEWAY_TIMEOUT);
+            assert!(failure.is_unknown());
+        }
+        assert!(Failure::from(Error::UnexpectedReply).is_unknown());
+    }
+
+    #[test]
+    fn a_compacted_watch_differs_from_an_expired_session() {
+        let body = |cause| json!(Failure::from(RequestError::Conflict(cause)).body());
+        let compacted = body(Conflict::Compacted { after: Index(3), oldest: Index(9) });
+        assert_eq!((&compacted["code"], &compacted["oldest"]), (&json!("compacted"), &json!(9)));
+        assert_eq!(body(Conflict::SessionExpired)["code"], "session_expired");
+    }
+
+    #[test]
+    fn a_code_of_a_later_version_keeps_its_outcome() {
+        let body = json!({ "error": "", "code": "new", "outcome": "unknown", "more": 1 });
+        let body: ErrorBody = serde_json::from_value(body).unwrap();
+        assert_eq!((body.code, body.outcome), (Code::Other, Outcome::Unknown));
     }
 
     #[test]
     fn a_busy_node_says_when_to_retry() {
-        let response = Failure::of(Style::Error, &RequestError::Busy).into_response();
+        let response = Failure::from(RequestError::Busy).into_response();
         assert_eq!(response.headers()[header::RETRY_AFTER], "1");
     }
 }

@@ -17,12 +17,14 @@
 use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method};
 use axum::middleware::Next;
 use axum::response::Response;
+use kv_core::model::error::Code;
 
 use super::caller;
-use crate::api::{App, LINK, is_grpc, refusal};
+use super::error::Failure;
+use crate::api::{App, LINK};
 use crate::server::connections::Peer;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Channel, Reach, Security, is_local_name};
@@ -31,9 +33,6 @@ const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
-
-/// A status, and a message that says what to do.
-type Refusal = (StatusCode, String);
 
 /// A program that serves requests, and what it knows about who may send them.
 pub(crate) trait Guarded: Send + Sync + 'static {
@@ -71,9 +70,9 @@ pub(crate) async fn check<F: Future<Output = Response>>(
         .and_then(|()| check_host(&request, |host| guarded.is_known_host(host)));
     let mut response = match checked {
         Ok(()) => next(request).await,
-        Err((status, message)) => {
-            guarded.audit_log().refused(peer.address.ip(), &message);
-            refusal(path, is_grpc(request.headers()), status, message)
+        Err(failure) => {
+            guarded.audit_log().refused(peer.address.ip(), failure.message());
+            failure.into()
         }
     };
     let headers = response.headers_mut();
@@ -125,8 +124,8 @@ impl Guarded for App {
 }
 
 /// Refuses clients without TLS that are too far away, and links without the proof they need.
-fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Refusal> {
-    let refused = |message: &str| Err((StatusCode::FORBIDDEN, message.to_owned()));
+fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Failure> {
+    let refused = |message: &str| Err(Failure::new(Code::InsecureConnection, message));
     let (channel, plain_from) = (peer.connection.channel(), guarded.security().plain_from);
     match channel {
         Channel::Link(_) if path == LINK => Ok(()),
@@ -149,7 +148,7 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
 }
 
 /// Refuses requests made by a page of another origin.
-fn check_origin(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), Refusal> {
+fn check_origin(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), Failure> {
     let is = |name: &HeaderName, value: &str| headers.get(name).is_some_and(|it| it == value);
     let own = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
         (None, None) => return Ok(()),
@@ -162,7 +161,7 @@ fn check_origin(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), 
         return Ok(());
     }
     let message = "this node refuses requests from web pages of other origins; nothing was changed. Send the request from the server of that page instead";
-    Err((StatusCode::FORBIDDEN, message.into()))
+    Err(Failure::new(Code::ForeignOrigin, message))
 }
 
 /// Whether an origin, `http://HOST:PORT`, belongs to a host, `HOST:PORT`.
@@ -177,23 +176,23 @@ fn is_origin_of(origin: &HeaderValue, host: &HeaderValue) -> bool {
 }
 
 /// Refuses a request for a host that is not this node. This stops DNS rebinding.
-fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Refusal> {
+fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Failure> {
     let hosts: Vec<&HeaderValue> = request.headers().get_all(HOST).iter().collect();
     if hosts.len() > 1 {
         let message = "the request has more than one Host header; nothing was changed";
-        return Err((StatusCode::BAD_REQUEST, message.into()));
+        return Err(Failure::new(Code::InvalidHeader, message));
     }
     let header = hosts.first().and_then(|host| Authority::try_from(host.as_bytes()).ok());
     if header.is_none() && !hosts.is_empty() {
         let message =
             "the Host header of the request is not of the form HOST:PORT; nothing was changed";
-        return Err((StatusCode::BAD_REQUEST, message.into()));
+        return Err(Failure::new(Code::InvalidHeader, message));
     }
     for authority in header.iter().chain(request.uri().authority()) {
         let host = authority.host();
         if !(is_ip_address(host) || is_local_name(host) || is_own(host)) {
-            return Err((
-                StatusCode::FORBIDDEN,
+            return Err(Failure::new(
+                Code::UnknownHost,
                 format!(
                     "{host} is not a known name of this node; nothing was changed. Use the node's IP address, or start the node with --allow-host {host}"
                 ),
@@ -211,6 +210,7 @@ fn is_ip_address(host: &str) -> bool {
 mod tests {
     use super::*;
     use axum::body::Body;
+    use axum::http::StatusCode;
 
     /// A request as a program or a browser sends it.
     fn request(method: &str, path: &str, headers: &[(&str, &str)]) -> Request {
@@ -282,7 +282,7 @@ mod tests {
         ] {
             let headers: Vec<_> = hosts.iter().map(|host| ("host", *host)).collect();
             let result = check_host(&request("GET", "/items/k", &headers), is_own);
-            assert_eq!(result.err().map(|(status, _)| status), status, "{hosts:?}");
+            assert_eq!(result.err().map(|failure| failure.status()), status, "{hosts:?}");
         }
         let absolute = request("GET", "http://evil.example/items/k", &[("host", "127.0.0.1")]);
         assert!(

@@ -17,9 +17,9 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
+use kv_core::model::error::Code;
 
-use super::error::{Failure, Style};
-use crate::api::{is_grpc, refusal};
+use super::error::Failure;
 
 /// Serves a request according to its standard headers.
 pub(crate) async fn serve<F: Future<Output = Response>>(
@@ -27,9 +27,10 @@ pub(crate) async fn serve<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let (method, path) = (request.method(), request.uri().path());
-    if let Some((status, message)) = unsupported_header(method, path, request.headers()) {
-        let mut response = refusal(path, is_grpc(request.headers()), status, message);
-        if status == StatusCode::UNSUPPORTED_MEDIA_TYPE {
+    if let Some(failure) = unsupported_header(method, path, request.headers()) {
+        let code = failure.code();
+        let mut response = Response::from(failure);
+        if code == Code::UnsupportedEncoding {
             let codings = HeaderValue::from_static("identity");
             response.headers_mut().insert(ACCEPT_ENCODING, codings);
         }
@@ -39,15 +40,12 @@ pub(crate) async fn serve<F: Future<Output = Response>>(
         return next(request).await;
     }
     let conditions = Conditions::of(request.headers());
-    let path = conditions.as_ref().map(|_| path.to_owned());
     let mut response = next(request).await;
     // The value may change a moment later, so caches must revalidate it.
     response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
-    match (conditions, path) {
+    match conditions {
         // Conditions apply only if the answer would be a value.
-        (Some(conditions), Some(path)) if response.status() == StatusCode::OK => {
-            conditions.applied(&path, response)
-        }
+        Some(conditions) if response.status() == StatusCode::OK => conditions.applied(response),
         _ => response,
     }
 }
@@ -60,8 +58,7 @@ pub(crate) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a s
         (None, _) => Ok(None),
         (Some(Ok(text)), None) => Ok(Some(text.trim())),
         _ => Err(Failure::new(
-            Style::Error,
-            StatusCode::BAD_REQUEST,
+            Code::InvalidHeader,
             format!(
                 "the header {name} must occur only once and contain only text; nothing was changed"
             ),
@@ -70,30 +67,25 @@ pub(crate) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a s
 }
 
 /// Why a request cannot be served because of one of its headers.
-fn unsupported_header(
-    method: &Method,
-    path: &str,
-    headers: &HeaderMap,
-) -> Option<(StatusCode, String)> {
+fn unsupported_header(method: &Method, path: &str, headers: &HeaderMap) -> Option<Failure> {
     let coding = headers.get(CONTENT_ENCODING);
     if coding.is_some_and(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity")) {
         let message = "this node does not decode bodies with a Content-Encoding; nothing was changed. Send the body without one";
-        return Some((StatusCode::UNSUPPORTED_MEDIA_TYPE, message.into()));
+        return Some(Failure::new(Code::UnsupportedEncoding, message));
     }
     if method.is_safe() {
         return None;
     }
     if headers.contains_key(CONTENT_RANGE) {
         let message = "this node does not accept parts of a value (Content-Range); nothing was changed. Send the whole value";
-        return Some((StatusCode::BAD_REQUEST, message.into()));
+        return Some(Failure::new(Code::InvalidHeader, message));
     }
     let condition = [IF_MATCH, IF_NONE_MATCH].into_iter().find(|name| headers.contains_key(name));
     // The `strong` keyspace has conditions, and refuses them itself where they are not supported.
     condition.filter(|_| !path.starts_with("/v1/strong/")).map(|name| {
         let message = format!(
             "the header {name} is not supported by this write; nothing was changed. For conditional writes, use /v1/strong/keys, or KV-Context with /v1/eventual/keys"
-        );
-        (StatusCode::BAD_REQUEST, message)
+        ); Failure::new(Code::InvalidHeader, message)
     })
 }
 
@@ -112,11 +104,11 @@ impl Conditions {
     }
 
     /// The answer with conditions, given the answer without them.
-    fn applied(&self, path: &str, mut response: Response) -> Response {
+    fn applied(&self, mut response: Response) -> Response {
         let tag = response.headers().get(ETAG).map(HeaderValue::as_bytes);
         if !self.matches.is_empty() && !any_matches(&self.matches, tag, false) {
             let message = "the value has none of the entity tags in If-Match; send the request without that header to read it";
-            return refusal(path, false, StatusCode::PRECONDITION_FAILED, message.into());
+            return Failure::new(Code::ConditionFailed, message).into();
         }
         if self.none_matches.is_empty() || !any_matches(&self.none_matches, tag, true) {
             return response;

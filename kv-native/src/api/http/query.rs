@@ -2,13 +2,16 @@
 
 use std::fmt::Display;
 
-use axum::http::{StatusCode, Uri};
+use axum::extract::FromRequestParts;
+use axum::http::Uri;
+use axum::http::request::Parts;
 use bytes::Bytes;
+use kv_core::model::error::Code;
 use kv_core::model::request::strong::PAGE_MAX;
 use kv_core::model::time::Micros;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-use super::error::{Failure, Style};
+use super::error::Failure;
 use crate::service::decimal;
 
 /// The characters that need no percent-encoding in a key.
@@ -121,8 +124,21 @@ fn unsupported(name: &[u8], known: &[&str]) -> Failure {
     ))
 }
 
+/// The parameter in a path, as text. Unlike that of axum, it fails with a code.
+pub(crate) struct Path<T>(pub(crate) T);
+
+impl<S: Send + Sync> FromRequestParts<S> for Path<String> {
+    type Rejection = Failure;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failure> {
+        let name = axum::extract::Path::from_request_parts(parts, state).await;
+        let message = "the name in the path must be UTF-8; nothing was changed";
+        name.map(|name| Self(name.0)).map_err(|_| Failure::new(Code::InvalidRequest, message))
+    }
+}
+
 fn refused(message: String) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+    Failure::new(Code::InvalidOption, message)
 }
 
 #[cfg(test)]

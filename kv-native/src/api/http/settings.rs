@@ -1,26 +1,26 @@
 //! Settings by name in JSON, which `/v1/settings` and `/config` share.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
+use kv_core::model::error::Code;
 use kv_core::model::settings::{Kind, Setting, Spec, TABLE};
 use serde_json::{Map, Value, json};
 
 use crate::api::App;
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::service::Progress;
 
 /// Changes the settings that a body names.
 pub(crate) async fn change(
     app: &App,
-    style: Style,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Progress, Failure> {
-    let body = body::small(style, headers, body).await?;
-    let changes = changes_of(&body)
-        .map_err(|message| Failure::new(style, StatusCode::BAD_REQUEST, message))?;
-    app.service.cluster().set(changes).await.map_err(|error| Failure::of_call(style, &error))
+    let body = body::small(headers, body).await?;
+    let changes =
+        changes_of(&body).map_err(|message| Failure::new(Code::InvalidSetting, message))?;
+    app.service.cluster().set(changes).await.map_err(Failure::from)
 }
 
 /// A value as JSON.

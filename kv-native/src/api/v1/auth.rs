@@ -4,16 +4,18 @@ mod grants;
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Path};
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::extract::ConnectInfo;
+use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::auth::Grant;
+use kv_core::model::error::Code;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
+use crate::api::http::query::Path;
 use crate::api::{Api, App, Body as RequestBody, Operation};
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
@@ -247,7 +249,7 @@ fn token_answer(token: String, lifetime: Lifetime) -> Json<Value> {
 }
 
 async fn parsed<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Failure> {
-    let body = body::small(Style::Error, headers, body).await?;
+    let body = body::small(headers, body).await?;
     serde_json::from_slice(&body).map_err(|error| {
         bad_request(format!(
             "the body is malformed: {error}; nothing was changed. GET /docs shows an example"
@@ -256,5 +258,5 @@ async fn parsed<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<
 }
 
 fn bad_request(message: String) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+    Failure::new(Code::InvalidBody, message)
 }

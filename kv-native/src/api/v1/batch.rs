@@ -1,13 +1,13 @@
 //! The JSON body of a batch, as far as it is the same in all keyspaces.
 
-use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use kv_core::model::error::Code;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::query;
 
 #[derive(Deserialize)]
@@ -21,15 +21,14 @@ pub(crate) fn parse<T: DeserializeOwned, W>(
     body: &[u8],
     convert: fn(T) -> Result<W, String>,
 ) -> Result<Vec<W>, Failure> {
-    let refused = |message: String| {
-        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message + "; nothing was changed")
-    };
+    let refused =
+        |message: String| Failure::new(Code::InvalidBody, message + "; nothing was changed");
     let batch: Batch<T> = serde_json::from_slice(body).map_err(|error| {
         let example = r#"{"operations": [{"action": "put", "key": "foo", "value": "bar"}]}"#;
         refused(format!("the body must look like {example}: {error}"))
     })?;
     let one = |(number, operation)| {
-        convert(operation).map_err(|message| refused(format!("operation {number}: {message}")))
+        convert(operation).map_err(|message| refused(message).in_operation(number as u64))
     };
     batch.operations.into_iter().enumerate().map(one).collect()
 }

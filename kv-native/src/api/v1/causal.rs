@@ -5,17 +5,18 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::causality::PARTITIONS;
+use kv_core::model::error::Code;
 use kv_core::model::request::causal::{Access, CausalPage, CausalScan, Cursor};
 use serde_json::{Value, json};
 
 use super::eventual::refuse_headers;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, RECEIPT};
 use crate::api::http::query::Query;
 use crate::api::http::{body, query};
@@ -101,10 +102,7 @@ async fn serve(
     let mut response = match reply.value() {
         _ if !method.is_safe() => Json(json!({ "dot": dot() })).into_response(),
         Some(value) => value.clone().into_response(),
-        None => {
-            Failure::new(Style::Error, StatusCode::NOT_FOUND, "there is no value under this key")
-                .into()
-        }
+        None => Failure::new(Code::KeyNotFound, "there is no value under this key").into(),
     };
     let receipt = receipt.then(|| {
         let replica = app.service.status().name_of(reply.replica);
@@ -127,7 +125,7 @@ async fn scan(app: App, uri: Uri) -> Result<Json<Value>, Failure> {
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
     let start = start.ok_or_else(|| {
         let message = "after must be the previous page's `next` field";
-        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+        Failure::new(Code::InvalidOption, message)
     })?;
     let scan = CausalScan { prefix, start, limit, values: true };
     let CausalPage { records, next } = app.service.causal().scan(scan, timeout).await?;

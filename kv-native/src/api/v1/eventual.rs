@@ -17,13 +17,14 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::eventual::{Basis, ReadValue, Receipt};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
 use serde_json::{Value, json};
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, RECEIPT, SIBLINGS, TTL};
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
@@ -54,7 +55,7 @@ pub(crate) fn register(api: Api) -> Api {
 /// Refuses an empty key, whatever the method.
 pub(crate) async fn empty_key() -> Failure {
     let message = "a key must be 1 to 1024 bytes long, but this one is empty. To list keys, use GET /v1/strong/keys or GET /v1/eventual/keys";
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+    Failure::new(Code::InvalidKey, message)
 }
 
 fn operation(method: Method, summary: &'static str) -> Operation {
@@ -147,7 +148,7 @@ fn read(values: &[ReadValue]) -> Response {
     match values {
         [] => {
             let message = "there is no value under this key";
-            Failure::new(Style::Error, StatusCode::NOT_FOUND, message).into()
+            Failure::new(Code::KeyNotFound, message).into()
         }
         [one] => {
             let bytes = HeaderValue::from_static("application/octet-stream");
@@ -229,7 +230,7 @@ fn check_keyspace(keyspace: &str) -> Result<(), Failure> {
     let message = format!(
         "this path does not exist for keyspace {keyspace:?}; the keyspaces are causal, {KEYSPACE} and strong"
     );
-    Err(Failure::new(Style::Error, StatusCode::NOT_FOUND, message))
+    Err(Failure::new(Code::UnknownPath, message))
 }
 
 pub(crate) fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
@@ -239,7 +240,7 @@ pub(crate) fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
             let message = format!(
                 "the header {name} is not supported in this keyspace, which is not linearizable; nothing was changed. Use KV-Context instead"
             );
-            Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message))
+            Err(Failure::new(Code::InvalidHeader, message))
         }
     }
 }
@@ -251,7 +252,7 @@ fn basis_of(headers: &HeaderMap) -> Result<Basis, Failure> {
     let context = text.to_str().ok().and_then(Context::from_text);
     context.map(Basis::Context).ok_or_else(|| {
         let message = "the KV-Context is invalid; nothing was changed. Send it exactly as a read or write of this key returned it";
-        Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+        Failure::new(Code::InvalidContext, message)
     })
 }
 

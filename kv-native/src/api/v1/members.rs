@@ -2,14 +2,15 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::Path;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use serde_json::{Value, json};
 
 use super::moves;
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
+use crate::api::http::query::Path;
 use crate::api::http::query::Query;
 use crate::api::{Api, App, Operation};
 use crate::service::status::MemberList;
@@ -66,17 +67,17 @@ pub(crate) fn register(api: Api) -> Api {
 
 /// The members and their state, as this node sees them.
 pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
-    let view = app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
+    let view = app.service.view().await?;
     Ok(Json(MemberList::of(&view)))
 }
 
 async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    let body = body::small(Style::Error, &headers, body).await?;
+    let body = body::small(&headers, body).await?;
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let address = body["address"].as_str().filter(|address| is_address(address));
     let Some(address) = address else {
         let message = "send {\"address\": \"HOST:PORT\"}; nothing was changed";
-        return Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message));
+        return Err(Failure::new(Code::InvalidBody, message));
     };
     let name = app.service.cluster().add_member(address).await?;
     Ok(Json(json!({ "name": name })).into_response())

@@ -1,11 +1,12 @@
 //! `/metrics`: counters and gauges for Prometheus.
 
 use axum::Json;
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 
 use super::status::status;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::{Api, App, Body, Operation};
 use crate::service::metrics::{MEDIA_TYPE, encode};
 
@@ -27,7 +28,7 @@ async fn metrics(app: App) -> Result<Response, Failure> {
     let Json(status) = status(app).await?;
     let text = encode(status).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
-        Failure::new(Style::Error, StatusCode::INTERNAL_SERVER_ERROR, message)
+        Failure::new(Code::Internal, message)
     })?;
     Ok(([(header::CONTENT_TYPE, MEDIA_TYPE)], text).into_response())
 }

@@ -1,13 +1,14 @@
 //! `/v1/plan`: what adding or removing a member would copy.
 
 use axum::Json;
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use kv_core::model::ring::{Placement, WEIGHT_MAX};
 use serde_json::{Value, json};
 
 use super::members;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
 use crate::api::{Api, App, Body, Operation};
 use crate::service::cluster::MemberChange;
@@ -78,7 +79,7 @@ fn change_of(uri: &Uri) -> Result<MemberChange, Failure> {
         (None, Some(name)) => Ok(MemberChange::Remove { name }),
         _ => {
             let message = "specify either add=HOST:PORT or remove=NAME";
-            Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message))
+            Err(Failure::new(Code::InvalidOption, message))
         }
     }
 }

@@ -1,11 +1,11 @@
 //! `/ready`: whether requests can succeed on this node now.
 
 use axum::Json;
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::{Api, App, Body, Operation};
 
 /// Registers the path.
@@ -30,6 +30,6 @@ async fn ready(app: App) -> Result<Response, Failure> {
     let name = &app.service.status().hello.name;
     match app.service.cluster().not_ready_reason().await? {
         None => Ok(Json(json!({ "status": "ready", "node": name })).into_response()),
-        Some(message) => Err(Failure::new(Style::Error, StatusCode::SERVICE_UNAVAILABLE, message)),
+        Some((code, message)) => Err(Failure::new(code, message)),
     }
 }

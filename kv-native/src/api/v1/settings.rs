@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use kv_core::model::settings::{Kind, TABLE};
 use serde_json::{Value, json};
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::settings::{change, value_json};
 use crate::api::{Api, App, Operation};
 use crate::service::Progress;
@@ -44,7 +44,7 @@ pub(crate) fn register(api: Api) -> Api {
             CHANGED,
         ),
         async |app: App, headers: HeaderMap, body: Body| {
-            let progress = change(&app, Style::Error, &headers, body).await?;
+            let progress = change(&app, &headers, body).await?;
             let mut table = table(&app).await?;
             if progress == Progress::Copying {
                 *table.status_mut() = StatusCode::ACCEPTED;
@@ -55,7 +55,7 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 async fn table(app: &App) -> Result<Response, Failure> {
-    let view = app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
+    let view = app.service.view().await?;
     let status = app.service.status();
     let rows: Vec<Value> = TABLE
         .iter()

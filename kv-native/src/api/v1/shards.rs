@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::Method;
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::{Api, App, Body, Operation};
 use crate::service::status::ShardList;
 
@@ -25,6 +25,6 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 async fn shards(app: App) -> Result<Json<ShardList>, Failure> {
-    let view = app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))?;
+    let view = app.service.view().await?;
     Ok(Json(ShardList::of(&view, |shard| app.service.strong().leader(&view, shard)).await))
 }

@@ -3,10 +3,11 @@
 use axum::Json;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use kv_core::node::NodeView;
 use serde_json::json;
 
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::{Api, App, Body, Operation};
 use crate::service::status::{Ring, ServerStatus, Status};
 
@@ -58,7 +59,7 @@ pub(crate) fn register(api: Api) -> Api {
 }
 
 async fn view(app: &App) -> Result<NodeView, Failure> {
-    app.service.view().await.map_err(|error| Failure::of(Style::Error, &error))
+    app.service.view().await.map_err(Failure::from)
 }
 
 pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
@@ -82,11 +83,7 @@ async fn health(app: App) -> Result<Response, Failure> {
             Some(reason) => format!("this node is not a member of a cluster yet; {reason}"),
             None => "this node was removed from its cluster; use another node".to_owned(),
         };
-        return Err(Failure::new(
-            Style::Error,
-            axum::http::StatusCode::SERVICE_UNAVAILABLE,
-            message,
-        ));
+        return Err(Failure::new(Code::NotMember, message));
     }
     Ok(Json(json!({ "status": "ok", "node": view.name })).into_response())
 }

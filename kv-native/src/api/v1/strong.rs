@@ -15,14 +15,15 @@ mod scan;
 mod session;
 mod watch;
 
-use axum::http::{HeaderValue, StatusCode, header as http_header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderValue, header as http_header};
+use axum::response::Response;
+use kv_core::model::error::Code;
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::Record;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::api::Api;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::query;
 use crate::service::Error;
 
@@ -33,9 +34,9 @@ pub(crate) fn register(api: Api) -> Api {
         .fold(api, |all, add| add(all))
 }
 
-/// The failure for an invalid request.
+/// The failure for an invalid header.
 fn bad_request(message: impl Into<String>) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, message)
+    Failure::new(Code::InvalidHeader, message)
 }
 
 /// A record with its key, in JSON. The key is percent-encoded, as in a path.
@@ -64,15 +65,9 @@ fn write_failed(error: Error, is_batch: bool) -> Response {
     let Error::ConditionNotMet { operation, found } = error else {
         return Failure::from(error).into();
     };
-    let operation = is_batch.then_some(operation);
-    let which = operation.map(|at| format!("operation {at}: ")).unwrap_or_default();
-    let message = format!("{which}{error}");
-    let mut body =
-        json!({ "error": message, "outcome": "unchanged", "found": found.map(|at| at.0) });
-    if let Some(at) = operation {
-        body["operation"] = at.into();
-    }
-    let mut response = (StatusCode::PRECONDITION_FAILED, axum::Json(body)).into_response();
+    let failure = Failure::from(error);
+    let mut response =
+        Response::from(if is_batch { failure.in_operation(operation.into()) } else { failure });
     if let Some(revision) = found {
         add_tag(&mut response, revision);
     }

@@ -14,10 +14,11 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use axum::response::Response;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
+use kv_core::model::error::Code;
 use tokio::time::{Sleep, sleep};
 use tonic::Status;
 
@@ -35,13 +36,11 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let all = Arc::clone(&peer.connection.all);
-    let path = request.uri().path().to_owned();
-    let is_grpc = api::is_grpc(request.headers());
     let refused = |message: String| {
         all.refused.fetch_add(1, Ordering::Relaxed);
-        api::refusal(&path, is_grpc, StatusCode::SERVICE_UNAVAILABLE, message)
+        Response::from(api::Failure::new(Code::Busy, message))
     };
-    let Some(active) = peer.connection.begin(path == api::LINK) else {
+    let Some(active) = peer.connection.begin(request.uri().path() == api::LINK) else {
         let most = all.busy_max();
         return refused(format!(
             "{most} connections have an open request, and this node allows no more (--max-connections); nothing was changed. Try again shortly or ask another node"

@@ -1,5 +1,6 @@
 //! Readiness: whether calls can succeed on this node now, and waiting until it is in a cluster.
 
+use kv_core::model::error::Code;
 use kv_core::model::id::PartitionId;
 use kv_core::model::settings::Setting;
 use kv_core::node::NodeView;
@@ -9,7 +10,7 @@ use crate::service::Error;
 
 impl Cluster<'_> {
     /// What keeps calls from succeeding, if anything. Anybody may ask, because load balancers have no token.
-    pub(crate) async fn not_ready_reason(self) -> Result<Option<String>, Error> {
+    pub(crate) async fn not_ready_reason(self) -> Result<Option<(Code, String)>, Error> {
         Ok(not_ready_reason(&self.0.as_node().view().await?))
     }
 
@@ -19,13 +20,19 @@ impl Cluster<'_> {
     }
 }
 
-fn not_ready_reason(view: &NodeView) -> Option<String> {
+fn not_ready_reason(view: &NodeView) -> Option<(Code, String)> {
     if let Some(reason) = &view.waits_for {
-        return Some(format!("this node is not a member of a cluster yet; {reason}"));
+        return Some((
+            Code::NotMember,
+            format!("this node is not a member of a cluster yet; {reason}"),
+        ));
     }
     let layout = view.layout.as_ref()?;
     if !layout.is_member(view.node, view.incarnation) {
-        return Some("this node was removed from its cluster; use another node".into());
+        return Some((
+            Code::NotMember,
+            "this node was removed from its cluster; use another node".into(),
+        ));
     }
     let reaches = |node| {
         let mut peers = view.peers.iter();
@@ -38,13 +45,16 @@ fn not_ready_reason(view: &NodeView) -> Option<String> {
         for (what, (nodes, need)) in [("reads", reads), ("writes", writes)] {
             let reached = nodes.iter().filter(|node| reaches(**node)).count() as u64;
             if reached < need.min(nodes.len() as u64) {
-                return Some(format!(
+                let message = format!(
                     "only {reached} of {} replicas of some keys can be reached, and {what} need {need}",
                     nodes.len()
-                ));
+                );
+                return Some((Code::NoQuorum, message));
             }
         }
     }
     let leaderless = view.groups.iter().find(|group| group.leader.is_none())?;
-    Some(format!("this node does not know the leader of Raft group {}", leaderless.group.0))
+    let message =
+        format!("this node does not know the leader of Raft group {}", leaderless.group.0);
+    Some((Code::NoQuorum, message))
 }

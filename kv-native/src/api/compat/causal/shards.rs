@@ -6,16 +6,17 @@
 use axum::Json;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::sharding::ShardingChange;
 use serde_json::{Value, json};
 
-use super::store::{WAIT, bad_request, worded};
+use super::store::{WAIT, bad_request};
 use crate::api::http::body;
-use crate::api::{Api, App, Body, Failure, Operation, Style};
+use crate::api::{Api, App, Body, Failure, Operation};
 use crate::server::config::{Address, ShardFormat};
+use crate::service::Progress;
 use crate::service::causal::Shards;
-use crate::service::{Error, Progress};
 
 /// The longest address that may be added to the view, in bytes.
 const ADDRESS_BYTES_MAX: usize = 256;
@@ -71,11 +72,8 @@ where
                       uri: Uri,
                       headers: HeaderMap,
                       body: axum::body::Body| async move {
-        let answer = async {
-            let body = body::small(Style::Error, &headers, body).await?;
-            handler(Call::new(app, &method, &uri, &body).await?).await
-        };
-        worded(&method, answer.await)
+        let body = body::small(&headers, body).await?;
+        handler(Call::new(app, &method, &uri, &body).await?).await
     };
     api.on(operation, serve)
 }
@@ -95,7 +93,8 @@ async fn shard_ids(call: Call) -> Answer {
 
 async fn own_shard(call: Call) -> Answer {
     let shard = call.shards.shard_of(call.app.service.status().hello.node);
-    let shard = shard.ok_or_else(|| not_found("Node does not belong to any shard"))?;
+    let shard = shard
+        .ok_or_else(|| Failure::new(Code::MemberNotFound, "Node does not belong to any shard"))?;
     Ok(retrieved("Shard ID of the node", "shard-id", id(&call.app, shard)))
 }
 
@@ -136,7 +135,7 @@ async fn view(call: Call) -> Answer {
 async fn add_to_view(call: Call) -> Answer {
     let address = call.address()?;
     if call.shards.is_listed(&address) {
-        return Err(not_found("Socket address already exists in the view"));
+        return Err(Failure::new(Code::AlreadyMember, "Socket address already exists in the view"));
     }
     let change = ShardingChange::View { address, listed: true };
     require_done(call.app.service.causal().change(change, WAIT).await?)?;
@@ -146,7 +145,10 @@ async fn add_to_view(call: Call) -> Answer {
 async fn delete_from_view(call: Call) -> Answer {
     let address = call.address()?;
     if !call.shards.is_listed(&address) {
-        return Err(not_found("Socket address does not exist in the view"));
+        return Err(Failure::new(
+            Code::MemberNotFound,
+            "Socket address does not exist in the view",
+        ));
     }
     let change = ShardingChange::View { address, listed: false };
     require_done(call.app.service.causal().change(change, WAIT).await?)?;
@@ -156,7 +158,7 @@ async fn delete_from_view(call: Call) -> Answer {
 impl Call {
     async fn new(app: App, method: &Method, uri: &Uri, body: &[u8]) -> Result<Self, Failure> {
         if !method.is_safe() {
-            app.service.check_administrator().map_err(Error::from)?;
+            app.service.check_administrator()?;
         }
         let shards = app.service.causal().shards().await?;
         let id = uri.path().rsplit('/').next().unwrap_or_default().to_owned();
@@ -165,7 +167,7 @@ impl Call {
 
     fn shard(&self) -> Result<usize, Failure> {
         let shard = self.id.parse().ok().filter(|shard| *shard < self.shards.count());
-        shard.ok_or_else(|| not_found("Shard ID does not exist"))
+        shard.ok_or_else(|| Failure::new(Code::UnknownPath, "Shard ID does not exist"))
     }
 
     fn address(&self) -> Result<String, Failure> {
@@ -193,7 +195,7 @@ impl Call {
 fn require_done(progress: Progress) -> Result<(), Failure> {
     if progress == Progress::Copying {
         let problem = "the shards have changed, but keys are still being copied. Repeat the request to wait until this is done, and start the nodes that are down";
-        return Err(Failure::new(Style::Error, StatusCode::GATEWAY_TIMEOUT, problem));
+        return Err(Failure::new(Code::Timeout, problem));
     }
     Ok(())
 }
@@ -205,8 +207,4 @@ fn retrieved(what: &str, field: &str, value: Value) -> Response {
 
 fn message(status: StatusCode, message: &str) -> Response {
     (status, Json(json!({ "message": message }))).into_response()
-}
-
-fn not_found(problem: &str) -> Failure {
-    Failure::new(Style::Error, StatusCode::NOT_FOUND, problem)
 }

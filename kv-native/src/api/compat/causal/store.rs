@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use super::shards;
 use crate::api;
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Failure, Operation, Style};
+use crate::api::{Api, App, Failure, Operation};
 use crate::service::causal::{CONTEXT_BYTES_MAX, dot_text};
 
 /// The most characters in a key.
@@ -51,14 +51,18 @@ pub(crate) fn register(api: Api) -> Api {
         .on(operation(Method::DELETE, "Deletes a causal key that exists", delete), serve)
 }
 
-async fn serve(app: App, method: Method, uri: Uri, headers: HeaderMap, body: Body) -> Response {
+async fn serve(
+    app: App,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Failure> {
     let key = query::rest_of_path(&uri, "/key-value-store/").into();
-    let answer = async {
-        let wrapping = body::WRAPPING + CONTEXT_BYTES_MAX as u64;
-        let body = body::around_value(&app, wrapping, &headers, body).await?;
-        carry_out(&app, &method, key, &body).await
-    };
-    worded(&method, answer.await)
+
+    let wrapping = body::WRAPPING + CONTEXT_BYTES_MAX as u64;
+    let body = body::around_value(&app, wrapping, &headers, body).await?;
+    carry_out(&app, &method, key, &body).await
 }
 
 async fn carry_out(
@@ -94,14 +98,14 @@ async fn carry_out(
     }
     if method == Method::DELETE {
         let Some(reply) = causal.delete_existing(key, context, WAIT).await? else {
-            return Ok(absent(method));
+            return Err(absent());
         };
         return Ok(
             Json(success(app, &reply, "Deleted successfully", ("doesExist", true))).into_response()
         );
     }
     let found = causal.access_waiting(key, Access::Get, context, WAIT).await?;
-    let Some(value) = found.value() else { return Ok(absent(method)) };
+    let Some(value) = found.value() else { return Err(absent()) };
     let rest = success(app, &found, "Retrieved successfully", ("doesExist", true));
     // Other interfaces store any bytes.
     Ok(match serde_json::from_slice::<&RawValue>(value) {
@@ -118,10 +122,8 @@ struct Retrieved<T> {
     value: T,
 }
 
-fn absent(method: &Method) -> Response {
-    let mut answer = error("Key does not exist", method);
-    answer["doesExist"] = false.into();
-    (StatusCode::NOT_FOUND, Json(answer)).into_response()
+fn absent() -> Failure {
+    Failure::new(Code::KeyNotFound, "Key does not exist")
 }
 
 fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, bool)) -> Value {
@@ -135,27 +137,6 @@ fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, boo
     })
 }
 
-/// Gives a failure the form and the words of this API.
-pub(crate) fn worded(method: &Method, answer: Result<Response, Failure>) -> Response {
-    answer.unwrap_or_else(|failure| {
-        let is = |code| failure.code() == code;
-        let body = if is(Code::DependenciesMissing) {
-            json!({ "error": "Causal dependencies not satisfied; try again later" })
-        } else if is(Code::TooFewNodes) {
-            json!({ "message": "Not enough nodes to provide fault-tolerance with the given shard count!" })
-        } else if is(Code::NoQuorum) {
-            error("Main instance is down", method)
-        } else {
-            error(failure.message(), method)
-        };
-        (failure.status(), Json(body)).into_response()
-    })
-}
-
-fn error(problem: &str, method: &Method) -> Value {
-    json!({ "error": problem, "message": format!("Error in {method}") })
-}
-
 pub(crate) fn bad_request(problem: &str) -> Failure {
-    Failure::new(Style::Error, StatusCode::BAD_REQUEST, problem)
+    Failure::new(Code::InvalidBody, problem)
 }

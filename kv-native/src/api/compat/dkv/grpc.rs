@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Uri, header};
 use axum::response::Response;
 use axum::routing::{post, post_service};
 use tonic::codegen::Service;
@@ -18,7 +18,7 @@ use tonic_reflection::server::{Builder, Error};
 use super::proto::cluster_service_server::{ClusterService, ClusterServiceServer};
 use super::proto::kv_store_server::{KvStore, KvStoreServer};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
-use super::{health, proto, rest, service};
+use super::{health, proto, service};
 use crate::api::App;
 use crate::api::http::body;
 
@@ -54,11 +54,6 @@ pub(crate) fn unknown_method(uri: &Uri) -> Response {
     let message =
         format!("unknown method {}; the reflection service lists all methods", uri.path());
     Status::new(Code::Unimplemented, message).into_http()
-}
-
-/// The answer to a call that is refused with this HTTP status.
-pub(crate) fn refused_call(status: StatusCode, message: String) -> Response {
-    Status::new(rest::code_of(status), message).into_http()
 }
 
 /// The route of all methods of a service.

@@ -6,13 +6,12 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use serde::Serialize;
-use tonic::{Code, Status};
+use tonic::Status;
 
+use super::error::{DkvError, unread};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
 use crate::api;
-use crate::api::http::body::ReadError;
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Operation};
 
@@ -68,31 +67,15 @@ pub(crate) fn register(api: Api) -> Api {
     api
 }
 
-/// A call that was not carried out, or whose outcome is unknown.
-struct Refused(Status);
-
-/// The JSON body of an error.
-#[derive(Serialize)]
-struct ErrorBody<'a> {
-    code: i32,
-    message: &'a str,
-    details: [(); 0],
-}
-
-async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>, Refused> {
+async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>, DkvError> {
     let limit = app.service.value_bytes_max();
     // Base64 has four characters for three bytes.
     let room = limit.saturating_mul(4).div_ceil(3).saturating_add(body::WRAPPING);
-    let body = body::up_to(room, &headers, body).await.map_err(|error| match error {
-        ReadError::TooLarge => service::too_large(limit),
-        ReadError::Broken(message) => Status::invalid_argument(message),
-        ReadError::Stalled(message) => Status::deadline_exceeded(message),
-        ReadError::NoRoom(message) => Status::unavailable(message),
-    })?;
+    let body = body::up_to(room, &headers, body).await.map_err(|error| unread(error, limit))?;
     Ok(Json(service::put(&app, parsed(&body)?).await?))
 }
 
-async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, Refused> {
+async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, DkvError> {
     let text = query::rest_of_path(&uri, "/v0/kv/key/");
     let key = base64::decode(&text).map_err(|message| {
         Status::invalid_argument(format!(
@@ -102,7 +85,7 @@ async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, Refused> {
     Ok(Json(service::get(&app, GetRequest { key }).await?))
 }
 
-async fn status(app: App) -> Result<Json<StatusReply>, Refused> {
+async fn status(app: App) -> Result<Json<StatusReply>, DkvError> {
     Ok(Json(service::status(&app, StatusRequest {}).await?))
 }
 
@@ -135,65 +118,12 @@ async fn wrong_method(method: Method, uri: Uri) -> Response {
     }
     let message =
         format!("{method} is not implemented on {}; GET /docs lists all operations", uri.path());
-    Refused(Status::unimplemented(message)).into_response()
+    DkvError::from(Status::unimplemented(message)).into_response()
 }
 
 async fn unknown_path(uri: Uri) -> Response {
     let message = format!("unknown path {}; GET /docs lists all paths", uri.path());
-    Refused(Status::not_found(message)).into_response()
-}
-
-/// The answer to a request that is refused with this HTTP status.
-pub(crate) fn refused(status: StatusCode, message: String) -> Response {
-    let mut response = Refused(Status::new(code_of(status), message)).into_response();
-    *response.status_mut() = status;
-    response
-}
-
-/// The gRPC code for a refusal with this HTTP status.
-pub(super) fn code_of(status: StatusCode) -> Code {
-    match status {
-        StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
-        StatusCode::PRECONDITION_FAILED => Code::FailedPrecondition,
-        StatusCode::UNAUTHORIZED => Code::Unauthenticated,
-        StatusCode::FORBIDDEN => Code::PermissionDenied,
-        _ => Code::InvalidArgument,
-    }
-}
-
-/// The HTTP status for a gRPC code, as gRPC gateways translate it.
-fn http_status(code: Code) -> StatusCode {
-    match code {
-        Code::Ok => StatusCode::OK,
-        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
-            StatusCode::BAD_REQUEST
-        }
-        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
-        Code::PermissionDenied => StatusCode::FORBIDDEN,
-        Code::NotFound => StatusCode::NOT_FOUND,
-        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
-        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
-        Code::Cancelled | Code::Unknown | Code::Internal | Code::DataLoss => {
-            StatusCode::INTERNAL_SERVER_ERROR
-        }
-    }
-}
-
-impl From<Status> for Refused {
-    fn from(status: Status) -> Self {
-        Self(status)
-    }
-}
-
-impl IntoResponse for Refused {
-    fn into_response(self) -> Response {
-        let (code, message) = (self.0.code(), self.0.message());
-        let body = ErrorBody { code: code.into(), message, details: [] };
-        (http_status(code), Json(body)).into_response()
-    }
+    DkvError::from(Status::not_found(message)).into_response()
 }
 
 #[cfg(test)]
@@ -201,6 +131,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use bytes::Bytes;
+    use tonic::Code;
 
     use super::*;
     use crate::api::compat::dkv::proto::{Cluster, Node};

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use kv_core::model::settings::{Settings, TABLE};
 use serde_json::Value;
 
-use crate::api::http::error::{Failure, Style};
+use super::error::ItemsError;
 use crate::api::http::settings::{change, value_json};
 use crate::api::{Api, App, Operation};
 
@@ -33,15 +33,15 @@ pub(crate) fn register(api: Api) -> Api {
     .on(
         Operation::plain(Method::PUT, "/config", "Changes the given settings", some, CHANGED),
         async |app: App, headers: HeaderMap, body: Body| {
-            change(&app, Style::Detail, &headers, body).await?;
+            change(&app, &headers, body).await?;
             let settings = Json(by_name(&app.service.status().settings));
-            Ok::<Response, Failure>(settings.into_response())
+            Ok::<Response, ItemsError>(settings.into_response())
         },
     )
 }
 
-async fn values(app: App) -> Result<Json<Value>, Failure> {
-    app.service.check_view().map_err(|error| Failure::of(Style::Detail, &error))?;
+async fn values(app: App) -> Result<Json<Value>, ItemsError> {
+    app.service.check_view()?;
     Ok(Json(by_name(&app.service.status().settings)))
 }
 

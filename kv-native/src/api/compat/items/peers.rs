@@ -12,9 +12,8 @@ use axum::response::{IntoResponse, Response};
 use kv_core::model::id::NodeId;
 use serde_json::{Value, json};
 
-use super::failure;
+use super::error::ItemsError;
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
 use crate::api::{Api, App, Operation};
 use crate::server::driver::NodeStatus;
 
@@ -62,21 +61,17 @@ pub(crate) fn register(api: Api) -> Api {
     )
 }
 
-async fn list(app: App) -> Result<Json<Value>, Failure> {
-    check_view(&app)?;
+async fn list(app: App) -> Result<Json<Value>, ItemsError> {
+    app.service.check_view()?;
     let urls: Vec<String> = others(&app.service.status()).into_keys().collect();
     Ok(Json(json!({ "peers": urls })))
 }
 
-fn check_view(app: &App) -> Result<(), Failure> {
-    app.service.check_view().map_err(|error| Failure::of(Style::Detail, &error))
-}
-
-async fn health(app: App) -> Result<Json<Value>, Failure> {
-    check_view(&app)?;
+async fn health(app: App) -> Result<Json<Value>, ItemsError> {
+    app.service.check_view()?;
     let status = app.service.status();
     // A dormant link stays up when its peer dies, so gossip counts, too.
-    let view = app.service.view().await.map_err(|error| Failure::of(Style::Detail, &error))?;
+    let view = app.service.view().await?;
     let linked = |node: NodeId| {
         let is_up = view.peers.iter().any(|peer| peer.node == node && peer.linked && peer.alive);
         if is_up { "success" } else { "failure" }
@@ -95,29 +90,29 @@ fn others(status: &NodeStatus) -> BTreeMap<String, NodeId> {
         .collect()
 }
 
-async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    let body = body::small(Style::Detail, &headers, body).await?;
+async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
+    let body = body::small(&headers, body).await?;
     let address = address_of(&body)?;
-    app.service.cluster().add_member(&address).await.map_err(failure)?;
+    app.service.cluster().add_member(&address).await?;
     let message = "The peer has been successfully added.";
     Ok(Json(json!({ "message": message })).into_response())
 }
 
 /// The `HOST:PORT` in the body's `peer_url`.
-fn address_of(body: &[u8]) -> Result<String, Failure> {
+fn address_of(body: &[u8]) -> Result<String, ItemsError> {
     let field = "peer_url";
     let body: Value = serde_json::from_slice(body).map_err(|error| {
         let message =
             format!("the body must look like {{\"peer_url\": \"http://HOST:PORT\"}}: {error}");
-        Failure::malformed("json_invalid", field, &message)
+        ItemsError::malformed("json_invalid", field, &message)
     })?;
     let Some(url) = body.get(field) else {
         let message = "Field required: send {\"peer_url\": \"http://HOST:PORT\"}";
-        return Err(Failure::malformed("missing", field, message));
+        return Err(ItemsError::malformed("missing", field, message));
     };
     url.as_str().and_then(host_and_port).ok_or_else(|| {
         let message = format!("{url} is not a URL of the form http://HOST:PORT");
-        Failure::malformed("url_parsing", field, &message)
+        ItemsError::malformed("url_parsing", field, &message)
     })
 }
 

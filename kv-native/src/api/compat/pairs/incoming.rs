@@ -1,10 +1,10 @@
 //! Reads a JSON list from a body while it arrives, so that a long list takes little memory.
 
 use axum::body::{Body, BodyDataStream};
-use axum::http::StatusCode;
 use futures_util::StreamExt;
+use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::server::connections;
 
@@ -25,8 +25,8 @@ pub(super) struct Incoming<T> {
 /// Why the rest of a list was not read.
 #[derive(Debug)]
 pub(super) struct Refusal {
-    /// The status of the answer.
-    pub(super) status: StatusCode,
+    /// The cause.
+    pub(super) code: Code,
     /// What is wrong.
     pub(super) message: String,
 }
@@ -83,18 +83,16 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
 
 /// Why the rest of a body does not arrive.
 fn interrupted(error: &axum::Error) -> Refusal {
-    let (status, message) = match connections::status_of(error).map(Status::code) {
-        Some(Code::ResourceExhausted) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "not enough memory is free for the rest of the list (--body-memory)",
-        ),
-        Some(_) => (
-            StatusCode::REQUEST_TIMEOUT,
-            "the rest of the list did not arrive in time (--idle-timeout)",
-        ),
-        None => (StatusCode::BAD_REQUEST, "the connection was interrupted"),
+    let (code, message) = match connections::status_of(error).map(Status::code) {
+        Some(tonic::Code::ResourceExhausted) => {
+            (Code::Busy, "not enough memory is free for the rest of the list (--body-memory)")
+        }
+        Some(_) => {
+            (Code::BodyTimeout, "the rest of the list did not arrive in time (--idle-timeout)")
+        }
+        None => (Code::InvalidBody, "the connection was interrupted"),
     };
-    Refusal { status, message: message.into() }
+    Refusal { code, message: message.into() }
 }
 
 /// Splits the text of a JSON list into its elements, and parses each.
@@ -173,7 +171,7 @@ impl<T: DeserializeOwned> List<T> {
         }
         if self.text.len() > ELEMENT_BYTES_MAX {
             let message = format!("element {} exceeds the maximum value size", self.count + 1);
-            return Err(Refusal { status: StatusCode::PAYLOAD_TOO_LARGE, message });
+            return Err(Refusal { code: Code::ValueTooLarge, message });
         }
         Ok(())
     }
@@ -212,7 +210,7 @@ impl<T: DeserializeOwned> List<T> {
 }
 
 fn malformed(message: impl Into<String>) -> Refusal {
-    Refusal { status: StatusCode::BAD_REQUEST, message: message.into() }
+    Refusal { code: Code::InvalidBody, message: message.into() }
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
+use kv_core::model::error::Code;
 use kv_core::model::request::eventual::{Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
@@ -13,7 +14,7 @@ use serde_json::json;
 use super::options::Options;
 use super::{add_receipt, dot_text, options, refuse_headers};
 use crate::api::http::body;
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::{Api, App, Body as RequestBody, Operation as Endpoint};
@@ -68,7 +69,7 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     if headers.contains_key(CONTEXT) {
         let message =
             "a batch takes no KV-Context; nothing was changed. Give each operation its own context";
-        return Err(Failure::new(Style::Error, StatusCode::BAD_REQUEST, message));
+        return Err(Failure::new(Code::InvalidHeader, message));
     }
     let status = app.service.status();
     let options = Options::of_write(&uri, &status.settings, options::DELETE)?;

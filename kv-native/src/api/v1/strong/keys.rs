@@ -2,9 +2,10 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header as http_header};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri, header as http_header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use kv_core::model::error::Code;
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
 use kv_core::model::time::Micros;
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use super::options::Options;
 use super::{add_tag, condition, header, receipt, session, write_failed};
-use crate::api::http::error::{Failure, Style};
+use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
 use crate::api::http::{body, query};
 use crate::api::{Api, App, Body as RequestBody, Operation};
@@ -219,7 +220,7 @@ fn key_of(uri: &Uri) -> Bytes {
 fn read(record: Option<Record>) -> Response {
     let Some(record) = record else {
         let message = "there is no value under this key";
-        return Failure::new(Style::Error, StatusCode::NOT_FOUND, message).into();
+        return Failure::new(Code::KeyNotFound, message).into();
     };
     let bytes = HeaderValue::from_static("application/octet-stream");
     let mut response = ([(http_header::CONTENT_TYPE, bytes)], record.value).into_response();

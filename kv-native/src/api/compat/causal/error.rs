@@ -1,0 +1,52 @@
+//! The errors of the causal API. Existing clients compare them word for word.
+
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use kv_core::model::error::Code;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::api::http::error::{Failure, respond};
+
+/// An error of `/key-value-store`, its shards and its view. It has `error`, `message` or both.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoreError {
+    /// `false` if the key has no value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    does_exist: Option<bool>,
+    /// What went wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    /// Which method failed. Without `error`, what went wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+}
+
+/// Gives a failure the form and the words of this API.
+pub(crate) fn response(failure: &Failure, method: &Method) -> Response {
+    let in_method = format!("Error in {method}");
+    let (error, message) = match failure.code() {
+        Code::DependenciesMissing => {
+            (Some("Causal dependencies not satisfied; try again later"), None)
+        }
+        Code::TooFewNodes => {
+            (None, Some("Not enough nodes to provide fault-tolerance with the given shard count!"))
+        }
+        Code::NoQuorum => (Some("Main instance is down"), Some(&*in_method)),
+        _ => (Some(failure.message()), Some(&*in_method)),
+    };
+    let status = match failure.code() {
+        Code::AlreadyMember => StatusCode::NOT_FOUND,
+        _ => failure.status(),
+    };
+    let does_exist = (failure.code() == Code::KeyNotFound).then_some(false);
+    respond(
+        status,
+        StoreError {
+            does_exist,
+            error: error.map(String::from),
+            message: message.map(String::from),
+        },
+    )
+}

@@ -1,0 +1,123 @@
+//! The errors of the `dkv` API: the codes of gRPC, which REST returns in JSON.
+
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use kv_core::model::error::RequestError;
+use serde::Serialize;
+use tonic::{Code, Status};
+use utoipa::ToSchema;
+
+use crate::api::http::body::ReadError;
+use crate::api::http::error::Failure;
+use crate::service::Error;
+
+/// An error of `/v0`.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct DkvError {
+    /// The status code of gRPC.
+    code: i32,
+    message: String,
+    /// Always empty.
+    details: Vec<String>,
+}
+
+/// The error of a failed call. Its code tells the caller what to do next.
+pub(super) fn failure(error: impl Into<Error>) -> Status {
+    let error = error.into();
+    let code = match &error {
+        Error::Request(error) => match error {
+            RequestError::Invalid(_) => Code::InvalidArgument,
+            RequestError::Conflict(_) => Code::Aborted,
+            RequestError::Denied(_) => Code::PermissionDenied,
+            RequestError::Unavailable(_) => Code::Unavailable,
+            RequestError::Busy | RequestError::Full => Code::ResourceExhausted,
+            RequestError::Unknown(_) => Code::DeadlineExceeded,
+        },
+        Error::ValueTooLarge { .. } => Code::OutOfRange,
+        _ => Code::Unknown,
+    };
+    Status::new(code, error.to_string())
+}
+
+/// The error for a body that was not read. `limit` is the largest value, in bytes.
+pub(super) fn unread(error: ReadError, limit: u64) -> Status {
+    match error {
+        ReadError::TooLarge => failure(Error::ValueTooLarge { limit }),
+        ReadError::Broken(message) => Status::invalid_argument(message),
+        ReadError::Stalled(message) => Status::deadline_exceeded(message),
+        ReadError::NoRoom(message) => Status::unavailable(message),
+    }
+}
+
+/// The error for a call that was refused before it reached its handler.
+pub(crate) fn refusal(failure: &Failure) -> Status {
+    let code = match failure.status() {
+        StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
+        StatusCode::PRECONDITION_FAILED => Code::FailedPrecondition,
+        StatusCode::UNAUTHORIZED => Code::Unauthenticated,
+        StatusCode::FORBIDDEN => Code::PermissionDenied,
+        _ => Code::InvalidArgument,
+    };
+    Status::new(code, failure.message())
+}
+
+/// The same over REST, where it keeps its HTTP status.
+pub(crate) fn refused_request(failure: &Failure) -> Response {
+    (failure.status(), DkvError::from(refusal(failure))).into_response()
+}
+
+impl From<Status> for DkvError {
+    fn from(status: Status) -> Self {
+        Self { code: status.code().into(), message: status.message().into(), details: Vec::new() }
+    }
+}
+
+impl IntoResponse for DkvError {
+    fn into_response(self) -> Response {
+        (http_status(self.code.into()), Json(self)).into_response()
+    }
+}
+
+/// The HTTP status for a gRPC code, as gRPC gateways translate it.
+fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::Ok => StatusCode::OK,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        Code::Cancelled | Code::Unknown | Code::Internal | Code::DataLoss => {
+            StatusCode::INTERNAL_SERVER_ERROR
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::error::{Unavailable, Unknown};
+
+    use super::*;
+
+    #[test]
+    fn an_unknown_outcome_is_never_reported_as_unchanged() {
+        let unknown = failure(RequestError::Unknown(Unknown::ShardTimeout));
+        assert_eq!(unknown.code(), Code::DeadlineExceeded);
+        assert!(unknown.message().contains("may still have taken effect"));
+        assert_eq!(failure(Error::UnexpectedReply).code(), Code::Unknown);
+        for unchanged in [RequestError::Busy, Unavailable::NotMember.into()] {
+            assert!(unchanged.is_retryable());
+            assert!(matches!(
+                failure(unchanged).code(),
+                Code::ResourceExhausted | Code::Unavailable
+            ));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Rewrites failures for the dialect of a request, so that shared code need not know who asks.
+
+use axum::extract::Request;
+use axum::http::{Method, header};
+use axum::response::{IntoResponse, Response};
+
+use super::compat::items::error::ItemsError;
+use super::compat::{causal, dkv};
+use super::http::error::Failure;
+
+/// The format in which a client expects errors.
+pub(super) enum Dialect {
+    /// `/v1`, the pairs API, and all unknown paths.
+    Native,
+    Items,
+    /// Its errors name the method.
+    Causal(Method),
+    DkvRest,
+    Grpc,
+}
+
+impl Dialect {
+    pub(super) fn of(request: &Request) -> Self {
+        match request.uri().path().split('/').nth(1).unwrap_or_default() {
+            // A value may have any content type, so the path decides first.
+            "v1" | "set" | "fetch" | "query" | "locate" => Self::Native,
+            "items" | "peers" | "config" | "healthcheck" => Self::Items,
+            "key-value-store" | "key-value-store-shard" | "key-value-store-view" => {
+                Self::Causal(request.method().clone())
+            }
+            "v0" => Self::DkvRest,
+            _ if dkv::is_grpc(request.headers()) => Self::Grpc,
+            _ => Self::Native,
+        }
+    }
+
+    /// Rewrites the response of a [`Failure`], and keeps the headers that were added to it.
+    pub(super) fn translate(self, mut response: Response) -> Response {
+        let Some(failure) = response.extensions_mut().remove::<Failure>() else { return response };
+        let translated = match self {
+            Self::Native => return response,
+            Self::Items => ItemsError::from(failure).into_response(),
+            Self::Causal(method) => causal::error::response(&failure, &method),
+            Self::DkvRest => dkv::error::refused_request(&failure),
+            Self::Grpc => dkv::error::refusal(&failure).into_http(),
+        };
+        let (parts, body) = translated.into_parts();
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        response.headers_mut().extend(parts.headers);
+        *response.status_mut() = parts.status;
+        *response.body_mut() = body;
+        response
+    }
+}
