@@ -6,11 +6,12 @@ use std::{env, fs};
 
 use protox::prost::Message;
 
-/// How bytes stand in JSON.
-const BASE64: &str = "#[serde(with = \"super::base64\")]";
-/// How everything else does: names in lowerCamelCase, and what is absent has its default.
-const JSON: &str = "#[derive(serde::Serialize, serde::Deserialize)] \
-                    #[serde(default, rename_all = \"camelCase\")]";
+/// Bytes in JSON are in base64, and empty if they are absent.
+const BASE64: &str =
+    r#"#[serde(default, with = "super::base64")] #[schema(value_type = String, required)]"#;
+/// Names in JSON are in lowerCamelCase.
+const JSON: &str = "#[derive(serde::Serialize, serde::Deserialize, utoipa::ToSchema)] \
+                    #[serde(rename_all = \"camelCase\")]";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);

@@ -131,7 +131,7 @@ fn each_operation_is_allowed_only_for_the_listed_users() {
                 Value::Null => "v".to_owned(),
                 example => example.to_string(),
             };
-            let path = path.replace("{keyspace}", "eventual").replace("{name}", "somebody");
+            let path = path.replace("{name}", "somebody");
             // The key is `app/1`. This API expects it in base64.
             let key = if path.starts_with("/v0/") { "YXBwLzE=" } else { "app%2F1" };
             let path = path.replace("{key}", key).replace("{id}", "0") + query_of(&path);

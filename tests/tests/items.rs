@@ -196,13 +196,12 @@ fn the_openapi_document_matches_what_the_node_serves() {
     );
     let document = node.get("/openapi.json").is(200).unwrap().json();
     let paths = document["paths"].as_object().unwrap();
-    for path in ["/items/{key}", "/peers", "/config", "/v1/{keyspace}/keys/{key}", "/v1/status"] {
+    for path in ["/items/{key}", "/peers", "/config", "/v1/eventual/keys/{key}", "/v1/status"] {
         assert!(paths.contains_key(path), "{path}");
     }
     // The node supports every documented path and method.
     for (path, methods) in paths {
-        let concrete =
-            path.replace("{keyspace}", "eventual").replace("{key}", "k").replace("{name}", "n");
+        let concrete = path.replace("{key}", "k").replace("{name}", "n");
         let url = node.url(&concrete);
         let options = call("OPTIONS", &url, &[], None);
         assert_eq!(options.status, 204, "{path}");

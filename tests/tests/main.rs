@@ -21,6 +21,7 @@ mod items;
 mod limits;
 mod mgmt;
 mod node_crashes;
+mod openapi;
 mod parity;
 mod play;
 mod proxy;

@@ -6,6 +6,8 @@ pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod guard;
 pub(crate) mod headers;
+pub(crate) mod json;
 pub(crate) mod names;
+pub(crate) mod openapi;
 pub(crate) mod query;
 pub(crate) mod settings;

@@ -62,8 +62,8 @@ async fn locate(from: RemotePairs, uri: Uri) -> Result<Response, Failure> {
                 return Err(refusal.failure(server));
             }
         }
-        let servers: Vec<&str> = servers.iter().map(|server| server.address.as_str()).collect();
-        return Ok(Json(json!({ "servers": servers })).into_response());
+        let servers = servers.iter().map(|server| server.address.clone()).collect();
+        return Ok(Json(pairs::KeyOwners { servers }).into_response());
     }
     let answer = from.read(&placement, 0, path).await?;
     let servers: Value = serde_json::from_slice(&answer.body).unwrap_or_default();

@@ -1,12 +1,13 @@
 //! The causal API: the keys, shards and view of the `causal` keyspace in JSON.
 
+mod bodies;
 pub(crate) mod error;
 mod shards;
 mod store;
 
-use crate::api::Api;
+use crate::api::http::openapi::{Routes, complete};
 
-/// Registers all paths of this dialect.
-pub(crate) fn register(api: Api) -> Api {
-    shards::register(store::register(api))
+/// All operations of this dialect.
+pub(crate) fn routes() -> Routes {
+    complete::<error::StoreError>(store::routes().merge(shards::routes()))
 }

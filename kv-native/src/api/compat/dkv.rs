@@ -15,7 +15,7 @@ mod rest;
 mod service;
 
 pub(crate) use grpc::{is_grpc, services as grpc_services, unknown_method};
-pub(crate) use rest::register;
+pub(crate) use rest::routes;
 
 /// The messages and services, generated from their definition.
 #[allow(

@@ -5,63 +5,45 @@
 //! shown as a string, or as base64 with `"encoding":"base64"` if it is not text either. A put reads first
 //! and replaces what it has read, so plain overwrites leave no siblings.
 
-pub(crate) mod config;
+mod bodies;
+mod config;
 pub(crate) mod error;
-pub(crate) mod peers;
+mod peers;
 
-use std::collections::BTreeMap;
-
+use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::request::eventual::{Basis, QuorumOptions};
-use serde_json::json;
-use serde_json::value::RawValue;
+use serde::Serialize;
+use utoipa_axum::routes;
 
 use self::error::ItemsError;
+use crate::api::App;
+use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::names::SIBLINGS;
+use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete};
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Operation};
+use bodies::{Item, NewItem, StoredItem};
 
-const PATH: &str = "/items/{key}";
-
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    api.on(
-        Operation {
-            method: Method::GET,
-            path: PATH,
-            summary: "The value of a key; the newest one if concurrent writes left several",
-            query: &[],
-            headers: &[],
-            body: crate::api::Body::None,
-            answers: &[(200, "{\"value\": …}"), (404, "{\"detail\": \"Item not found\"}")],
-        },
-        get,
-    )
-    .on(
-        Operation {
-            method: Method::PUT,
-            path: PATH,
-            summary: "Stores any JSON value under a key",
-            query: &[],
-            headers: &[],
-            body: crate::api::Body::Json("{\"value\": \"bar\"}"),
-            answers: &[
-                (200, "{\"key\": …, \"value\": …}: a write quorum has it on disk"),
-                (413, "The value is larger than value_bytes_max"),
-                (422, "The body is not a JSON object with a value"),
-                (503, "Too few nodes answered; nothing was changed"),
-                (504, "It is unknown whether the value was stored"),
-            ],
-        },
-        put,
-    )
+/// The operations of this module.
+pub(crate) fn routes() -> Routes {
+    let routes =
+        Routes::default().routes(routes!(get, put)).merge(config::routes()).merge(peers::routes());
+    complete::<ItemsError>(routes)
 }
 
+/// Reads the value of a key; the newest one if concurrent writes left several.
+#[utoipa::path(
+    get, path = "/items/{key}", operation_id = "get_item", tag = "items",
+    params(("key" = String, Path, description = "1 to 1024 bytes.")),
+    responses(
+        ReadErrors,
+        (status = 200, body = Item<'_>, description = "The value", headers(("KV-Siblings"))),
+        (status = 404, description = "The key has no value"),
+    ),
+)]
 async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let read = app.service.eventual().get(key, QuorumOptions::default()).await?;
@@ -69,28 +51,40 @@ async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
         return Err(ItemsError::not_found());
     };
     let siblings = u32::try_from(read.values.len()).unwrap_or(u32::MAX);
-    Ok(answer(siblings, format!("{{{}}}", value_fields(&newest.value))))
+    Ok(answer(siblings, Item::new(&newest.value)))
 }
 
+/// Stores any JSON value under a key.
+#[utoipa::path(
+    put, path = "/items/{key}", operation_id = "put_item", tag = "items",
+    params(("key" = String, Path, description = "1 to 1024 bytes.")),
+    request_body(content = NewItem<'_>, example = json!({"value": "bar"})),
+    responses(
+        WriteErrors,
+        (status = 200, body = StoredItem<'_>, description = "A write quorum has it on disk", headers(("KV-Siblings"))),
+        (status = 413, description = "The value is larger than `value_bytes_max`"),
+        (status = 422, description = "The body is not a JSON object with a value"),
+    ),
+)]
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let value = value_of(&body::wrapped(&app, &headers, body).await?)?;
-    let name = json!(String::from_utf8_lossy(&key));
-    let text = format!("{{\"key\":{name},\"value\":{value}}}");
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
-    let written = app.service.eventual().put(key, value, Basis::ReadFirst, options).await;
-    Ok(answer(written?.siblings, text))
+    let written =
+        app.service.eventual().put(key.clone(), value.clone(), Basis::ReadFirst, options).await;
+    let stored =
+        StoredItem { key: &String::from_utf8_lossy(&key), value: StoredValue::new(&value) };
+    Ok(answer(written?.siblings, stored))
 }
 
 /// The JSON text of the value in the body of a put.
 fn value_of(body: &[u8]) -> Result<String, ItemsError> {
-    let fields: BTreeMap<String, Box<RawValue>> =
-        serde_json::from_slice(body).map_err(|error| {
-            let message = format!("the body must be a JSON object like {{\"value\": 1}}: {error}");
-            ItemsError::malformed("json_invalid", "value", &message)
-        })?;
-    let value = fields.get("value").ok_or_else(|| {
+    let fields = Fields::parse(body).map_err(|error| {
+        let message = format!("the body must be a JSON object like {{\"value\": 1}}: {error}");
+        ItemsError::malformed("json_invalid", "value", &message)
+    })?;
+    let NewItem { value } = fields.to().map_err(|_| {
         ItemsError::malformed("missing", "value", "Field required: send {\"value\": any JSON}")
     })?;
     Ok(compact(value.get()))
@@ -113,20 +107,8 @@ fn compact(json: &str) -> String {
         .collect()
 }
 
-/// The JSON fields that show a stored value.
-fn value_fields(stored: &[u8]) -> String {
-    if serde_json::from_slice::<&RawValue>(stored).is_ok() {
-        return format!("\"value\":{}", String::from_utf8_lossy(stored));
-    }
-    match std::str::from_utf8(stored) {
-        Ok(text) => format!("\"value\":{}", json!(text)),
-        Err(_) => format!("\"value\":\"{}\",\"encoding\":\"base64\"", STANDARD.encode(stored)),
-    }
-}
-
-fn answer(siblings: u32, json: String) -> Response {
-    let json_type = HeaderValue::from_static("application/json");
-    let mut response = ([(header::CONTENT_TYPE, json_type)], json).into_response();
+fn answer(siblings: u32, body: impl Serialize) -> Response {
+    let mut response = Json(body).into_response();
     if siblings > 1 {
         response.headers_mut().insert(SIBLINGS, HeaderValue::from(siblings));
     }
@@ -154,9 +136,10 @@ mod tests {
 
     #[test]
     fn non_json_values_are_shown_as_strings() {
-        assert_eq!(value_fields(b"[1,2]"), r#""value":[1,2]"#);
-        assert_eq!(value_fields(b"say \"hi\""), r#""value":"say \"hi\"""#);
-        assert_eq!(value_fields(b"\xff\x00"), r#""value":"/wA=","encoding":"base64""#);
-        assert_eq!(value_fields(b""), r#""value":"""#);
+        let shown = |stored: &[u8]| serde_json::to_string(&Item::new(stored)).unwrap();
+        assert_eq!(shown(b"[1,2]"), r#"{"value":[1,2]}"#);
+        assert_eq!(shown(b"say \"hi\""), r#"{"value":"say \"hi\""}"#);
+        assert_eq!(shown(b"\xff\x00"), r#"{"value":"/wA=","encoding":"base64"}"#);
+        assert_eq!(shown(b""), r#"{"value":""}"#);
     }
 }

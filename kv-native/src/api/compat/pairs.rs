@@ -21,10 +21,11 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 pub(crate) use element::{Element, Encoding, Pair};
 use incoming::{Incoming, Refusal};
-pub(crate) use keyspace::register;
+pub(crate) use keyspace::routes;
 pub(crate) use listing::{Page, Position, list};
 
 use crate::api::http::error::Failure;
@@ -69,7 +70,8 @@ pub(crate) async fn set(store: &impl PairStore, body: Body) -> Result<Response, 
 }
 
 /// The outcome of storing pairs.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, ToSchema)]
+#[schema(as = SetOutcome)]
 struct Outcome {
     keys_added: u64,
     /// All keys that are not certainly stored.
@@ -170,7 +172,7 @@ pub(crate) async fn read(
             let value = match (value, wanted) {
                 (Ok(value), Wanted::Presence) => Shown::Presence(value.is_some()),
                 (Ok(Some(value)), Wanted::Values) => Shown::Value(value),
-                (Ok(None), Wanted::Values) => Shown::Absent {},
+                (Ok(None), Wanted::Values) => Shown::Absent(NoValue {}),
                 (Err(error), _) => {
                     failure.get_or_insert(error);
                     Shown::Unknown
@@ -202,21 +204,34 @@ pub(crate) fn too_much() -> Failure {
 }
 
 /// A key in the answer to a read.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReadPair)]
 struct Row<'a> {
     key: &'a Element,
     value: Shown<'a>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(untagged)]
+#[schema(as = ReadValue)]
 enum Shown<'a> {
     Value(&'a Element),
     Presence(bool),
-    /// `{}`.
-    Absent {},
+    Absent(NoValue),
     /// `null`, because the key could not be read.
     Unknown,
+}
+
+/// An empty object, which stands for the value of an absent key.
+#[derive(Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NoValue {}
+
+/// The nodes that store a key.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct KeyOwners {
+    /// Each is `HOST:PORT`. The preferred one comes first.
+    pub(crate) servers: Vec<String>,
 }
 
 /// The key in the query string of `/locate`.

@@ -103,7 +103,8 @@ fn needs_cluster(method: &Method, path: &str) -> bool {
     changes || KEYS.iter().any(|start| path.starts_with(start))
 }
 
-fn is_open(path: &str) -> bool {
+/// Whether a path needs no token.
+pub(super) fn is_open(path: &str) -> bool {
     OPEN.iter().any(|open| match open.ends_with(['/', '.']) {
         true => path.starts_with(open),
         false => path == *open,

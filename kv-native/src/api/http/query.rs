@@ -67,6 +67,20 @@ impl Query {
         Ok(self.positive(name)?.map(|number| u32::try_from(number).unwrap_or(u32::MAX)))
     }
 
+    /// Where a scan continues.
+    ///
+    /// A page's `next` is percent-encoded, so it can be copied into a URL as `after`. Clients that escape every
+    /// value encode it a second time, and send it as `cursor`.
+    pub(crate) fn scan_position(&self) -> Result<Option<Bytes>, Failure> {
+        let cursor = self.parsed("cursor", "the previous page's `next` field", decoded)?;
+        match (cursor, self.bytes("after")) {
+            (Some(_), Some(_)) => {
+                Err(refused("cursor and after cannot be combined; send only one of them".into()))
+            }
+            (cursor, after) => Ok(cursor.map(Bytes::from).or(after)),
+        }
+    }
+
     /// The option `limit` of a scan, or its default.
     pub(crate) fn limit(&self) -> Result<u32, Failure> {
         let limit =

@@ -1,10 +1,17 @@
 //! Settings by name in JSON, which `/v1/settings` and `/config` share.
 
+use std::collections::BTreeMap;
+
 use axum::body::Body;
 use axum::http::HeaderMap;
 use kv_core::model::error::Code;
-use kv_core::model::settings::{Kind, Setting, Spec, TABLE};
+use kv_core::model::settings::{Kind, Setting, Settings, Spec, TABLE};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use utoipa::openapi::extensions::Extensions;
+use utoipa::openapi::schema::AdditionalProperties;
+use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
+use utoipa::{PartialSchema, ToSchema};
 
 use crate::api::App;
 use crate::api::http::body;
@@ -23,11 +30,57 @@ pub(crate) async fn change(
     app.service.cluster().set(changes).await.map_err(Failure::from)
 }
 
-/// A value as JSON.
-pub(crate) fn value_json(spec: &Spec, value: u64) -> Value {
+/// The value of a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub(crate) enum SettingValue {
+    Switch(bool),
+    Number(u64),
+}
+
+/// Values of settings by name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SettingValues(pub(crate) BTreeMap<String, SettingValue>);
+
+impl SettingValue {
+    /// Converts from the core, which stores switches as 0 or 1.
+    pub(crate) fn new(spec: &Spec, value: u64) -> Self {
+        match spec.kind {
+            Kind::Switch => Self::Switch(value != 0),
+            Kind::Number { .. } | Kind::PowerOfTwo { .. } => Self::Number(value),
+        }
+    }
+}
+
+impl From<&Settings> for SettingValues {
+    fn from(settings: &Settings) -> Self {
+        let value = |spec: &Spec| SettingValue::new(spec, settings.get(spec.setting));
+        Self(TABLE.iter().map(|spec| (spec.name.to_owned(), value(spec))).collect())
+    }
+}
+
+impl ToSchema for SettingValues {}
+
+impl PartialSchema for SettingValues {
+    fn schema() -> RefOr<Schema> {
+        let object = ObjectBuilder::new()
+            .description(Some("Values of settings by name. They apply to the whole cluster."))
+            .additional_properties(Some(AdditionalProperties::FreeForm(false)));
+        TABLE.iter().fold(object, |object, spec| object.property(spec.name, property(spec))).into()
+    }
+}
+
+fn property(spec: &Spec) -> ObjectBuilder {
+    // Generated clients send a `default` for every omitted field, which would reset all other settings.
+    let default = ("x-default", json!(SettingValue::new(spec, spec.default)));
+    let schema = ObjectBuilder::new()
+        .description(Some(format!("{} {}", spec.meaning, spec.trade_off)))
+        .extensions(Some(Extensions::from_iter([default, ("x-unit", spec.unit.into())])));
     match spec.kind {
-        Kind::Switch => json!(value != 0),
-        Kind::Number { .. } | Kind::PowerOfTwo { .. } => json!(value),
+        Kind::Switch => schema.schema_type(Type::Boolean),
+        Kind::Number { min, max } | Kind::PowerOfTwo { min, max } => {
+            schema.schema_type(Type::Integer).minimum(Some(min)).maximum(Some(max))
+        }
     }
 }
 
@@ -88,5 +141,13 @@ mod tests {
                 "{message}"
             );
         }
+    }
+
+    #[test]
+    fn the_schema_describes_every_setting() {
+        let settings = &json!(SettingValues::schema())["properties"];
+        assert_eq!(settings["read_quorum"]["minimum"], 1);
+        assert_eq!(settings["blocking_read_repair"]["x-default"], true);
+        assert_eq!(settings.as_object().map(Map::len), Some(TABLE.len()));
     }
 }

@@ -4,17 +4,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::error::Code;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::bodies::Batch;
 use crate::api::http::error::Failure;
 use crate::api::http::query;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Batch<T> {
-    operations: Vec<T>,
-}
 
 /// Parses the operations in a body, and converts each of them. An error names the operation.
 pub(crate) fn parse<T: DeserializeOwned, W>(

@@ -4,87 +4,83 @@
 //! never sees an effect without its cause, whichever node it asks.
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, Uri};
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, Uri};
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::causality::PARTITIONS;
 use kv_core::model::error::Code;
-use kv_core::model::request::causal::{Access, CausalPage, CausalScan, Cursor};
-use serde_json::{Value, json};
+use kv_core::model::request::causal::{Access, CausalScan, Cursor};
+use utoipa_axum::routes;
 
+use super::attach_receipt;
+use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
 use super::eventual::refuse_headers;
+use super::params;
+use crate::api::App;
 use crate::api::http::error::Failure;
-use crate::api::http::names::{CONTEXT, RECEIPT};
+use crate::api::http::names::CONTEXT;
+use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
 use crate::api::http::query::Query;
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Operation};
 use crate::service::causal::dot_text;
 
-/// Registers all paths of the keyspace.
-pub(crate) fn register(api: Api) -> Api {
-    let list = Operation {
-        method: Method::GET,
-        path: "/v1/causal/keys",
-        summary: "Keys with their values, page by page, as stored on one replica of each shard",
-        query: &[
-            ("prefix", "only keys with this prefix"),
-            ("after", "the previous page's `next` field"),
-            ("limit", "the maximum number of records; a page may have fewer, or none"),
-            ("timeout_ms", "how long to wait"),
-        ],
-        headers: &[],
-        body: crate::api::Body::None,
-        answers: &[
-            (
-                200,
-                "{\"records\": [{\"key\", \"value_base64\"}], \"next\"}; next is null at the end",
-            ),
-            (503, "No replica of a shard answered"),
-        ],
-    };
-    api.on(list, scan)
-        .on(operation(Method::GET, "The value of a key, at least as new as the context"), serve)
-        .on(
-            operation(Method::PUT, "Stores a value, ordered after everything in the context"),
-            serve,
-        )
-        .on(
-            operation(Method::DELETE, "Deletes a key, ordered after everything in the context"),
-            serve,
-        )
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(get, put, delete)).routes(routes!(scan))
 }
 
-fn operation(method: Method, summary: &'static str) -> Operation {
-    Operation {
-        path: "/v1/causal/keys/{*key}",
-        summary,
-        query: &[
-            ("timeout_ms", "how long to wait for the writes in the context"),
-            ("receipt", "1: the header KV-Receipt names the replica, the shard and the dot"),
-        ],
-        headers: &[("KV-Context", "from the last answer the client received, for any key")],
-        body: if method == Method::PUT { crate::api::Body::Bytes } else { crate::api::Body::None },
-        answers: &[
-            (200, "The value, or {\"dot\"} once the write is on one disk; with a new KV-Context"),
-            (400, "The context or an option is invalid; nothing was changed"),
-            (404, "The read found no value; includes a new KV-Context"),
-            (503, "No replica answered, or it lacks writes in the context; nothing was changed"),
-            (504, "It is unknown whether the write took effect"),
-        ],
-        method,
-    }
+/// Reads a value that is at least as new as the context.
+#[utoipa::path(
+    get, path = "/v1/causal/keys/{*key}", operation_id = "causal_get", tag = "causal",
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    responses(
+        ReadErrors,
+        (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
+            headers(("KV-Context"), ("KV-Receipt"))),
+        (status = 404, description = "The key has no value", headers(("KV-Context"), ("KV-Receipt"))),
+        (status = 503, description = "No replica responded, or it lacks writes in the context"),
+    ),
+)]
+async fn get(app: App, request: Request) -> Result<Response, Failure> {
+    serve(app, request).await
 }
 
-async fn serve(
-    app: App,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
+/// Stores a value, ordered after everything in the context.
+#[utoipa::path(
+    put, path = "/v1/causal/keys/{*key}", operation_id = "causal_put", tag = "causal",
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    request_body(content = Binary, content_type = "application/octet-stream"),
+    responses(
+        WriteErrors,
+        (status = 200, body = CausalWritten, description = "One replica has it on disk",
+            headers(("KV-Context"), ("KV-Receipt"))),
+        (status = 413, description = "The value is larger than `value_bytes_max`"),
+        (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
+    ),
+)]
+async fn put(app: App, request: Request) -> Result<Response, Failure> {
+    serve(app, request).await
+}
+
+/// Deletes a key, ordered after everything in the context.
+#[utoipa::path(
+    delete, path = "/v1/causal/keys/{*key}", operation_id = "causal_delete", tag = "causal",
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    responses(
+        WriteErrors,
+        (status = 200, body = CausalWritten, description = "One replica has it on disk",
+            headers(("KV-Context"), ("KV-Receipt"))),
+        (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
+    ),
+)]
+async fn delete(app: App, request: Request) -> Result<Response, Failure> {
+    serve(app, request).await
+}
+
+async fn serve(app: App, request: Request) -> Result<Response, Failure> {
+    let (Parts { method, uri, headers, .. }, body) = request.into_parts();
     let key = query::rest_of_path(&uri, "/v1/causal/keys/").into();
     let query = Query::parse(&uri, &["timeout_ms", "receipt"])?;
     let (timeout, receipt) = (query.millis("timeout_ms")?, query.flag("receipt")?.unwrap_or(false));
@@ -100,39 +96,41 @@ async fn serve(
     let reply = causal.access(key, access, context, timeout).await?;
     let dot = || reply.version.as_ref().map(|version| dot_text(version.dot));
     let mut response = match reply.value() {
-        _ if !method.is_safe() => Json(json!({ "dot": dot() })).into_response(),
+        _ if !method.is_safe() => Json(CausalWritten { dot: dot() }).into_response(),
         Some(value) => value.clone().into_response(),
         None => Failure::new(Code::KeyNotFound, "there is no value under this key").into(),
     };
-    let receipt = receipt.then(|| {
+    if let Ok(context) = HeaderValue::try_from(causal.encode_context(&reply.context)) {
+        response.headers_mut().insert(CONTEXT, context);
+    }
+    if receipt {
         let replica = app.service.status().name_of(reply.replica);
-        (RECEIPT, json!({ "replica": replica, "shard": reply.shard, "dot": dot() }).to_string())
-    });
-    for (name, text) in
-        [(CONTEXT, causal.encode_context(&reply.context))].into_iter().chain(receipt)
-    {
-        if let Ok(text) = HeaderValue::try_from(text) {
-            response.headers_mut().insert(name, text);
-        }
+        attach_receipt(&mut response, &CausalReceipt { replica, shard: reply.shard, dot: dot() });
     }
     Ok(response)
 }
 
-async fn scan(app: App, uri: Uri) -> Result<Json<Value>, Failure> {
-    let query = Query::parse(&uri, &["prefix", "after", "limit", "timeout_ms"])?;
-    let (prefix, after) = (query.bytes("prefix").unwrap_or_default(), query.bytes("after"));
+/// Lists keys with their values, page by page, from one replica of each shard.
+#[utoipa::path(
+    get, path = "/v1/causal/keys", operation_id = "causal_scan", tag = "causal",
+    params(params::Scan, params::Timeout),
+    responses(ReadErrors, (status = 200, body = CausalPage, description = "One page")),
+)]
+async fn scan(app: App, uri: Uri) -> Result<Json<CausalPage>, Failure> {
+    let query = Query::parse(&uri, &["prefix", "cursor", "after", "limit", "timeout_ms"])?;
+    let (prefix, after) = (query.bytes("prefix").unwrap_or_default(), query.scan_position()?);
     let (limit, timeout) = (query.limit()?, query.millis("timeout_ms")?);
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
     let start = start.ok_or_else(|| {
-        let message = "after must be the previous page's `next` field";
+        let message = "cursor or after must be the previous page's `next` field";
         Failure::new(Code::InvalidOption, message)
     })?;
     let scan = CausalScan { prefix, start, limit, values: true };
-    let CausalPage { records, next } = app.service.causal().scan(scan, timeout).await?;
-    let record = |(key, value): &(Bytes, Bytes)| json!({ "key": query::encoded(key), "value_base64": STANDARD.encode(value) });
-    let next = (next.partition < PARTITIONS)
-        .then(|| query::encoded(&[&next.partition.to_be_bytes()[..], &next.key].concat()));
-    Ok(Json(json!({ "records": records.iter().map(record).collect::<Value>(), "next": next })))
+    let page = app.service.causal().scan(scan, timeout).await?;
+    let Cursor { partition, key } = page.next;
+    let next = (partition < PARTITIONS)
+        .then(|| query::encoded(&[&partition.to_be_bytes()[..], &key].concat()));
+    Ok(Json(CausalPage { records: page.records.into_iter().map(Into::into).collect(), next }))
 }
 
 fn cursor_of(bytes: &[u8]) -> Option<Cursor> {

@@ -12,99 +12,54 @@ mod watch;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::eventual::{Basis, ReadValue, Receipt};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
-use serde_json::{Value, json};
+use utoipa_axum::routes;
 
+use super::attach_receipt;
+use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
+use super::params;
+use crate::api::App;
 use crate::api::http::error::Failure;
-use crate::api::http::names::{CONTEXT, RECEIPT, SIBLINGS, TTL};
+use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
+use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Operation};
 use crate::server::driver::NodeStatus;
 use crate::service::eventual::{Read, Written};
 
-/// The keyspace of these paths. `strong` has paths of its own.
-const KEYSPACE: &str = "eventual";
 /// Headers that only the `strong` keyspace understands. Conditions are refused earlier.
 const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    [scan::register, batch::register, watch::register]
-        .into_iter()
-        .fold(api, |all, add| add(all))
-        .on(
-            operation(
-                Method::GET,
-                "The value of a key; all values if concurrent writes left several",
-            ),
-            get,
-        )
-        .on(operation(Method::PUT, "Stores a value under a key"), put)
-        .on(operation(Method::DELETE, "Deletes a key"), delete)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(get, put, delete))
+        .merge(scan::routes())
+        .merge(batch::routes())
+        .merge(watch::routes())
 }
 
-/// Refuses an empty key, whatever the method.
-pub(crate) async fn empty_key() -> Failure {
-    let message = "a key must be 1 to 1024 bytes long, but this one is empty. To list keys, use GET /v1/strong/keys or GET /v1/eventual/keys";
-    Failure::new(Code::InvalidKey, message)
-}
-
-fn operation(method: Method, summary: &'static str) -> Operation {
-    const READ: &[(u16, &str)] = &[
-        (
-            200,
-            "The value, with a KV-Context to send with the next write; KV-TTL is its remaining lifetime in milliseconds, absent if it is unlimited",
-        ),
-        (
-            300,
-            "Concurrent writes left several values: {\"siblings\": [{\"value_base64\", \"dot\", \"stamp_ms\", \"ttl_ms\"}]}; write with this KV-Context to replace them all",
-        ),
-        (404, "The key has no value, or the keyspace does not exist"),
-        (503, "Too few nodes answered"),
-    ];
-    const WRITTEN: &[(u16, &str)] = &[
-        (200, "A write quorum has it on disk: {\"dot\", \"siblings\"}"),
-        (400, "An option or header is not supported; nothing was changed"),
-        (409, "The write would leave too many siblings; nothing was changed"),
-        (413, "The value is larger than value_bytes_max"),
-        (503, "Too few nodes answered, or the node is busy; nothing was changed"),
-        (504, "It is unknown whether the write took effect; read the key before you retry"),
-        (507, "A disk is full; nothing was acknowledged"),
-    ];
-    let reads = method == Method::GET;
-    Operation {
-        path: "/v1/{keyspace}/keys/{*key}",
-        summary,
-        query: match method {
-            Method::GET => options::OF_READS,
-            Method::PUT => options::OF_PUTS,
-            _ => options::OF_DELETES,
-        },
-        headers: if reads {
-            &[]
-        } else {
-            &[(
-                "KV-Context",
-                "from an earlier answer: the write replaces only what the client had seen at that point; without it, the write replaces what a read would return now",
-            )]
-        },
-        body: if method == Method::PUT { crate::api::Body::Bytes } else { crate::api::Body::None },
-        answers: if reads { READ } else { WRITTEN },
-        method,
-    }
-}
-
+/// Reads the value of a key, or all values if concurrent writes left several.
+#[utoipa::path(
+    get, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_get", tag = "eventual",
+    params(params::Key, params::ReadQuorum, params::Timeout, params::Receipt),
+    responses(
+        ReadErrors,
+        (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
+            headers(("KV-Context"), ("KV-TTL"), ("KV-Receipt"))),
+        (status = 300, body = Siblings, description = "Several values; a write with this context replaces them all",
+            headers(("KV-Context"), ("KV-Siblings"), ("KV-Receipt"))),
+        (status = 404, description = "The key has no value", headers(("KV-Context"), ("KV-Receipt"))),
+    ),
+)]
 async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    let key = key_of(&uri)?;
+    let key = key_of(&uri);
     refuse_headers(&headers)?;
     let Options { quorum: options, receipt: receipt_wanted } = Options::of_read(&uri)?;
     let Read { values, context, receipt } = app.service.eventual().get(key, options).await?;
@@ -117,8 +72,26 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     Ok(response)
 }
 
+/// Stores a value under a key.
+#[utoipa::path(
+    put, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_put", tag = "eventual",
+    params(
+        params::Key, params::EventualContext, params::Ttl, params::WriteQuorum, params::ReadQuorum,
+        params::Timeout, params::Receipt,
+        ("siblings_max" = Option<u32>, Query, minimum = 1,
+            description = "Refuse the write if it would leave more siblings on its coordinator."),
+    ),
+    request_body(content = Binary, content_type = "application/octet-stream"),
+    responses(
+        WriteErrors,
+        (status = 200, body = EventualWritten, description = "A write quorum has it on disk",
+            headers(("KV-Context"), ("KV-Siblings"), ("KV-Receipt"))),
+        (status = 409, description = "The write would leave too many siblings; nothing was changed"),
+        (status = 413, description = "The value is larger than `value_bytes_max`"),
+    ),
+)]
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    let key = key_of(&uri)?;
+    let key = key_of(&uri);
     let Options { quorum: options, receipt } =
         Options::of_write(&uri, &app.service.status().settings, options::PUT)?;
     let basis = basis_of(&headers)?;
@@ -126,8 +99,21 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     Ok(written(&app, app.service.eventual().put(key, value, basis, options).await?, receipt))
 }
 
+/// Deletes a key.
+#[utoipa::path(
+    delete, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_delete", tag = "eventual",
+    params(
+        params::Key, params::EventualContext, params::WriteQuorum, params::ReadQuorum, params::Timeout,
+        params::Receipt,
+    ),
+    responses(
+        WriteErrors,
+        (status = 200, body = EventualWritten, description = "A write quorum has it on disk",
+            headers(("KV-Context"), ("KV-Siblings"), ("KV-Receipt"))),
+    ),
+)]
 async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    let key = key_of(&uri)?;
+    let key = key_of(&uri);
     let Options { quorum: options, receipt } =
         Options::of_write(&uri, &app.service.status().settings, options::DELETE)?;
     let basis = basis_of(&headers)?;
@@ -136,7 +122,7 @@ async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Fail
 
 fn written(app: &App, written: Written, receipt_wanted: bool) -> Response {
     let Written { dot, context, siblings, receipt } = written;
-    let mut response = Json(json!({ "dot": dot_text(dot), "siblings": siblings })).into_response();
+    let mut response = Json(EventualWritten { dot: dot_text(dot), siblings }).into_response();
     add_context(&mut response, &context, siblings as usize);
     if receipt_wanted {
         add_receipt(&mut response, &app.service.status(), &receipt, vec![dot], true);
@@ -159,18 +145,7 @@ fn read(values: &[ReadValue]) -> Response {
             response
         }
         several => {
-            let siblings: Vec<Value> = several
-                .iter()
-                .map(|value| {
-                    json!({
-                        "value_base64": STANDARD.encode(&value.value),
-                        "dot": dot_text(value.dot),
-                        "stamp_ms": value.stamp.millis(),
-                        "ttl_ms": value.ttl.map(|ttl| ttl.as_millis()),
-                    })
-                })
-                .collect();
-            let body = Json(json!({ "siblings": siblings }));
+            let body = Json(Siblings { siblings: several.iter().map(Into::into).collect() });
             (StatusCode::MULTIPLE_CHOICES, body).into_response()
         }
     }
@@ -197,40 +172,25 @@ fn add_receipt(
         nodes.iter().map(|node| status.name_of(*node)).collect()
     };
     let acknowledged = names(&receipt.acknowledged);
-    let text = json!({
-        "coordinator": status.name_of(receipt.coordinator),
-        "asked": names(&receipt.asked),
+    let receipt = EventualReceipt {
+        coordinator: status.name_of(receipt.coordinator),
+        asked: names(&receipt.asked),
         // A replica acknowledges a write only after its sync.
-        "fsynced": if write { acknowledged.clone() } else { Vec::new() },
-        "acknowledged": acknowledged,
-        "needed": receipt.needed,
-        "stand_ins": names(&receipt.stand_ins),
-        "repaired": names(&receipt.repaired),
-        "dots": dots.into_iter().map(dot_text).collect::<Vec<_>>(),
-        "ring_epoch": receipt.epoch.0,
-        "settings_version": receipt.settings.0,
-    });
-    if let Ok(text) = HeaderValue::try_from(text.to_string()) {
-        response.headers_mut().insert(RECEIPT, text);
-    }
+        fsynced: if write { acknowledged.clone() } else { Vec::new() },
+        acknowledged,
+        needed: receipt.needed,
+        stand_ins: names(&receipt.stand_ins),
+        repaired: names(&receipt.repaired),
+        dots: dots.into_iter().map(dot_text).collect(),
+        ring_epoch: receipt.epoch.0,
+        settings_version: receipt.settings.0,
+    };
+    attach_receipt(response, &receipt);
 }
 
-/// The key in a path. Fails if the path names another keyspace.
-fn key_of(uri: &Uri) -> Result<Bytes, Failure> {
-    let keyspace = uri.path().split('/').nth(2).unwrap_or_default();
-    check_keyspace(keyspace)?;
-    Ok(query::rest_of_path(uri, &format!("/v1/{keyspace}/keys/")).into())
-}
-
-/// Fails unless the keyspace is that of these paths.
-fn check_keyspace(keyspace: &str) -> Result<(), Failure> {
-    if keyspace == KEYSPACE {
-        return Ok(());
-    }
-    let message = format!(
-        "this path does not exist for keyspace {keyspace:?}; the keyspaces are causal, {KEYSPACE} and strong"
-    );
-    Err(Failure::new(Code::UnknownPath, message))
+/// The key in a path.
+fn key_of(uri: &Uri) -> Bytes {
+    query::rest_of_path(uri, "/v1/eventual/keys/").into()
 }
 
 pub(crate) fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
@@ -254,8 +214,4 @@ fn basis_of(headers: &HeaderMap) -> Result<Basis, Failure> {
         let message = "the KV-Context is invalid; nothing was changed. Send it exactly as a read or write of this key returned it";
         Failure::new(Code::InvalidContext, message)
     })
-}
-
-fn dot_text(dot: Dot) -> String {
-    format!("{}:{}", dot.actor, dot.counter)
 }

@@ -2,85 +2,61 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
-use serde_json::{Value, json};
+use kv_core::model::ring::layout::Layout;
+use utoipa_axum::routes;
 
-use super::moves;
+use super::bodies::cluster::{MemberAdded, NewMember, Removal};
+use super::status_of;
+use crate::api::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
+use crate::api::http::json::Fields;
+use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::query::Path;
 use crate::api::http::query::Query;
-use crate::api::{Api, App, Operation};
+use crate::service::Progress;
 use crate::service::status::MemberList;
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    const FORCE: &[(&str, &str)] =
-        &[("force", "1: remove a dead member at once; data that only it stores is lost")];
-    api
-        .on(
-            Operation::plain(
-                Method::GET,
-                "/v1/members",
-                "The members, and their state as seen by this node",
-                crate::api::Body::None,
-                &[(200, "{\"members\": [{\"name\", \"address\", \"weight\", \"zone\", \"alive\", \"leaving\", \"sole_holder_of\", …}], \"moving\": a description of the data that is being moved, or null, \"warning\": why replicas share a zone, or null}")],
-            ),
-            list,
-        )
-        .on(
-            Operation::plain(
-                Method::POST,
-                "/v1/members",
-                "Merges this node's cluster with that of the node at the given address",
-                crate::api::Body::Json("{\"address\": \"127.0.0.1:7102\"}"),
-                &[
-                    (200, "{\"name\"} of the node at that address: the two clusters are now one"),
-                    (400, "The address is missing, or is that of this node"),
-                    (409, "The node is already a member, or the clusters cannot be merged"),
-                    (502, "No node can be reached there"),
-                ],
-            ),
-            add,
-        )
-        .on(
-            Operation {
-                method: Method::DELETE,
-                path: "/v1/members/{name}",
-                summary: "Removes a member after it has handed over its data",
-                query: FORCE,
-                headers: &[],
-                body: crate::api::Body::None,
-                answers: &[
-                    (200, "The member has been removed and can be switched off: every key has all its replicas without it"),
-                    (202, "{\"moving\"}: the member is still handing over its data; repeat the request to wait until it is done"),
-                    (400, "An option is not supported"),
-                    (404, "Unknown member"),
-                    (409, "The member cannot be reached, or a Raft group would lose its majority; nothing was changed"),
-                ],
-            },
-            remove,
-        )
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(list, add)).routes(routes!(remove))
 }
 
-/// The members and their state, as this node sees them.
+/// Lists the members.
+#[utoipa::path(
+    get, path = "/v1/members", operation_id = "list_members", tag = "cluster",
+    responses((status = 200, body = MemberList, description = "Their state as this node sees it")),
+)]
 pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
     let view = app.service.view().await?;
     Ok(Json(MemberList::of(&view)))
 }
 
-async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+/// Merges this node's cluster with that of the node at an address.
+#[utoipa::path(
+    post, path = "/v1/members", operation_id = "add_member", tag = "cluster",
+    request_body(content = NewMember, example = json!({"address": "127.0.0.1:7102"})),
+    responses(
+        WriteErrors,
+        (status = 200, body = MemberAdded, description = "The two clusters are now one"),
+        (status = 400, description = "The address is missing, or is that of this node"),
+        (status = 409, description = "The node is already a member, or the clusters cannot be merged"),
+        (status = 502, description = "No node can be reached there"),
+    ),
+)]
+async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Json<MemberAdded>, Failure> {
     let body = body::small(&headers, body).await?;
-    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let address = body["address"].as_str().filter(|address| is_address(address));
+    let member = Fields::parse(&body).and_then(|fields| fields.to::<NewMember>()).ok();
+    let address = member.map(|member| member.address).filter(|address| is_address(address));
     let Some(address) = address else {
         let message = "send {\"address\": \"HOST:PORT\"}; nothing was changed";
         return Err(Failure::new(Code::InvalidBody, message));
     };
-    let name = app.service.cluster().add_member(address).await?;
-    Ok(Json(json!({ "name": name })).into_response())
+    let name = app.service.cluster().add_member(&address).await?;
+    Ok(Json(MemberAdded { name }))
 }
 
 /// Whether a text has the form `HOST:PORT`.
@@ -88,8 +64,25 @@ pub(crate) fn is_address(text: &str) -> bool {
     crate::server::config::Address::parse(text).is_ok()
 }
 
+/// Removes a member after it has handed over its data.
+#[utoipa::path(
+    delete, path = "/v1/members/{name}", operation_id = "remove_member", tag = "cluster",
+    params(
+        ("name" = String, Path, description = "The name of the member."),
+        ("force" = Option<bool>, Query, description = "Remove a dead member at once. Data that only it stores is lost."),
+    ),
+    responses(
+        WriteErrors,
+        (status = 200, body = Removal, description = "The member is removed, and every key has all its replicas without it"),
+        (status = 202, body = Removal, description = "It is still handing over its data; repeat the request to wait"),
+        (status = 404, description = "Unknown member"),
+        (status = 409, description = "It cannot be reached, or a Raft group would lose its majority; nothing was changed"),
+    ),
+)]
 async fn remove(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, Failure> {
     let force = Query::parse(&uri, &["force"])?.flag("force")?.unwrap_or(false);
     let progress = app.service.cluster().remove_member(&name, force).await?;
-    Ok(moves::answer(&app, progress))
+    let done = progress == Progress::Done;
+    let moving = (!done).then(|| app.service.status().layout.as_ref().and_then(Layout::progress));
+    Ok((status_of(progress), Json(Removal { done, moving })).into_response())
 }

@@ -1,34 +1,40 @@
 //! `/metrics`: counters and gauges for Prometheus.
 
 use axum::Json;
-use axum::http::{Method, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
+use utoipa_axum::routes;
 
 use super::status::status;
+use crate::api::App;
 use crate::api::http::error::Failure;
-use crate::api::{Api, App, Body, Operation};
+use crate::api::http::openapi::Routes;
 use crate::service::metrics::{MEDIA_TYPE, encode};
 
-/// Registers this path.
-pub(crate) fn register(api: Api) -> Api {
-    let operation = Operation {
-        method: Method::GET,
-        path: "/metrics",
-        summary: "Counters and gauges for Prometheus",
-        query: &[],
-        headers: &[],
-        body: Body::None,
-        answers: &[(200, MEDIA_TYPE)],
-    };
-    api.on(operation, metrics)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(metrics))
 }
 
-async fn metrics(app: App) -> Result<Response, Failure> {
+/// Reports metrics for Prometheus.
+#[utoipa::path(
+    get, path = "/metrics", operation_id = "get_metrics", tag = "node",
+    responses((status = 200, description = "All metrics; the text is the same for both media types",
+        content((String = "text/plain"), (String = "application/openmetrics-text")))),
+)]
+async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
     let Json(status) = status(app).await?;
     let text = encode(status).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
         Failure::new(Code::Internal, message)
     })?;
-    Ok(([(header::CONTENT_TYPE, MEDIA_TYPE)], text).into_response())
+    // Prometheus asks for OpenMetrics. Browsers and generated clients read the same text only as plain text.
+    let mut accepted =
+        headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    let media_type = match accepted.any(|types| types.contains("application/openmetrics-text")) {
+        true => MEDIA_TYPE,
+        false => "text/plain; charset=utf-8",
+    };
+    Ok(([(header::CONTENT_TYPE, media_type), (header::VARY, "accept")], text).into_response())
 }

@@ -1,66 +1,60 @@
 //! `/v1/plan`: what adding or removing a member would copy.
 
 use axum::Json;
-use axum::http::{Method, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::Uri;
 use kv_core::model::error::Code;
 use kv_core::model::ring::{Placement, WEIGHT_MAX};
-use serde_json::{Value, json};
+use utoipa_axum::routes;
 
+use super::bodies::cluster::{Plan, PlannedMember};
 use super::members;
+use crate::api::App;
 use crate::api::http::error::Failure;
+use crate::api::http::openapi::Routes;
 use crate::api::http::query::Query;
-use crate::api::{Api, App, Body, Operation};
 use crate::service::cluster::MemberChange;
 use crate::service::status::zone_warning;
 
-/// Registers this path.
-pub(crate) fn register(api: Api) -> Api {
-    let operation = Operation {
-        method: Method::GET,
-        path: "/v1/plan",
-        summary: "What adding or removing a member would copy; nothing is changed",
-        query: &[
-            ("add", "HOST:PORT of a node to add"),
-            ("weight", "With add: the weight of the node; by default 1"),
-            ("zone", "With add: the zone of the node; by default none"),
-            ("remove", "Name of a member to remove"),
-        ],
-        headers: &[],
-        body: Body::None,
-        answers: &[
-            (
-                200,
-                "{\"partitions\": their number, \"members\": [{\"name\", \"weight\", \"zone\", \"partitions_before\", \"partitions_after\", \"partitions_to_copy\", \"keys_to_copy\"}], \"warning\"}: the partitions of eventual that each member stores before and after the change, and what others must copy to it; keys_to_copy is an estimate, or null if this node has not counted its keys yet",
-            ),
-            (400, "The options do not describe one change"),
-            (404, "Unknown member"),
-            (409, "The node is already a member, or no other member would remain"),
-        ],
-    };
-    api.on(operation, plan)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(plan))
 }
 
-async fn plan(app: App, uri: Uri) -> Result<Response, Failure> {
+/// Shows what adding or removing a member would copy.
+#[utoipa::path(
+    get, path = "/v1/plan", operation_id = "plan_member_change", tag = "cluster",
+    params(
+        ("add" = Option<String>, Query, description = "`HOST:PORT` of a node to add."),
+        ("weight" = Option<u32>, Query, minimum = 1, description = "With `add`: its weight; 1 if omitted."),
+        ("zone" = Option<String>, Query, description = "With `add`: its zone; none if omitted."),
+        ("remove" = Option<String>, Query, description = "The name of a member to remove."),
+    ),
+    responses(
+        (status = 200, body = Plan, description = "The plan; nothing was changed"),
+        (status = 400, description = "The options do not describe one change"),
+        (status = 404, description = "Unknown member"),
+        (status = 409, description = "The node is already a member, or no other member would remain"),
+    ),
+)]
+async fn plan(app: App, uri: Uri) -> Result<Json<Plan>, Failure> {
     let plan = app.service.cluster().plan(change_of(&uri)?).await?;
     let members = plan.members.iter().map(|planned| {
         let (member, share) = (&planned.member, planned.share);
-        json!({
-            "name": member.name,
-            "weight": member.placement.weight,
-            "zone": member.placement.zone,
-            "partitions_before": share.before,
-            "partitions_after": share.after,
-            "partitions_to_copy": share.gained,
-            "keys_to_copy": planned.keys_to_copy,
-        })
+        PlannedMember {
+            name: member.name.clone(),
+            weight: member.placement.weight.into(),
+            zone: member.placement.zone.clone(),
+            partitions_before: share.before,
+            partitions_after: share.after,
+            partitions_to_copy: share.gained,
+            keys_to_copy: planned.keys_to_copy,
+        }
     });
-    let body = json!({
-        "partitions": plan.layout.ring.partitions(),
-        "members": members.collect::<Vec<Value>>(),
-        "warning": zone_warning(&plan.layout),
-    });
-    Ok(Json(body).into_response())
+    Ok(Json(Plan {
+        partitions: plan.layout.ring.partitions().into(),
+        members: members.collect(),
+        warning: zone_warning(&plan.layout).map(String::from),
+    }))
 }
 
 /// The change that the options describe.

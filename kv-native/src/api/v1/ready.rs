@@ -1,35 +1,31 @@
 //! `/ready`: whether requests can succeed on this node now.
 
 use axum::Json;
-use axum::http::Method;
-use axum::response::{IntoResponse, Response};
-use serde_json::json;
+use utoipa_axum::routes;
 
+use super::bodies::cluster::Healthy;
+use crate::api::App;
 use crate::api::http::error::Failure;
-use crate::api::{Api, App, Body, Operation};
+use crate::api::http::openapi::Routes;
 
-/// Registers the path.
-pub(crate) fn register(api: Api) -> Api {
-    let operation = Operation::plain(
-        Method::GET,
-        "/ready",
-        "Whether requests through this node can succeed now, for load balancers",
-        Body::None,
-        &[
-            (
-                200,
-                "The node is a member, can reach a quorum for every key, and knows the leaders of its shards",
-            ),
-            (503, "Requests may fail; the error says why"),
-        ],
-    );
-    api.on(operation, ready)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(ready))
 }
 
-async fn ready(app: App) -> Result<Response, Failure> {
+/// Checks that requests through this node can succeed now, for load balancers.
+#[utoipa::path(
+    get, path = "/ready", operation_id = "get_readiness", tag = "node",
+    responses(
+        (status = 200, body = Healthy,
+            description = "It reaches a quorum for every key, and knows the leaders of its shards"),
+        (status = 503, description = "Requests may fail; the error says why"),
+    ),
+)]
+async fn ready(app: App) -> Result<Json<Healthy>, Failure> {
     let name = &app.service.status().hello.name;
     match app.service.cluster().not_ready_reason().await? {
-        None => Ok(Json(json!({ "status": "ready", "node": name })).into_response()),
+        None => Ok(Json(Healthy { status: "ready".into(), node: name.clone() })),
         Some((code, message)) => Err(Failure::new(code, message)),
     }
 }

@@ -1,67 +1,30 @@
 //! The state of a node: `/v1/status`, `/v1/ring`, `/health`.
 
 use axum::Json;
-use axum::http::Method;
-use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
 use kv_core::node::NodeView;
-use serde_json::json;
+use utoipa_axum::routes;
 
+use super::bodies::cluster::Healthy;
+use crate::api::App;
 use crate::api::http::error::Failure;
-use crate::api::{Api, App, Body, Operation};
+use crate::api::http::openapi::Routes;
 use crate::service::status::{Ring, ServerStatus, Status};
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    let get = |path, summary, answers| Operation {
-        method: Method::GET,
-        path,
-        summary,
-        query: &[],
-        headers: &[],
-        body: Body::None,
-        answers,
-    };
-    api
-        .on(
-            get(
-                "/v1/status",
-                "The current state of this node",
-                &[(
-                    200,
-                    "node, cluster, peers, Raft groups, repairs of the copies in eventual, and storage: memtable, levels with their tables, filters, cache, amplification, suspects",
-                )],
-            ),
-            status,
-        )
-        .on(
-            get(
-                "/v1/ring",
-                "The owners of each partition",
-                &[(
-                    200,
-                    "One row per partition, the name of this node, and the addresses of all members by name",
-                )],
-            ),
-            ring,
-        )
-        .on(
-            get(
-                "/health",
-                "Whether this node is a member of a cluster; /ready reports whether requests can succeed",
-                &[
-                    (200, "The node is a member of a cluster"),
-                    (503, "The node is not a member, or it is stopping"),
-                ],
-            ),
-            health,
-        )
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(status)).routes(routes!(health)).routes(routes!(ring))
 }
 
 async fn view(app: &App) -> Result<NodeView, Failure> {
     app.service.view().await.map_err(Failure::from)
 }
 
+/// Reports the state of this node.
+#[utoipa::path(
+    get, path = "/v1/status", operation_id = "get_status", tag = "node",
+    responses((status = 200, body = Status, description = "Its cluster, peers, Raft groups, repairs and storage")),
+)]
 pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
     let core = view(&app).await?.status();
     let dormant = app.service.status().dormant;
@@ -70,11 +33,24 @@ pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
     Ok(Json(Status { core, server }))
 }
 
+/// Lists the owners of each partition of the `eventual` keyspace.
+#[utoipa::path(
+    get, path = "/v1/ring", operation_id = "get_ring", tag = "cluster",
+    responses((status = 200, body = Ring, description = "The ring as this node knows it")),
+)]
 async fn ring(app: App) -> Result<Json<Ring>, Failure> {
     Ok(Json(Ring::of(&view(&app).await?)))
 }
 
-async fn health(app: App) -> Result<Response, Failure> {
+/// Checks that this node is a member of a cluster.
+#[utoipa::path(
+    get, path = "/health", operation_id = "get_health", tag = "node",
+    responses(
+        (status = 200, body = Healthy, description = "It is a member; `/ready` says whether requests can succeed"),
+        (status = 503, description = "It is not a member, or it is stopping"),
+    ),
+)]
+async fn health(app: App) -> Result<Json<Healthy>, Failure> {
     // Load balancers have no token.
     let app = App { service: app.service.as_node(), ..app };
     let view = view(&app).await?;
@@ -85,5 +61,5 @@ async fn health(app: App) -> Result<Response, Failure> {
         };
         return Err(Failure::new(Code::NotMember, message));
     }
-    Ok(Json(json!({ "status": "ok", "node": view.name })).into_response())
+    Ok(Json(Healthy { status: "ok".into(), node: view.name }))
 }

@@ -19,38 +19,23 @@ use axum::http::{HeaderValue, header as http_header};
 use axum::response::Response;
 use kv_core::model::error::Code;
 use kv_core::model::id::Index;
-use kv_core::model::request::strong::Record;
-use serde_json::{Map, Value};
 
-use crate::api::Api;
 use crate::api::http::error::Failure;
-use crate::api::http::query;
+use crate::api::http::openapi::Routes;
 use crate::service::Error;
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    [keys::register, scan::register, batch::register, session::register, watch::register]
-        .into_iter()
-        .fold(api, |all, add| add(all))
+/// The operations of this keyspace.
+pub(super) fn routes() -> Routes {
+    keys::routes()
+        .merge(scan::routes())
+        .merge(batch::routes())
+        .merge(session::routes())
+        .merge(watch::routes())
 }
 
 /// The failure for an invalid header.
 fn bad_request(message: impl Into<String>) -> Failure {
     Failure::new(Code::InvalidHeader, message)
-}
-
-/// A record with its key, in JSON. The key is percent-encoded, as in a path.
-fn record_json(key: &[u8], record: &Record) -> Value {
-    use base64::Engine;
-    let mut fields = Map::new();
-    fields.insert("key".into(), query::encoded(key).into());
-    let value = base64::engine::general_purpose::STANDARD.encode(&record.value);
-    fields.insert("value_base64".into(), value.into());
-    fields.insert("revision".into(), record.revision.0.into());
-    if let Some(ttl) = record.ttl {
-        fields.insert("ttl_ms".into(), ttl.as_millis().into());
-    }
-    Value::Object(fields)
 }
 
 /// Adds the revision of a value as its entity tag.

@@ -3,18 +3,29 @@
 //! The view lists the members that are up, by their addresses. Deleting an address only hides the node, and keeps
 //! it out of the next resharding. It stays a member with all its keys, so adding it again loses nothing.
 
+use std::sync::Arc;
+
 use axum::Json;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::sharding::ShardingChange;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use utoipa_axum::routes;
 
+use super::bodies::{
+    ChangeMessage, Identifier, Identifiers, KeyCount, NodeShard, ShardCount, ShardIds,
+    ShardMembers, SocketAddress, View,
+};
 use super::store::{WAIT, bad_request};
 use crate::api::http::body;
-use crate::api::{Api, App, Body, Failure, Operation};
-use crate::server::config::{Address, ShardFormat};
+use crate::api::http::json::Fields;
+use crate::api::http::openapi::Routes;
+use crate::api::{App, Failure};
+use crate::server::config::Address;
 use crate::service::Progress;
 use crate::service::causal::Shards;
 
@@ -26,89 +37,101 @@ struct Call {
     app: App,
     /// The last part of the path.
     id: String,
-    body: Value,
+    body: Bytes,
     shards: Shards,
 }
 
 type Answer = Result<Response, Failure>;
 
-/// Registers these paths.
-pub(crate) fn register(mut api: Api) -> Api {
-    const ANSWERS: &[(u16, &str)] = &[
-        (200, "{\"message\"}, with the requested field; 201 for an address added to the view"),
-        (
-            400,
-            "A field is missing or invalid, or the view lacks the required nodes; nothing was changed",
-        ),
-        (404, "The shard or address does not exist, or the address to add already exists"),
-    ];
-    const VIEW: &str = "/key-value-store-view";
-    let get = |path, summary| Operation::plain(Method::GET, path, summary, Body::None, ANSWERS);
-    let send = |method, path, summary, body| {
-        Operation::plain(method, path, summary, Body::Json(body), ANSWERS)
-    };
-    let address = r#"{"socket-address": "10.10.0.8:8080"}"#;
-    api = on(api, get("/key-value-store-shard/shard-ids", "The causal shards"), shard_ids);
-    api = on(api, get("/key-value-store-shard/node-shard-id", "This node's shard"), own_shard);
-    let path = "/key-value-store-shard/shard-id-members/{id}";
-    api = on(api, get(path, "The nodes in the view that belong to a shard"), members);
-    let path = "/key-value-store-shard/shard-id-key-count/{id}";
-    api = on(api, get(path, "The number of keys in a shard"), key_count);
-    let path = "/key-value-store-shard/add-member/{id}";
-    api = on(api, send(Method::PUT, path, "Moves a node into a shard", address), add_member);
-    let (path, count) = ("/key-value-store-shard/reshard", r#"{"shard-count": 3}"#);
-    api = on(api, send(Method::PUT, path, "Divides the view into shards", count), reshard);
-    api = on(api, get(VIEW, "The addresses of the nodes that are up"), view);
-    api = on(api, send(Method::PUT, VIEW, "Adds an address to the view", address), add_to_view);
-    on(api, send(Method::DELETE, VIEW, "Hides a node from the view", address), delete_from_view)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(shard_ids))
+        .routes(routes!(own_shard))
+        .routes(routes!(members))
+        .routes(routes!(key_count))
+        .routes(routes!(add_member))
+        .routes(routes!(reshard))
+        .routes(routes!(view, add_to_view, delete_from_view))
 }
 
-fn on<F>(api: Api, operation: Operation, handler: fn(Call) -> F) -> Api
-where
-    F: Future<Output = Answer> + Send + 'static,
-{
-    let serve = move |app: App,
-                      method: Method,
-                      uri: Uri,
-                      headers: HeaderMap,
-                      body: axum::body::Body| async move {
-        let body = body::small(&headers, body).await?;
-        handler(Call::new(app, &method, &uri, &body).await?).await
-    };
-    api.on(operation, serve)
+/// Lists the shards.
+#[utoipa::path(
+    get, path = "/key-value-store-shard/shard-ids", operation_id = "store_list_shards", tag = "store",
+    responses((status = 200, body = ShardIds, description = "Their ids")),
+)]
+async fn shard_ids(call: Call) -> Result<Json<ShardIds>, Failure> {
+    let ids = (0..call.shards.count()).map(Identifier::Number);
+    Ok(Json(ShardIds {
+        message: "Shard IDs retrieved successfully",
+        shard_ids: Identifiers::new(call.app.shard_format, ids),
+    }))
 }
 
-/// The number of a shard, in the format of this node.
-pub(crate) fn id(app: &App, shard: usize) -> Value {
-    match app.shard_format {
-        ShardFormat::Text => shard.to_string().into(),
-        ShardFormat::Json => shard.into(),
-    }
-}
-
-async fn shard_ids(call: Call) -> Answer {
-    let ids = (0..call.shards.count()).map(|shard| id(&call.app, shard));
-    Ok(retrieved("Shard IDs", "shard-ids", call.list(ids.collect())))
-}
-
-async fn own_shard(call: Call) -> Answer {
+/// Reports the shard of this node.
+#[utoipa::path(
+    get, path = "/key-value-store-shard/node-shard-id", operation_id = "store_get_node_shard", tag = "store",
+    responses(
+        (status = 200, body = NodeShard, description = "Its id"),
+        (status = 404, description = "The node is in no shard"),
+    ),
+)]
+async fn own_shard(call: Call) -> Result<Json<NodeShard>, Failure> {
     let shard = call.shards.shard_of(call.app.service.status().hello.node);
     let shard = shard
         .ok_or_else(|| Failure::new(Code::MemberNotFound, "Node does not belong to any shard"))?;
-    Ok(retrieved("Shard ID of the node", "shard-id", id(&call.app, shard)))
+    Ok(Json(NodeShard {
+        message: "Shard ID of the node retrieved successfully",
+        shard_id: Identifier::of_shard(call.app.shard_format, shard),
+    }))
 }
 
-async fn members(call: Call) -> Answer {
+/// Lists the nodes in the view that belong to a shard.
+#[utoipa::path(
+    get, path = "/key-value-store-shard/shard-id-members/{id}", operation_id = "store_list_shard_members", tag = "store",
+    params(("id" = u32, Path, description = "The id of the shard.")),
+    responses(
+        (status = 200, body = ShardMembers, description = "Their addresses"),
+        (status = 404, description = "The shard does not exist"),
+    ),
+)]
+async fn members(call: Call) -> Result<Json<ShardMembers>, Failure> {
     let shard = Some(call.shard()?);
     let members = call.addresses(|node| call.shards.shard_of(node) == shard);
-    Ok(retrieved("Members of shard ID", "shard-id-members", members))
+    Ok(Json(ShardMembers {
+        message: "Members of shard ID retrieved successfully",
+        shard_id_members: members,
+    }))
 }
 
-async fn key_count(call: Call) -> Answer {
+/// Counts the keys in a shard.
+#[utoipa::path(
+    get, path = "/key-value-store-shard/shard-id-key-count/{id}", operation_id = "store_count_keys", tag = "store",
+    params(("id" = u32, Path, description = "The id of the shard.")),
+    responses(
+        (status = 200, body = KeyCount, description = "The number of keys that have a value"),
+        (status = 404, description = "The shard does not exist"),
+    ),
+)]
+async fn key_count(call: Call) -> Result<Json<KeyCount>, Failure> {
     let count = call.app.service.causal().count_keys(&call.shards, call.shard()?).await?;
-    Ok(retrieved("Key count of shard ID", "shard-id-key-count", count.into()))
+    Ok(Json(KeyCount {
+        message: "Key count of shard ID retrieved successfully",
+        shard_id_key_count: count,
+    }))
 }
 
+/// Moves a node into a shard.
+#[utoipa::path(
+    put, path = "/key-value-store-shard/add-member/{id}", operation_id = "store_add_shard_member", tag = "store",
+    params(("id" = u32, Path, description = "The id of the shard.")),
+    request_body(content = SocketAddress, example = json!({"socket-address": "10.10.0.8:8080"})),
+    responses(
+        (status = 200, body = ChangeMessage, description = "The node is in the shard"),
+        (status = 400, description = "The address is invalid, or is not in the view"),
+        (status = 404, description = "The shard does not exist"),
+    ),
+)]
 async fn add_member(call: Call) -> Answer {
     let shard = call.shard()? as u32;
     let Some(node) = call.shards.node_at(&call.address()?) else {
@@ -120,18 +143,42 @@ async fn add_member(call: Call) -> Answer {
     Ok(message(StatusCode::OK, "Node added successfully to the shard"))
 }
 
+/// Divides the view into shards.
+#[utoipa::path(
+    put, path = "/key-value-store-shard/reshard", operation_id = "store_reshard", tag = "store",
+    request_body(content = ShardCount, example = json!({"shard-count": 3})),
+    responses(
+        (status = 200, body = ChangeMessage, description = "All keys have moved"),
+        (status = 400, description = "The count is invalid, or a shard would have fewer than two nodes"),
+    ),
+)]
 async fn reshard(call: Call) -> Answer {
-    let count = call.body["shard-count"].as_u64().filter(|count| *count > 0);
+    let count = call.body().map(|body: ShardCount| body.shard_count).filter(|count| *count > 0);
     let count = count.ok_or_else(|| bad_request("Shard count must be a positive integer"))?;
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     require_done(call.app.service.causal().reshard(count, WAIT).await?)?;
     Ok(message(StatusCode::OK, "Resharding done successfully"))
 }
 
-async fn view(call: Call) -> Answer {
-    Ok(retrieved("View", "view", call.addresses(|_| true)))
+/// Lists the nodes that are up.
+#[utoipa::path(
+    get, path = "/key-value-store-view", operation_id = "store_get_view", tag = "store",
+    responses((status = 200, body = View, description = "Their addresses")),
+)]
+async fn view(call: Call) -> Result<Json<View>, Failure> {
+    Ok(Json(View { message: "View retrieved successfully", view: call.addresses(|_| true) }))
 }
 
+/// Adds an address to the view.
+#[utoipa::path(
+    put, path = "/key-value-store-view", operation_id = "store_add_to_view", tag = "store",
+    request_body(content = SocketAddress, example = json!({"socket-address": "10.10.0.8:8080"})),
+    responses(
+        (status = 201, body = ChangeMessage, description = "The address was added"),
+        (status = 400, description = "The address is missing or invalid"),
+        (status = 404, description = "The address is already in the view"),
+    ),
+)]
 async fn add_to_view(call: Call) -> Answer {
     let address = call.address()?;
     if call.shards.is_listed(&address) {
@@ -142,6 +189,16 @@ async fn add_to_view(call: Call) -> Answer {
     Ok(message(StatusCode::CREATED, "Replica added successfully to the view"))
 }
 
+/// Hides a node from the view.
+#[utoipa::path(
+    delete, path = "/key-value-store-view", operation_id = "store_delete_from_view", tag = "store",
+    request_body(content = SocketAddress, example = json!({"socket-address": "10.10.0.8:8080"})),
+    responses(
+        (status = 200, body = ChangeMessage, description = "The node is hidden"),
+        (status = 400, description = "The address is missing or invalid"),
+        (status = 404, description = "The address is not in the view"),
+    ),
+)]
 async fn delete_from_view(call: Call) -> Answer {
     let address = call.address()?;
     if !call.shards.is_listed(&address) {
@@ -155,14 +212,25 @@ async fn delete_from_view(call: Call) -> Answer {
     Ok(message(StatusCode::OK, "Replica deleted successfully from the view"))
 }
 
-impl Call {
-    async fn new(app: App, method: &Method, uri: &Uri, body: &[u8]) -> Result<Self, Failure> {
-        if !method.is_safe() {
+impl FromRequest<Arc<App>> for Call {
+    type Rejection = Failure;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Failure> {
+        let (mut parts, body) = request.into_parts();
+        let Ok(app) = App::from_request_parts(&mut parts, app).await;
+        let body = body::small(&parts.headers, body).await?;
+        if !parts.method.is_safe() {
             app.service.check_administrator()?;
         }
         let shards = app.service.causal().shards().await?;
-        let id = uri.path().rsplit('/').next().unwrap_or_default().to_owned();
-        Ok(Self { app, id, body: serde_json::from_slice(body).unwrap_or_default(), shards })
+        let id = parts.uri.path().rsplit('/').next().unwrap_or_default().to_owned();
+        Ok(Self { app, id, body, shards })
+    }
+}
+
+impl Call {
+    fn body<T: DeserializeOwned>(&self) -> Option<T> {
+        Fields::parse(&self.body).ok()?.to().ok()
     }
 
     fn shard(&self) -> Result<usize, Failure> {
@@ -171,23 +239,16 @@ impl Call {
     }
 
     fn address(&self) -> Result<String, Failure> {
-        let text = self.body["socket-address"].as_str().filter(|it| it.len() <= ADDRESS_BYTES_MAX);
-        let address = text.and_then(|text| Address::parse(text).ok()).map(|it| it.to_string());
+        let text = self.body().map(|body: SocketAddress| body.socket_address);
+        let text = text.filter(|it| it.len() <= ADDRESS_BYTES_MAX);
+        let address = text.and_then(|text| Address::parse(&text).ok()).map(|it| it.to_string());
         address.ok_or_else(|| bad_request("Socket address is missing, or is not HOST:PORT"))
     }
 
-    fn addresses(&self, is_wanted: impl Fn(NodeId) -> bool) -> Value {
+    fn addresses(&self, is_wanted: impl Fn(NodeId) -> bool) -> Identifiers {
         let wanted = self.shards.view.iter().filter(|(node, _)| is_wanted(*node));
-        self.list(wanted.map(|(_, address)| address.as_str().into()).collect())
-    }
-
-    fn list(&self, items: Vec<Value>) -> Value {
-        match self.app.shard_format {
-            ShardFormat::Text => {
-                items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",").into()
-            }
-            ShardFormat::Json => items.into(),
-        }
+        let addresses = wanted.map(|(_, address)| Identifier::Text(address.clone()));
+        Identifiers::new(self.app.shard_format, addresses)
     }
 }
 
@@ -200,11 +261,6 @@ fn require_done(progress: Progress) -> Result<(), Failure> {
     Ok(())
 }
 
-fn retrieved(what: &str, field: &str, value: Value) -> Response {
-    Json(json!({ "message": format!("{what} retrieved successfully"), field: value }))
-        .into_response()
-}
-
-fn message(status: StatusCode, message: &str) -> Response {
-    (status, Json(json!({ "message": message }))).into_response()
+fn message(status: StatusCode, message: &'static str) -> Response {
+    (status, Json(ChangeMessage { message })).into_response()
 }

@@ -3,24 +3,22 @@
 //! Existing clients compare the messages of this API word for word. They also expect a read to return exactly the
 //! `causal-metadata` of the write that it has found, so it does not include what else the client had seen.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use kv_core::model::causality::CausalContext;
 use kv_core::model::error::Code;
 use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
-use serde::Serialize;
-use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use utoipa_axum::routes;
 
-use super::shards;
-use crate::api;
+use super::bodies::{Dependencies, Identifier, KeyResult, NewValue};
+use crate::api::http::json::{Fields, StoredValue};
+use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Failure, Operation};
+use crate::api::{App, Failure};
 use crate::service::causal::{CONTEXT_BYTES_MAX, dot_text};
 
 /// The most characters in a key.
@@ -31,110 +29,123 @@ pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
 
 const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    const ANSWERS: &[(u16, &str)] = &[
-        (200, "{\"message\", \"version\", \"causal-metadata\", \"shard-id\", …}"),
-        (201, "The same, after a put of a key that had no value"),
-        (400, "The value is missing, the key has over 50 characters, or the metadata is invalid"),
-        (404, "The key does not exist"),
-        (503, "The shard is down, or dependencies did not arrive within 20 seconds"),
-    ];
-    let operation = |method, summary, body| {
-        Operation::plain(method, "/key-value-store/{*key}", summary, body, ANSWERS)
-    };
-    let put = api::Body::Json(r#"{"value": "eggs", "causal-metadata": ""}"#);
-    let delete = api::Body::Json(r#"{"causal-metadata": ""}"#);
-    let get = "The JSON value of a causal key; the body may contain causal-metadata";
-    api.on(operation(Method::GET, get, api::Body::None), serve)
-        .on(operation(Method::PUT, "Stores a JSON value under a causal key", put), serve)
-        .on(operation(Method::DELETE, "Deletes a causal key that exists", delete), serve)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(get, put, delete))
 }
 
-async fn serve(
-    app: App,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
-    let key = query::rest_of_path(&uri, "/key-value-store/").into();
-
-    let wrapping = body::WRAPPING + CONTEXT_BYTES_MAX as u64;
-    let body = body::around_value(&app, wrapping, &headers, body).await?;
-    carry_out(&app, &method, key, &body).await
+/// Reads the JSON value of a key.
+#[utoipa::path(
+    get, path = "/key-value-store/{*key}", operation_id = "store_get", tag = "store",
+    params(("key" = String, Path, description = "Up to 50 characters.")),
+    request_body(content = Option<Dependencies>, example = json!({"causal-metadata": ""})),
+    responses(
+        (status = 200, body = KeyResult<'_>, description = "The value, with the metadata of its write"),
+        (status = 400, description = "The metadata is invalid"),
+        (status = 404, description = "The key does not exist"),
+        (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
+    ),
+)]
+async fn get(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+    let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
+    let found =
+        app.service.causal().access_waiting(key_of(&uri), Access::Get, context, WAIT).await?;
+    let value = Some(StoredValue::new(found.value().ok_or_else(absent)?));
+    let result = success(&app, &found, "Retrieved successfully");
+    Ok(Json(KeyResult { does_exist: Some(true), value, ..result }).into_response())
 }
 
-async fn carry_out(
-    app: &App,
-    method: &Method,
-    key: Bytes,
-    body: &[u8],
-) -> Result<Response, Failure> {
-    let fields: BTreeMap<String, &RawValue> = match body.trim_ascii() {
-        [] => BTreeMap::new(),
-        body => {
-            serde_json::from_slice(body).map_err(|_| bad_request("Body is not a JSON object"))?
-        }
+/// Stores a JSON value under a key.
+#[utoipa::path(
+    put, path = "/key-value-store/{*key}", operation_id = "store_put", tag = "store",
+    params(("key" = String, Path, description = "Up to 50 characters.")),
+    request_body(content = NewValue<'_>, example = json!({"value": "eggs", "causal-metadata": ""})),
+    responses(
+        WriteErrors,
+        (status = 200, body = KeyResult<'_>, description = "The value has replaced another"),
+        (status = 201, body = KeyResult<'_>, description = "The key had no value"),
+        (status = 400, description = "The value is missing, the key is too long, or the metadata is invalid"),
+        (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
+    ),
+)]
+async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+    let (key, body) = (key_of(&uri), read_body(&app, &headers, body).await?);
+    let Ok(NewValue { value, causal_metadata }) = fields_of(&body)?.to() else {
+        // Invalid metadata is reported first.
+        context_of(&app, &body)?;
+        return Err(bad_request("Value is missing"));
     };
-    let metadata = fields.get("causal-metadata").map_or("null", |text| text.get());
-    let metadata: Option<String> =
-        serde_json::from_str(metadata).map_err(|_| bad_request(NOT_A_STRING))?;
     let causal = app.service.causal();
-    let context = causal.decode_context(metadata.unwrap_or_default().as_bytes())?;
-    if method == Method::PUT {
-        let value = fields.get("value").ok_or_else(|| bad_request("Value is missing"))?;
-        if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
-            return Err(bad_request("Key is too long"));
-        }
-        let put = Access::Put(value.get().to_owned().into());
-        let reply = causal.access_waiting(key, put, context, WAIT).await?;
-        let (status, message) = match reply.existed {
-            true => (StatusCode::OK, "Updated successfully"),
-            false => (StatusCode::CREATED, "Added successfully"),
-        };
-        return Ok((status, Json(success(app, &reply, message, ("replaced", reply.existed))))
-            .into_response());
+    let context = causal.decode_context(causal_metadata.unwrap_or_default().as_bytes())?;
+    if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
+        return Err(bad_request("Key is too long"));
     }
-    if method == Method::DELETE {
-        let Some(reply) = causal.delete_existing(key, context, WAIT).await? else {
-            return Err(absent());
-        };
-        return Ok(
-            Json(success(app, &reply, "Deleted successfully", ("doesExist", true))).into_response()
-        );
-    }
-    let found = causal.access_waiting(key, Access::Get, context, WAIT).await?;
-    let Some(value) = found.value() else { return Err(absent()) };
-    let rest = success(app, &found, "Retrieved successfully", ("doesExist", true));
-    // Other interfaces store any bytes.
-    Ok(match serde_json::from_slice::<&RawValue>(value) {
-        Ok(value) => Json(Retrieved { rest, value }).into_response(),
-        Err(_) => Json(Retrieved { rest, value: String::from_utf8_lossy(value) }).into_response(),
-    })
+    let put = Access::Put(value.get().to_owned().into());
+    let reply = causal.access_waiting(key, put, context, WAIT).await?;
+    let (status, message) = match reply.existed {
+        true => (StatusCode::OK, "Updated successfully"),
+        false => (StatusCode::CREATED, "Added successfully"),
+    };
+    let result = KeyResult { replaced: Some(reply.existed), ..success(&app, &reply, message) };
+    Ok((status, Json(result)).into_response())
 }
 
-/// The answer to a read. The value keeps its exact text, such as all digits of a number.
-#[derive(Serialize)]
-struct Retrieved<T> {
-    #[serde(flatten)]
-    rest: Value,
-    value: T,
+/// Deletes a key that exists.
+#[utoipa::path(
+    delete, path = "/key-value-store/{*key}", operation_id = "store_delete", tag = "store",
+    params(("key" = String, Path, description = "Up to 50 characters.")),
+    request_body(content = Option<Dependencies>, example = json!({"causal-metadata": ""})),
+    responses(
+        WriteErrors,
+        (status = 200, body = KeyResult<'_>, description = "The key is deleted"),
+        (status = 404, description = "The key does not exist"),
+        (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
+    ),
+)]
+async fn delete(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+    let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
+    let reply = app.service.causal().delete_existing(key_of(&uri), context, WAIT).await?;
+    let result = success(&app, &reply.ok_or_else(absent)?, "Deleted successfully");
+    Ok(Json(KeyResult { does_exist: Some(true), ..result }).into_response())
+}
+
+fn key_of(uri: &Uri) -> Bytes {
+    query::rest_of_path(uri, "/key-value-store/").into()
+}
+
+async fn read_body(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    body::around_value(app, body::WRAPPING + CONTEXT_BYTES_MAX as u64, headers, body).await
+}
+
+fn fields_of(body: &[u8]) -> Result<Fields<'_>, Failure> {
+    match body.trim_ascii() {
+        [] => Ok(Fields::default()),
+        body => Fields::parse(body).map_err(|_| bad_request("Body is not a JSON object")),
+    }
+}
+
+fn context_of(app: &App, body: &[u8]) -> Result<CausalContext, Failure> {
+    let Dependencies { causal_metadata } =
+        fields_of(body)?.to().map_err(|_| bad_request(NOT_A_STRING))?;
+    Ok(app.service.causal().decode_context(causal_metadata.unwrap_or_default().as_bytes())?)
 }
 
 fn absent() -> Failure {
     Failure::new(Code::KeyNotFound, "Key does not exist")
 }
 
-fn success(app: &App, reply: &KeyReply, message: &str, (flag, value): (&str, bool)) -> Value {
+fn success(app: &App, reply: &KeyReply, message: &'static str) -> KeyResult<'static> {
     let version = reply.version.as_ref();
-    json!({
-        "message": message,
-        "version": version.map(|version| dot_text(version.dot)),
-        "causal-metadata": version.map(|version| app.service.causal().encode_context(&version.context)),
-        "shard-id": shards::id(app, reply.shard as usize),
-        flag: value,
-    })
+    KeyResult {
+        message,
+        version: version.map(|version| dot_text(version.dot)),
+        causal_metadata: version
+            .map(|version| app.service.causal().encode_context(&version.context)),
+        shard_id: Identifier::of_shard(app.shard_format, reply.shard as usize),
+        does_exist: None,
+        replaced: None,
+        value: None,
+    }
 }
 
 pub(crate) fn bad_request(problem: &str) -> Failure {

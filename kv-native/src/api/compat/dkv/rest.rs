@@ -7,66 +7,44 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use tonic::Status;
+use utoipa_axum::routes;
 
 use super::error::{DkvError, unread};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
-use crate::api;
+use crate::api::App;
+use crate::api::http::openapi::{Routes, complete};
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Operation};
 
 const PUT: &str = "/v0/kv";
 const GET: &str = "/v0/kv/key/{*key}";
 const STATUS: &str = "/v0/cluster/status";
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    let put = Operation::plain(
-        Method::POST,
-        PUT,
-        "Stores a value in the strong keyspace; the same as dkv.v0.KVStore/Put over gRPC",
-        api::Body::Json("{\"key\": \"Zm9v\", \"value\": \"YmFy\"}"),
-        &[
-            (200, "{\"message\": \"success\"}: a majority has it on disk"),
-            (400, "Invalid JSON or base64, an empty key, or a key or value that is too long"),
-            (429, "The node is busy, or a disk is full; nothing was changed"),
-            (503, "There is no leader or no majority; nothing was changed"),
-            (504, "It is unknown whether the value was stored"),
-        ],
-    );
-    let get = Operation::plain(
-        Method::GET,
-        GET,
-        "The value of a key in the strong keyspace (linearizable); the key is base64, standard or URL-safe",
-        api::Body::None,
-        &[
-            (200, "{\"key\": …, \"value\": …} in base64"),
-            (400, "The key is empty, too long or not valid base64"),
-            (404, "The key does not exist"),
-            (503, "There is no leader or no majority"),
-        ],
-    );
-    let status = Operation::plain(
-        Method::GET,
-        STATUS,
-        "The leader and the followers of the strong keyspace, as known to this node",
-        api::Body::None,
-        &[(
-            200,
-            "{\"nodeId\": …, \"cluster\": {\"leader\": {\"id\", \"addr\"}, \"followers\": {…}}}",
-        )],
-    );
-    let mut api = api.on(put, self::put).on(get, self::get).on(status, self::status);
+/// The operations of this module.
+pub(crate) fn routes() -> Routes {
+    let mut routes =
+        Routes::default().routes(routes!(put)).routes(routes!(get)).routes(routes!(status));
     for path in [PUT, GET, STATUS] {
-        api.router = api.router.route(path, any(wrong_method));
+        routes = routes.route(path, any(wrong_method));
     }
-    api.router = api.router.route("/v0/kv/key/", any(empty_key));
     for path in ["/v0", "/v0/", "/v0/{*rest}"] {
-        api.router = api.router.route(path, any(unknown_path));
+        routes = routes.route(path, any(unknown_path));
     }
-    api
+    complete::<DkvError>(routes.route("/v0/kv/key/", any(empty_key)))
 }
 
+/// Stores a value, like `dkv.v0.KVStore/Put` over gRPC.
+#[utoipa::path(
+    post, path = PUT, operation_id = "dkv_put", tag = "dkv",
+    request_body(content = PutRequest, example = json!({"key": "Zm9v", "value": "YmFy"})),
+    responses(
+        (status = 200, body = PutReply, description = "A majority has it on disk"),
+        (status = 400, description = "Invalid JSON or base64, an empty key, or a key or value that is too long"),
+        (status = 429, description = "The node is busy, or a disk is full; nothing was changed"),
+        (status = 503, description = "There is no leader or no majority; nothing was changed"),
+        (status = 504, description = "It is unknown whether the value was stored"),
+    ),
+)]
 async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>, DkvError> {
     let limit = app.service.value_bytes_max();
     // Base64 has four characters for three bytes.
@@ -75,6 +53,17 @@ async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>,
     Ok(Json(service::put(&app, parsed(&body)?).await?))
 }
 
+/// Reads the value of a key as of the last acknowledged write.
+#[utoipa::path(
+    get, path = GET, operation_id = "dkv_get", tag = "dkv",
+    params(("key" = String, Path, description = "In base64, standard or URL-safe.")),
+    responses(
+        (status = 200, body = GetReply, description = "The key and its value, in base64"),
+        (status = 400, description = "The key is empty, too long or not valid base64"),
+        (status = 404, description = "The key does not exist"),
+        (status = 503, description = "There is no leader or no majority"),
+    ),
+)]
 async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, DkvError> {
     let text = query::rest_of_path(&uri, "/v0/kv/key/");
     let key = base64::decode(&text).map_err(|message| {
@@ -85,6 +74,11 @@ async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, DkvError> {
     Ok(Json(service::get(&app, GetRequest { key }).await?))
 }
 
+/// Reports the leader and the followers.
+#[utoipa::path(
+    get, path = STATUS, operation_id = "dkv_get_status", tag = "dkv",
+    responses((status = 200, body = StatusReply, description = "The cluster as this node knows it")),
+)]
 async fn status(app: App) -> Result<Json<StatusReply>, DkvError> {
     Ok(Json(service::status(&app, StatusRequest {}).await?))
 }

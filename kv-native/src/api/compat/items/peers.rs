@@ -7,78 +7,58 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, Uri};
 use kv_core::model::id::NodeId;
-use serde_json::{Value, json};
+use serde_json::Value;
+use utoipa_axum::routes;
 
+use super::bodies::{Confirmation, NewPeer, PeerHealth, PeerUrls};
 use super::error::ItemsError;
+use crate::api::App;
 use crate::api::http::body;
-use crate::api::{Api, App, Operation};
+use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::server::driver::NodeStatus;
 
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    let get = |path, summary, answer: &'static [(u16, &'static str)]| Operation {
-        method: Method::GET,
-        path,
-        summary,
-        query: &[],
-        headers: &[],
-        body: crate::api::Body::None,
-        answers: answer,
-    };
-    api.on(
-        get("/healthcheck", "Whether this node answers", &[(200, "{\"message\": \"I'm alive\"}")]),
-        || async { Json(json!({ "message": "I'm alive" })) },
-    )
-    .on(get("/peers", "The other members", &[(200, "{\"peers\": [URL, …]}")]), list)
-    .on(
-        get(
-            "/peers/healthcheck",
-            "Whether each of the other members can be reached from this one",
-            &[(200, "{URL: \"success\" or \"failure\", …}")],
-        ),
-        health,
-    )
-    .on(
-        Operation {
-            method: Method::POST,
-            path: "/peers",
-            summary: "Merges this node's cluster with the cluster of another node",
-            query: &[],
-            headers: &[],
-            body: crate::api::Body::Json("{\"peer_url\": \"http://127.0.0.1:7102\"}"),
-            answers: &[
-                (200, "{\"message\": …}: the two clusters are now one"),
-                (400, "The URL is that of this node"),
-                (409, "The node is already a member, or the clusters cannot be merged"),
-                (422, "The body contains no valid URL"),
-                (502, "No node can be reached at the URL; nothing was recorded"),
-            ],
-        },
-        add,
-    )
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(alive)).routes(routes!(list, add)).routes(routes!(health))
 }
 
-async fn list(app: App) -> Result<Json<Value>, ItemsError> {
+/// Checks that this node responds.
+#[utoipa::path(
+    get, path = "/healthcheck", operation_id = "check_alive", tag = "items",
+    responses((status = 200, body = Confirmation, description = "It is running")),
+)]
+async fn alive() -> Json<Confirmation> {
+    Json(Confirmation { message: "I'm alive" })
+}
+
+/// Lists the other members.
+#[utoipa::path(
+    get, path = "/peers", operation_id = "list_peers", tag = "items",
+    responses((status = 200, body = PeerUrls, description = "Their URLs")),
+)]
+async fn list(app: App) -> Result<Json<PeerUrls>, ItemsError> {
     app.service.check_view()?;
     let urls: Vec<String> = others(&app.service.status()).into_keys().collect();
-    Ok(Json(json!({ "peers": urls })))
+    Ok(Json(PeerUrls { peers: urls }))
 }
 
-async fn health(app: App) -> Result<Json<Value>, ItemsError> {
+/// Reports which of the other members this node can reach.
+#[utoipa::path(
+    get, path = "/peers/healthcheck", operation_id = "check_peers", tag = "items",
+    responses((status = 200, body = BTreeMap<String, PeerHealth>, description = "The result for each URL")),
+)]
+async fn health(app: App) -> Result<Json<BTreeMap<String, PeerHealth>>, ItemsError> {
     app.service.check_view()?;
     let status = app.service.status();
     // A dormant link stays up when its peer dies, so gossip counts, too.
     let view = app.service.view().await?;
     let linked = |node: NodeId| {
         let is_up = view.peers.iter().any(|peer| peer.node == node && peer.linked && peer.alive);
-        if is_up { "success" } else { "failure" }
+        if is_up { PeerHealth::Success } else { PeerHealth::Failure }
     };
-    let health: BTreeMap<String, &str> =
-        others(&status).into_iter().map(|(url, node)| (url, linked(node))).collect();
-    Ok(Json(json!(health)))
+    Ok(Json(others(&status).into_iter().map(|(url, node)| (url, linked(node))).collect()))
 }
 
 /// The other members by URL.
@@ -90,12 +70,25 @@ fn others(status: &NodeStatus) -> BTreeMap<String, NodeId> {
         .collect()
 }
 
-async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
+/// Merges this node's cluster with that of another node.
+#[utoipa::path(
+    post, path = "/peers", operation_id = "add_peer", tag = "items",
+    request_body(content = NewPeer, example = json!({"peer_url": "http://127.0.0.1:7102"})),
+    responses(
+        WriteErrors,
+        (status = 200, body = Confirmation, description = "The two clusters are now one"),
+        (status = 400, description = "The URL is that of this node"),
+        (status = 409, description = "The node is already a member, or the clusters cannot be merged"),
+        (status = 422, description = "The body contains no valid URL"),
+        (status = 502, description = "No node can be reached at the URL; nothing was recorded"),
+    ),
+)]
+async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Json<Confirmation>, ItemsError> {
     let body = body::small(&headers, body).await?;
     let address = address_of(&body)?;
     app.service.cluster().add_member(&address).await?;
     let message = "The peer has been successfully added.";
-    Ok(Json(json!({ "message": message })).into_response())
+    Ok(Json(Confirmation { message }))
 }
 
 /// The `HOST:PORT` in the body's `peer_url`.
@@ -106,7 +99,8 @@ fn address_of(body: &[u8]) -> Result<String, ItemsError> {
             format!("the body must look like {{\"peer_url\": \"http://HOST:PORT\"}}: {error}");
         ItemsError::malformed("json_invalid", field, &message)
     })?;
-    let Some(url) = body.get(field) else {
+    let (true, Ok(NewPeer { peer_url: url })) = (body.is_object(), serde_json::from_value(body))
+    else {
         let message = "Field required: send {\"peer_url\": \"http://HOST:PORT\"}";
         return Err(ItemsError::malformed("missing", field, message));
     };

@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::json;
 
@@ -17,9 +18,11 @@ use super::json;
 const BINARY_KEY: u8 = 0xff;
 
 /// A key or a value: data, and what kind of data it is.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Element {
+    /// `string`, or `binary` for data written with the digits 0 and 1. Any other name fails only this element.
+    #[schema(value_type = String)]
     encoding: Encoding,
     data: String,
 }
@@ -48,7 +51,7 @@ impl From<String> for Encoding {
 }
 
 /// A key with its value.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Pair {
     /// The key.

@@ -5,96 +5,106 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{Method, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::Uri;
+use axum::response::Response;
 use futures_util::future::join_all;
 use kv_core::model::request::eventual::ScanRequest;
-use serde_json::json;
+use utoipa_axum::routes;
 
-use super::{ANSWER_BYTES_MAX, Element, Found, Page, Pair, PairStore, Position, Wanted, too_much};
-use crate::api::http::error::Failure;
-use crate::api::{Api, App, Body as RequestBody, Operation};
+use super::{
+    ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
+    Wanted, too_much,
+};
+use crate::api::App;
+use crate::api::http::error::{ErrorBody, Failure};
+use crate::api::http::openapi::{ReadErrors, Routes, complete};
 use crate::service::Service;
 use crate::service::eventual::{Bulk, Read};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;
 
-const PAIRS: &str = r#"[{"key": {"encoding": "string", "data": "foo"}, "value": {"encoding": "string", "data": "bar"}}]"#;
-const KEYS: &str = r#"[{"encoding": "string", "data": "foo"}]"#;
-
-const MALFORMED: (u16, &str) = (400, "The body is not a list of such elements");
-const SOME_UNKNOWN: (u16, &str) =
-    (206, "Some keys have a null value because they cannot be read right now");
-
-/// Registers these paths.
-pub(crate) fn register(api: Api) -> Api {
-    let set = Operation::plain(
-        Method::PUT,
-        "/set",
-        "Stores many pairs; the encoding is string, or binary for data written with the digits 0 and 1",
-        RequestBody::Json(PAIRS),
-        &[
-            (200, "[{\"keys_added\": 1, \"keys_failed\": []}]"),
-            (
-                206,
-                "keys_failed lists all keys that were not confirmed as stored, and keys_unknown those of them whose outcome is unknown",
-            ),
-            MALFORMED,
-        ],
-    );
-    let fetch = Operation::plain(
-        Method::POST,
-        "/fetch",
-        "The values of many keys",
-        RequestBody::Json(KEYS),
-        &[
-            (200, "[{\"key\", \"value\"}]; the value of an absent key is {}"),
-            SOME_UNKNOWN,
-            MALFORMED,
-        ],
-    );
-    let query = Operation::plain(
-        Method::POST,
-        "/query",
-        "Which of the given keys exist",
-        RequestBody::Json(KEYS),
-        &[(200, "[{\"key\", \"value\": true or false}]"), SOME_UNKNOWN, MALFORMED],
-    );
-    let api = api
-        .on(set, async |app: App, body: Body| super::set(&Keyspace::of(app), body).await)
-        .on(fetch, async |app: App, body: Body| {
-            super::read(&Keyspace::of(app), Wanted::Values, body).await
-        })
-        .on(query, async |app: App, body: Body| {
-            super::read(&Keyspace::of(app), Wanted::Presence, body).await
-        });
-    register_without_body(api)
+/// The operations of this module.
+pub(crate) fn routes() -> Routes {
+    let routes = Routes::default()
+        .routes(routes!(set))
+        .routes(routes!(fetch, list))
+        .routes(routes!(query))
+        .routes(routes!(locate));
+    complete::<ErrorBody>(routes)
 }
 
-fn register_without_body(api: Api) -> Api {
-    let list = Operation::plain(
-        Method::GET,
-        "/fetch",
-        "All pairs in the eventual keyspace",
-        RequestBody::None,
-        &[(200, "[{\"key\", \"value\"}]"), (503, "Too few nodes answered")],
-    );
-    let find = Operation {
-        method: Method::GET,
-        path: "/locate",
-        summary: "The nodes that store a key",
-        query: &[("key", "the key"), ("encoding", "string or binary; string if omitted")],
-        headers: &[],
-        body: RequestBody::None,
-        answers: &[(200, "{\"servers\": [\"HOST:PORT\"]}, the preferred one first")],
-    };
-    api.on(list, async |app: App| super::list(Keyspace::of(app)).await).on(find, locate)
+/// Stores many pairs.
+#[utoipa::path(
+    put, path = "/set", operation_id = "set_pairs", tag = "pairs",
+    request_body(content = Vec<Pair>, example = json!([
+        {"key": {"encoding": "string", "data": "foo"}, "value": {"encoding": "string", "data": "bar"}},
+    ])),
+    responses(
+        (status = 200, body = Vec<Outcome>, description = "All pairs are stored; the list has one element"),
+        (status = 206, body = Vec<Outcome>, description = "Some keys have failed", headers(("KV-Error"))),
+        (status = 400, description = "The body is not a list of pairs"),
+    ),
+)]
+async fn set(app: App, body: Body) -> Result<Response, Failure> {
+    super::set(&Keyspace::of(app), body).await
 }
 
-async fn locate(app: App, uri: Uri) -> Result<Response, Failure> {
+/// Reads the values of many keys.
+#[utoipa::path(
+    post, path = "/fetch", operation_id = "fetch_pairs", tag = "pairs",
+    request_body(content = Vec<Element>, example = json!([{"encoding": "string", "data": "foo"}])),
+    responses(
+        (status = 200, body = Vec<Row<'_>>, description = "The value of an absent key is `{}`"),
+        (status = 206, body = Vec<Row<'_>>, description = "Keys that cannot be read have the value null",
+            headers(("KV-Error"))),
+        (status = 400, description = "The body is not a list of keys"),
+        (status = 413, description = "The values are too large for one response"),
+    ),
+)]
+async fn fetch(app: App, body: Body) -> Result<Response, Failure> {
+    super::read(&Keyspace::of(app), Wanted::Values, body).await
+}
+
+/// Reports which of many keys exist.
+#[utoipa::path(
+    post, path = "/query", operation_id = "query_pairs", tag = "pairs",
+    request_body(content = Vec<Element>, example = json!([{"encoding": "string", "data": "foo"}])),
+    responses(
+        (status = 200, body = Vec<Row<'_>>, description = "Each value is true or false"),
+        (status = 206, body = Vec<Row<'_>>, description = "Keys that cannot be read have the value null",
+            headers(("KV-Error"))),
+        (status = 400, description = "The body is not a list of keys"),
+    ),
+)]
+async fn query(app: App, body: Body) -> Result<Response, Failure> {
+    super::read(&Keyspace::of(app), Wanted::Presence, body).await
+}
+
+/// Lists all pairs in the `eventual` keyspace.
+#[utoipa::path(
+    get, path = "/fetch", operation_id = "list_pairs", tag = "pairs",
+    responses(ReadErrors, (status = 200, body = Vec<Pair>, description = "All pairs")),
+)]
+async fn list(app: App) -> Result<Response, Failure> {
+    super::list(Keyspace::of(app)).await
+}
+
+/// Lists the nodes that store a key.
+#[utoipa::path(
+    get, path = "/locate", operation_id = "locate_key", tag = "pairs",
+    params(
+        ("key" = String, Query, description = "The data of the key."),
+        ("encoding" = Option<String>, Query, description = "`string` or `binary`; `string` if omitted."),
+    ),
+    responses(
+        (status = 200, body = KeyOwners, description = "Their addresses"),
+        (status = 400, description = "The key is missing or invalid"),
+    ),
+)]
+async fn locate(app: App, uri: Uri) -> Result<Json<KeyOwners>, Failure> {
     let servers = app.service.eventual().locate(&super::key_to_locate(&uri)?.to_key())?;
-    Ok(Json(json!({ "servers": servers })).into_response())
+    Ok(Json(KeyOwners { servers }))
 }
 
 /// The keyspace, for one request of a client.

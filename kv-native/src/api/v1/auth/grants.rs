@@ -2,36 +2,11 @@
 
 use kv_core::model::Keyspace;
 use kv_core::model::auth::{Grant, KeyRange};
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use crate::api::http::query;
+use crate::api::v1::bodies::auth::{KeyGrant, KeyspaceName};
 
-/// A grant: which keys may be read or written. The keys are given by `prefix`, by `key`, or by `from` and
-/// `to`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Body {
-    keyspace: Name,
-    prefix: Option<String>,
-    key: Option<String>,
-    from: Option<String>,
-    to: Option<String>,
-    #[serde(default)]
-    read: bool,
-    #[serde(default)]
-    write: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Name {
-    Eventual,
-    Strong,
-    Causal,
-}
-
-impl Body {
+impl KeyGrant {
     pub(super) fn into_grant(self) -> Result<Grant, String> {
         let bytes = |text: &String| {
             query::decoded(text).ok_or_else(|| {
@@ -40,7 +15,7 @@ impl Body {
                 )
             })
         };
-        let keys = match (&self.prefix, &self.key, &self.from, &self.to) {
+        let keys = match (&self.prefix, &self.key, &self.from, &self.to.flatten()) {
             (Some(prefix), None, None, None) => KeyRange::of_prefix(&bytes(prefix)?),
             (None, Some(key), None, None) => KeyRange::of_key(&bytes(key)?),
             (None, None, Some(from), to) => KeyRange {
@@ -55,38 +30,39 @@ impl Body {
             }
         };
         let keyspace = match self.keyspace {
-            Name::Eventual => Keyspace::Eventual,
-            Name::Strong => Keyspace::Strong,
-            Name::Causal => Keyspace::Causal,
+            KeyspaceName::Eventual => Keyspace::Eventual,
+            KeyspaceName::Strong => Keyspace::Strong,
+            KeyspaceName::Causal => Keyspace::Causal,
         };
         Ok(Grant { keyspace, keys, read: self.read, write: self.write })
     }
 }
 
-/// A grant as JSON, the inverse of [`Body::into_grant`].
-pub(super) fn grant_json(grant: &Grant) -> Value {
-    let KeyRange { from, to } = &grant.keys;
-    let first = query::encoded(from);
-    let mut json = if grant.keys == KeyRange::of_prefix(from) {
-        json!({ "prefix": first })
-    } else if grant.keys == KeyRange::of_key(from) {
-        json!({ "key": first })
-    } else {
-        json!({ "from": first, "to": to.as_ref().map(|to| query::encoded(to)) })
-    };
-    json["keyspace"] = match grant.keyspace {
-        Keyspace::Eventual => "eventual",
-        Keyspace::Strong => "strong",
-        Keyspace::Causal => "causal",
+impl From<&Grant> for KeyGrant {
+    fn from(grant: &Grant) -> Self {
+        let keyspace = match grant.keyspace {
+            Keyspace::Eventual => KeyspaceName::Eventual,
+            Keyspace::Strong => KeyspaceName::Strong,
+            Keyspace::Causal => KeyspaceName::Causal,
+        };
+        let (read, write) = (grant.read, grant.write);
+        let rights = Self { keyspace, prefix: None, key: None, from: None, to: None, read, write };
+        let KeyRange { from, to } = &grant.keys;
+        let first = Some(query::encoded(from));
+        if grant.keys == KeyRange::of_prefix(from) {
+            Self { prefix: first, ..rights }
+        } else if grant.keys == KeyRange::of_key(from) {
+            Self { key: first, ..rights }
+        } else {
+            Self { from: first, to: Some(to.as_deref().map(query::encoded)), ..rights }
+        }
     }
-    .into();
-    json["read"] = grant.read.into();
-    json["write"] = grant.write.into();
-    json
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -98,8 +74,8 @@ mod tests {
             json!({ "keyspace": "eventual", "from": "a", "to": "c", "read": true, "write": true }),
             json!({ "keyspace": "eventual", "from": "a", "to": null, "read": true, "write": true }),
         ] {
-            let body: Body = serde_json::from_value(json.clone()).unwrap();
-            assert_eq!(grant_json(&body.into_grant().unwrap()), json);
+            let body: KeyGrant = serde_json::from_value(json.clone()).unwrap();
+            assert_eq!(json!(KeyGrant::from(&body.into_grant().unwrap())), json);
         }
         for json in [
             json!({ "keyspace": "strong" }),
@@ -107,7 +83,7 @@ mod tests {
             json!({ "keyspace": "strong", "prefix": "%" }),
             json!({ "keyspace": "strong", "to": "a" }),
         ] {
-            let body: Body = serde_json::from_value(json.clone()).unwrap();
+            let body: KeyGrant = serde_json::from_value(json.clone()).unwrap();
             assert!(body.into_grant().is_err(), "{json}");
         }
     }

@@ -104,7 +104,7 @@ pub(crate) struct EventualReceipt {
     /// The replicas that have the write on disk; empty for a read.
     pub(crate) fsynced: Vec<String>,
     /// The size of the quorum.
-    pub(crate) needed: u32,
+    pub(crate) needed: u64,
     /// The nodes that stood in for owners.
     pub(crate) stand_ins: Vec<String>,
     /// The outdated replicas that were sent the current values.

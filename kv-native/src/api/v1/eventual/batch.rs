@@ -2,68 +2,49 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
 use kv_core::model::request::eventual::{Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
-use serde::Deserialize;
-use serde_json::json;
+use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{add_receipt, dot_text, options, refuse_headers};
+use crate::api::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
+use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::v1::batch::{key_of, parse, value_of};
-use crate::api::{Api, App, Body as RequestBody, Operation as Endpoint};
+use crate::api::v1::bodies::Batch;
+use crate::api::v1::bodies::eventual::{EventualBatchWritten, EventualOperation};
+use crate::api::v1::params;
 use crate::service::eventual::Written;
 
-/// Registers this path.
-pub(super) fn register(api: Api) -> Api {
-    let operation = Endpoint {
-        method: Method::POST,
-        path: "/v1/eventual/batch",
-        summary: "Changes several keys that begin with the same {tag}, all or none",
-        query: options::OF_DELETES,
-        headers: &[],
-        body: RequestBody::Json(
-            r#"{"operations": [{"action": "put", "key": "{cart7}items", "value": "milk", "ttl_ms": 60000}, {"action": "delete", "key": "{cart7}coupon", "context": "AQAA"}]}"#,
-        ),
-        answers: &[
-            (200, "A write quorum has all operations on disk: {\"dot\"}"),
-            (
-                400,
-                "The body is malformed, or the keys repeat or are in several partitions; nothing was changed",
-            ),
-            (409, "A key would have too many concurrent values; nothing was changed"),
-            (413, "The values together are larger than value_bytes_max"),
-            (503, "Too few nodes answered, or the node is busy; nothing was changed"),
-            (504, "It is unknown whether the batch took effect; read the keys before you retry"),
-            (507, "A disk is full; nothing was acknowledged"),
-        ],
-    };
-    api.on(operation, batch)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(batch))
 }
 
-/// One operation. `context` is the `KV-Context` of an earlier answer for its key.
-#[derive(Deserialize)]
-#[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
-enum Operation {
-    Put {
-        key: String,
-        value: Option<String>,
-        value_base64: Option<String>,
-        ttl_ms: Option<std::num::NonZeroU64>,
-        context: Option<String>,
-    },
-    Delete {
-        key: String,
-        context: Option<String>,
-    },
-}
-
+/// Changes several keys that begin with the same `{tag}`, all or none.
+#[utoipa::path(
+    post, path = "/v1/eventual/batch", operation_id = "eventual_batch", tag = "eventual",
+    params(params::WriteQuorum, params::ReadQuorum, params::Timeout, params::Receipt),
+    request_body(content = Batch<EventualOperation>, example = json!({"operations": [
+        {"action": "put", "key": "{cart7}items", "value": "milk", "ttl_ms": 60000},
+        {"action": "delete", "key": "{cart7}coupon"},
+    ]})),
+    responses(
+        WriteErrors,
+        (status = 200, body = EventualBatchWritten, description = "A write quorum has it on disk",
+            headers(("KV-Receipt"))),
+        (status = 400, description = "The body is malformed, or keys repeat or are in several partitions; nothing was changed"),
+        (status = 409, description = "A key would have too many siblings; nothing was changed"),
+        (status = 413, description = "The values together are larger than `value_bytes_max`"),
+    ),
+)]
 async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     refuse_headers(&headers)?;
     if headers.contains_key(CONTEXT) {
@@ -73,16 +54,16 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     }
     let status = app.service.status();
     let options = Options::of_write(&uri, &status.settings, options::DELETE)?;
-    let writes = parse(&body::batch(&app, &headers, body).await?, Operation::into_write)?;
+    let writes = parse(&body::batch(&app, &headers, body).await?, EventualOperation::into_write)?;
     let Written { dot, receipt, .. } = app.service.eventual().batch(writes, options.quorum).await?;
-    let mut response = Json(json!({ "dot": dot_text(dot) })).into_response();
+    let mut response = Json(EventualBatchWritten { dot: dot_text(dot) }).into_response();
     if options.receipt {
         add_receipt(&mut response, &status, &receipt, vec![dot], true);
     }
     Ok(response)
 }
 
-impl Operation {
+impl EventualOperation {
     fn into_write(self) -> Result<KeyWrite, String> {
         let (key, value, ttl_ms, context) = match self {
             Self::Put { key, value, value_base64, ttl_ms, context } => {

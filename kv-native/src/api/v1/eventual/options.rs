@@ -7,37 +7,6 @@ use kv_core::model::settings::{Setting, Settings};
 use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
 
-/// The parameters of a read, for the documentation.
-pub(super) const OF_READS: &[(&str, &str)] = &[N, R, PR, MODE, TIMEOUT, RECEIPT];
-/// The parameters of a delete, for the documentation.
-pub(super) const OF_DELETES: &[(&str, &str)] =
-    &[N, W, DW, PW, R_OF_WRITES, PR, MODE, TIMEOUT, RECEIPT];
-/// The parameters of a put, for the documentation.
-pub(super) const OF_PUTS: &[(&str, &str)] =
-    &[N, W, DW, PW, R_OF_WRITES, PR, MODE, TTL, SIBLINGS_MAX, TIMEOUT, RECEIPT];
-
-const W: (&str, &str) = ("w", "how many replicas must have the write on disk");
-const DW: (&str, &str) =
-    ("dw", "the same as w: a replica confirms a write only when it is on disk");
-const PW: (&str, &str) =
-    ("pw", "how many of these must be owners of the key, if other nodes stand in for some of them");
-const R_OF_WRITES: (&str, &str) =
-    ("r", "how many replicas must answer the read that precedes a write without KV-Context");
-const TTL: (&str, &str) = ("ttl_ms", "the lifetime in milliseconds; no limit if omitted");
-const SIBLINGS_MAX: (&str, &str) =
-    ("siblings_max", "refuse the write if it would leave more siblings on its coordinator");
-const N: (&str, &str) = ("n", "how many of the key's owners to use, in order of preference");
-const R: (&str, &str) = ("r", "how many replicas must answer");
-const PR: (&str, &str) =
-    ("pr", "how many of these must be owners of the key, if other nodes stand in for some of them");
-const MODE: (&str, &str) = (
-    "mode",
-    "strict: only owners of the key count; sloppy: other nodes may stand in for owners that are down; without it, the setting sloppy_quorum decides",
-);
-const TIMEOUT: (&str, &str) = ("timeout_ms", "how long to wait");
-const RECEIPT: (&str, &str) =
-    ("receipt", "1: describe in KV-Receipt how the request was carried out");
-
 /// The options that a put supports.
 pub(super) const PUT: &[&str] =
     &["n", "w", "dw", "pw", "r", "pr", "mode", "ttl_ms", "siblings_max", "timeout_ms", "receipt"];

@@ -4,111 +4,50 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
-use serde::Deserialize;
-use serde_json::json;
+use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{header, receipt, session, write_failed};
+use crate::api::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
+use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::v1::batch::{key_of, parse, value_of};
-use crate::api::{Api, App, Body as RequestBody, Operation as Endpoint};
+use crate::api::v1::bodies::Batch;
+use crate::api::v1::bodies::strong::{Expected, KeyState, StrongBatchWritten, StrongOperation};
+use crate::api::v1::params;
 use crate::service::strong::Written;
 
-/// Registers this path.
-pub(super) fn register(api: Api) -> Api {
-    let operation = Endpoint {
-        method: Method::POST,
-        path: "/v1/strong/batch",
-        summary: "Changes several keys of one shard atomically",
-        query: &[
-            ("timeout_ms", "how long to wait"),
-            ("receipt", "1: describe in KV-Receipt how the request was carried out"),
-        ],
-        headers: &[
-            ("KV-Session", "the session of the client, for exactly-once writes"),
-            ("KV-Seq", "the number of this write in the session, starting with 1"),
-            ("KV-Ack", "the client has received the answers to all writes up to this number"),
-        ],
-        body: RequestBody::Json(
-            r#"{"operations": [{"action": "put", "key": "foo", "value": "bar", "if": "absent"}, {"action": "put", "key": "foo2", "value_base64": "AP8=", "ttl_ms": 60000}, {"action": "delete", "key": "foo3", "if": 17}, {"action": "check", "key": "foo4", "if": "present"}]}"#,
-        ),
-        answers: &[
-            (
-                200,
-                "{\"revision\", \"replaced\"}: a majority of the shard has it on disk; replaced has the previous revision of each operation's key",
-            ),
-            (
-                400,
-                "The body is malformed, the keys are in several shards, or a key occurs twice; nothing was changed",
-            ),
-            (
-                409,
-                "The session is not open, or this number is too old; this request changed nothing",
-            ),
-            (
-                412,
-                "A condition is not met: {\"operation\", \"found\"} give its zero-based index and the current revision; nothing was changed",
-            ),
-            (413, "The values together are larger than value_bytes_max"),
-            (
-                503,
-                "The shard has no leader backed by a majority, or the node is busy; nothing was changed",
-            ),
-            (
-                504,
-                "It is unknown whether the batch took effect; read the keys before you retry, or repeat it in its session",
-            ),
-            (507, "A disk is full; nothing was acknowledged"),
-        ],
-    };
-    api.on(operation, batch)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(batch))
 }
 
-/// One operation. Keys are percent-encoded, as in a path.
-#[derive(Deserialize)]
-#[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
-enum Operation {
-    Put {
-        key: String,
-        value: Option<String>,
-        value_base64: Option<String>,
-        ttl_ms: Option<u64>,
-        #[serde(rename = "if")]
-        expected: Option<Expected>,
-    },
-    Delete {
-        key: String,
-        #[serde(rename = "if")]
-        expected: Option<Expected>,
-    },
-    Check {
-        key: String,
-        #[serde(rename = "if")]
-        expected: Expected,
-    },
-}
-
-/// The condition of an operation: what must be under its key.
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "if must be \"absent\", \"present\" or a revision")]
-enum Expected {
-    Revision(u64),
-    State(KeyState),
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum KeyState {
-    Absent,
-    Present,
-}
-
+/// Changes several keys of one shard, all or none.
+#[utoipa::path(
+    post, path = "/v1/strong/batch", operation_id = "strong_batch", tag = "strong",
+    params(params::Session, params::Timeout, params::Receipt),
+    request_body(content = Batch<StrongOperation>, example = json!({"operations": [
+        {"action": "put", "key": "{cart7}items", "value": "milk", "if": "absent"},
+        {"action": "put", "key": "{cart7}icon", "value_base64": "AP8=", "ttl_ms": 60000},
+        {"action": "delete", "key": "{cart7}coupon"},
+        {"action": "check", "key": "{cart7}paid", "if": "absent"},
+    ]})),
+    responses(
+        WriteErrors,
+        (status = 200, body = StrongBatchWritten, description = "A majority has it on disk", headers(("KV-Receipt"))),
+        (status = 400, description = "The body is malformed, or keys repeat or are in several shards; nothing was changed"),
+        (status = 409, description = "The session is not open, or `KV-Seq` is too old; this request changed nothing"),
+        (status = 412, description = "The condition of `operation`, counted from 0, is not met: `found` is the current revision",
+            headers(("ETag"))),
+        (status = 413, description = "The values together are larger than `value_bytes_max`"),
+    ),
+)]
 async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     header::refuse(&headers, &[header::SESSION, header::SEQ, header::ACK])?;
     let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
@@ -118,7 +57,7 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     match app.service.strong().write(operations, session, options.timeout).await {
         Ok(Written { revision, replaced }) => {
             let replaced: Vec<_> = replaced.into_iter().map(|old| old.map(|old| old.0)).collect();
-            let body = json!({ "revision": revision.0, "replaced": replaced });
+            let body = StrongBatchWritten { revision: revision.0, replaced };
             let mut response = Json(body).into_response();
             if options.receipt {
                 receipt::add(&mut response, &app, &first, receipt::of_write(revision));
@@ -131,10 +70,10 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
 
 /// Parses the operations in a body.
 fn operations_of(body: &[u8]) -> Result<Vec<WriteOperation>, Failure> {
-    parse(body, Operation::into_write)
+    parse(body, StrongOperation::into_write)
 }
 
-impl Operation {
+impl StrongOperation {
     fn into_write(self) -> Result<WriteOperation, String> {
         let (key, expected, action) = match self {
             Self::Put { key, value, value_base64, ttl_ms, expected } => {

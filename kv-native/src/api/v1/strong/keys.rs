@@ -2,122 +2,46 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, Uri, header as http_header};
+use axum::http::{HeaderMap, HeaderValue, Uri, header as http_header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
 use kv_core::model::time::Micros;
-use serde::Serialize;
-use serde_json::json;
+use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{add_tag, condition, header, receipt, session, write_failed};
+use crate::api::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
+use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::api::{Api, App, Body as RequestBody, Operation};
+use crate::api::v1::bodies::strong::{StrongDeleted, StrongWritten};
+use crate::api::v1::params;
 use crate::service::Error;
 use crate::service::strong::Read;
 
-const PATH: &str = "/v1/strong/keys/{*key}";
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(get, put, delete))
+}
 
-/// A query parameter or header: its name and meaning.
-type Named = (&'static str, &'static str);
-
-const TIMEOUT: Named = ("timeout_ms", "how long to wait");
-const RECEIPT: Named = ("receipt", "1: describe in KV-Receipt how the request was carried out");
-const IF_MATCH: Named = ("If-Match", "only if the value has this entity tag; * for any value");
-const SESSION: Named = ("KV-Session", "the session of the client, for exactly-once writes");
-const SEQ: Named = ("KV-Seq", "the number of this write in the session, starting with 1");
-const ACK: Named =
-    ("KV-Ack", "the client has received the answers to all writes up to this number");
-
-/// The answers to a write.
-const WRITTEN: &[(u16, &str)] = &[
-    (
-        200,
-        "A majority of the shard has it on disk: {\"revision\", \"replaced\"} for a PUT, {\"revision\", \"existed\"} for a DELETE",
+/// Reads the value of a key as of the last acknowledged write.
+#[utoipa::path(
+    get, path = "/v1/strong/keys/{*key}", operation_id = "strong_get", tag = "strong",
+    params(params::Key, params::Freshness, params::IfMatch, params::IfChanged, params::Timeout, params::Receipt),
+    responses(
+        ReadErrors,
+        (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
+            headers(("ETag"), ("KV-TTL"), ("KV-Receipt"))),
+        (status = 304, description = "The client already has this value",
+            headers(("ETag"), ("KV-TTL"), ("KV-Receipt"))),
+        (status = 404, description = "The key has no value", headers(("KV-Receipt"))),
+        (status = 412, description = "The value does not match `If-Match`"),
     ),
-    (400, "An option or header is not supported; nothing was changed"),
-    (409, "The session is not open, or this number is too old; this request changed nothing"),
-    (
-        412,
-        "The condition is not met: {\"found\"} and ETag are the current revision; nothing was changed",
-    ),
-    (413, "The value is larger than value_bytes_max"),
-    (503, "The shard has no leader backed by a majority, or the node is busy; nothing was changed"),
-    (
-        504,
-        "It is unknown whether the write took effect; read the key before you retry, or repeat the write in its session",
-    ),
-    (507, "A disk is full; nothing was acknowledged"),
-];
-
-/// Registers these paths.
-pub(super) fn register(api: Api) -> Api {
-    api.on(reading(), get).on(putting(), put).on(deleting(), delete)
-}
-
-fn reading() -> Operation {
-    Operation {
-        method: Method::GET,
-        path: PATH,
-        summary: "The value of a key as of the last acknowledged write",
-        query: &[
-            (
-                "read",
-                "linearizable (the default), or stale: a value from any replica, which may be outdated",
-            ),
-            TIMEOUT,
-            RECEIPT,
-        ],
-        headers: &[("If-None-Match", "entity tags of values that the client already has")],
-        body: RequestBody::None,
-        answers: &[
-            (304, "The client already has this value"),
-            (
-                200,
-                "The value; ETag is its revision in quotes, KV-TTL its remaining lifetime in milliseconds, absent if it is unlimited",
-            ),
-            (404, "The key has no value"),
-            (503, "The shard has no leader backed by a majority, or the node is busy"),
-            (504, "The request timed out"),
-        ],
-    }
-}
-
-fn putting() -> Operation {
-    Operation {
-        method: Method::PUT,
-        path: PATH,
-        summary: "Stores a value under a key",
-        query: &[("ttl_ms", "the lifetime in milliseconds; no limit if omitted"), TIMEOUT, RECEIPT],
-        headers: &[
-            IF_MATCH,
-            ("If-None-Match", "*: only if the key has no value"),
-            SESSION,
-            SEQ,
-            ACK,
-        ],
-        body: RequestBody::Bytes,
-        answers: WRITTEN,
-    }
-}
-
-fn deleting() -> Operation {
-    Operation {
-        method: Method::DELETE,
-        path: PATH,
-        summary: "Deletes a key; if the key does not exist, this is an error only with If-Match",
-        query: &[TIMEOUT, RECEIPT],
-        headers: &[IF_MATCH, SESSION, SEQ, ACK],
-        body: RequestBody::None,
-        answers: WRITTEN,
-    }
-}
-
+)]
 async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     header::refuse(&headers, &header::OF_READS)?;
     let options = Options::of(&uri, &["read", "timeout_ms", "receipt"])?;
@@ -137,6 +61,23 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     Ok(response)
 }
 
+/// Stores a value under a key.
+#[utoipa::path(
+    put, path = "/v1/strong/keys/{*key}", operation_id = "strong_put", tag = "strong",
+    params(
+        params::Key, params::Ttl, params::IfMatch, params::IfAbsent, params::Session, params::Timeout,
+        params::Receipt,
+    ),
+    request_body(content = Binary, content_type = "application/octet-stream"),
+    responses(
+        WriteErrors,
+        (status = 200, body = StrongWritten, description = "A majority has it on disk",
+            headers(("ETag"), ("KV-Receipt"))),
+        (status = 409, description = "The session is not open, or `KV-Seq` is too old; this request changed nothing"),
+        (status = 412, description = "The condition is not met: `found` is the current revision", headers(("ETag"))),
+        (status = 413, description = "The value is larger than `value_bytes_max`"),
+    ),
+)]
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let names =
         [header::IF_MATCH, header::IF_NONE_MATCH, header::SESSION, header::SEQ, header::ACK];
@@ -147,7 +88,8 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     match write.carry_out(&app, Action::Put { value, ttl: options.ttl }).await {
         Ok((revision, replaced)) => {
             let replaced = replaced.map(|old| old.0);
-            let mut response = Json(Written { revision: revision.0, replaced }).into_response();
+            let mut response =
+                Json(StrongWritten { revision: revision.0, replaced }).into_response();
             add_tag(&mut response, revision);
             write.add_receipt(&mut response, &app, revision);
             Ok(response)
@@ -156,26 +98,30 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     }
 }
 
+/// Deletes a key. An absent key is an error only with `If-Match`.
+#[utoipa::path(
+    delete, path = "/v1/strong/keys/{*key}", operation_id = "strong_delete", tag = "strong",
+    params(params::Key, params::IfMatch, params::Session, params::Timeout, params::Receipt),
+    responses(
+        WriteErrors,
+        (status = 200, body = StrongDeleted, description = "A majority has it on disk", headers(("KV-Receipt"))),
+        (status = 409, description = "The session is not open, or `KV-Seq` is too old; this request changed nothing"),
+        (status = 412, description = "The condition is not met: `found` is the current revision", headers(("ETag"))),
+    ),
+)]
 async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     header::refuse(&headers, &[header::IF_MATCH, header::SESSION, header::SEQ, header::ACK])?;
     let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
     let write = Write::of(&app, &headers, &uri, &options)?;
     match write.carry_out(&app, Action::Delete).await {
         Ok((revision, replaced)) => {
-            let body = json!({ "revision": revision.0, "existed": replaced.is_some() });
+            let body = StrongDeleted { revision: revision.0, existed: replaced.is_some() };
             let mut response = Json(body).into_response();
             write.add_receipt(&mut response, &app, revision);
             Ok(response)
         }
         Err(error) => Ok(write_failed(error, false)),
     }
-}
-
-/// The answer to a successful PUT.
-#[derive(Serialize)]
-struct Written {
-    revision: u64,
-    replaced: Option<u64>,
 }
 
 /// A write of one key, without its action.

@@ -42,7 +42,7 @@ impl Options {
             receipt: query.flag("receipt")?.unwrap_or(false),
             ttl: query.millis("ttl_ms")?,
             prefix: query.bytes("prefix").unwrap_or_default(),
-            after: query.bytes("after"),
+            after: query.scan_position()?,
             limit: query.limit()?,
         })
     }

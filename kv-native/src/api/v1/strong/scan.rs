@@ -1,58 +1,35 @@
 //! `/v1/strong/keys`: keys of the `strong` keyspace with their values, page by page.
 
 use axum::Json;
-use axum::http::{HeaderMap, Method, Uri};
-use axum::response::{IntoResponse, Response};
-use serde_json::{Value, json};
+use axum::http::{HeaderMap, Uri};
+use utoipa_axum::routes;
 
+use super::header;
 use super::options::Options;
-use super::{header, record_json};
+use crate::api::App;
 use crate::api::http::error::Failure;
+use crate::api::http::openapi::{ReadErrors, Routes};
 use crate::api::http::query;
-use crate::api::{Api, App, Body, Operation};
+use crate::api::v1::bodies::strong::StrongPage;
+use crate::api::v1::params;
 use crate::service::strong::Scan;
 
-/// Registers this path.
-pub(super) fn register(api: Api) -> Api {
-    let operation = Operation {
-        method: Method::GET,
-        path: "/v1/strong/keys",
-        summary: "Keys with their values, page by page, ordered by shard and then by key",
-        query: &[
-            ("prefix", "only keys with this prefix"),
-            ("after", "continue after this key: the previous page's `next` field"),
-            (
-                "limit",
-                "the maximum number of records, up to 10000; 1000 if omitted. A page may have fewer",
-            ),
-            (
-                "read",
-                "linearizable (the default), or stale: values from any replica, which may be outdated",
-            ),
-            ("timeout_ms", "how long to wait for each shard"),
-        ],
-        headers: &[],
-        body: Body::None,
-        answers: &[
-            (
-                200,
-                "{\"records\": [{\"key\", \"value_base64\", \"revision\", \"ttl_ms\"}], \"next\"}: keys are percent-encoded, next is null on the last page",
-            ),
-            (400, "An option is not supported"),
-            (503, "A shard has no leader backed by a majority, or the node is busy"),
-            (504, "The request timed out"),
-        ],
-    };
-    api.on(operation, scan)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(scan))
 }
 
-async fn scan(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
+/// Lists keys with their values, page by page.
+#[utoipa::path(
+    get, path = "/v1/strong/keys", operation_id = "strong_scan", tag = "strong",
+    params(params::Scan, params::Freshness, params::Timeout),
+    responses(ReadErrors, (status = 200, body = StrongPage, description = "One page")),
+)]
+async fn scan(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<StrongPage>, Failure> {
     header::refuse(&headers, &header::OF_READS)?;
     let Options { prefix, after, limit, freshness, timeout, .. } =
-        Options::of(&uri, &["prefix", "after", "limit", "read", "timeout_ms"])?;
+        Options::of(&uri, &["prefix", "cursor", "after", "limit", "read", "timeout_ms"])?;
     let page = app.service.strong().scan(Scan { prefix, after, limit, freshness, timeout }).await?;
-    let records: Value =
-        page.records.iter().map(|(key, record)| record_json(key, record)).collect();
-    let next = page.next.map(|key| query::encoded(&key));
-    Ok(Json(json!({ "records": records, "next": next })).into_response())
+    let records = page.records.into_iter().map(Into::into).collect();
+    Ok(Json(StrongPage { records, next: page.next.map(|key| query::encoded(&key)) }))
 }

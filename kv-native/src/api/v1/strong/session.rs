@@ -4,52 +4,41 @@
 //! any node until it has an answer, and reports with `KV-Ack` which answers it has.
 
 use axum::Json;
-use axum::http::{HeaderMap, Method, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, Uri};
 use kv_core::model::request::strong::{SESSION_TTL, SESSION_WINDOW, Session, SessionSeq};
-use serde_json::json;
+use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{bad_request, header};
+use crate::api::App;
 use crate::api::http::error::Failure;
 use crate::api::http::headers::one;
-use crate::api::{Api, App, Body, Operation};
+use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::v1::bodies::strong::SessionOpened;
+use crate::api::v1::params;
 use crate::service::{Error, decimal};
 
-/// Registers this path.
-pub(super) fn register(api: Api) -> Api {
-    let operation = Operation {
-        method: Method::POST,
-        path: "/v1/strong/sessions",
-        summary: "Opens a session for exactly-once writes",
-        query: &[("timeout_ms", "how long to wait")],
-        headers: &[],
-        body: Body::None,
-        answers: &[
-            (
-                200,
-                "{\"session\", \"window\", \"idle_ms\"}: the value for KV-Session, how many writes may be outstanding, and the idle time in ms after which the session may end",
-            ),
-            (
-                503,
-                "A shard has no leader backed by a majority, or the node is busy, or the session limit has been reached and every session was used within the last minute; use one session for many writes",
-            ),
-            (504, "The request timed out; if a session was opened, it will expire"),
-        ],
-    };
-    api.on(operation, open)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(open))
 }
 
-async fn open(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
+/// Opens a session for exactly-once writes. Use one session for many writes.
+#[utoipa::path(
+    post, path = "/v1/strong/sessions", operation_id = "strong_open_session", tag = "strong",
+    params(params::Timeout),
+    responses(
+        WriteErrors,
+        (status = 200, body = SessionOpened, description = "The session is open in every shard"),
+        (status = 503, description = "A shard has no leader, the node is busy, or too many sessions are in use"),
+        (status = 504, description = "The request timed out; if a session was opened, it will expire"),
+    ),
+)]
+async fn open(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<SessionOpened>, Failure> {
     header::refuse(&headers, &[])?;
     let options = Options::of(&uri, &["timeout_ms"])?;
     let session = app.service.strong().open_session(options.timeout).await?;
-    let body = json!({
-        "session": session,
-        "window": SESSION_WINDOW,
-        "idle_ms": SESSION_TTL.as_millis(),
-    });
-    Ok(Json(body).into_response())
+    Ok(Json(SessionOpened { session, window: SESSION_WINDOW, idle_ms: SESSION_TTL.as_millis() }))
 }
 
 /// The session and number of a write, from its headers.

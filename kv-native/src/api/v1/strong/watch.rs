@@ -1,50 +1,38 @@
 //! `/v1/strong/watch`: live changes in the `strong` keyspace, as server-sent events.
 
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use kv_core::model::request::strong::KeyChange;
-use serde_json::{Value, json};
+use utoipa_axum::routes;
 
-use super::{header, record_json};
+use super::header;
+use crate::api::App;
 use crate::api::http::error::Failure;
+use crate::api::http::events;
+use crate::api::http::openapi::{ReadErrors, Routes};
 use crate::api::http::query::Query;
-use crate::api::http::{events, query};
-use crate::api::{Api, App, Body, Operation};
+use crate::api::v1::bodies::strong::StrongEvent;
+use crate::api::v1::params;
 use crate::service::strong::Changes;
 
-/// Registers this path.
-pub(super) fn register(api: Api) -> Api {
-    let operation = Operation {
-        method: Method::GET,
-        path: "/v1/strong/watch",
-        summary: "Changes as they happen, as server-sent events",
-        query: &[
-            ("prefix", "only keys with this prefix"),
-            ("after", "continue after the event with this id; only new changes if omitted"),
-            ("timeout_ms", "how long each shard may take to return the starting position"),
-        ],
-        headers: &[("Last-Event-ID", "the same as after, but takes precedence over it")],
-        body: Body::None,
-        answers: &[
-            (
-                200,
-                "text/event-stream: {\"shard\", \"revision\", \"changes\": [{\"key\", \"value_base64\", \"revision\", \"ttl_ms\"} or {\"key\", \"deleted\": true}]}; an event named end says why the stream ends",
-            ),
-            (400, "The id is not from this cluster, or an option is not supported"),
-            (
-                410,
-                "The changes after that id are no longer stored: read the keys, then watch without an id",
-            ),
-            (
-                503,
-                "A shard has no leader backed by a majority, or this node has reached its maximum number of watches",
-            ),
-            (504, "The request timed out"),
-        ],
-    };
-    api.on(operation, watch)
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(watch))
 }
 
+/// Streams changes as they happen.
+///
+/// The data of an event is a `StrongEvent`. A final event named `end` has an `ErrorBody` that says why the stream
+/// ends.
+#[utoipa::path(
+    get, path = "/v1/strong/watch", operation_id = "strong_watch", tag = "strong",
+    params(params::Watch, params::Timeout),
+    responses(
+        ReadErrors,
+        (status = 200, body = String, content_type = "text/event-stream", description = "Server-sent events"),
+        (status = 410, description = "The changes after that id are no longer stored; watch without an id, then read the keys"),
+        (status = 503, description = "A shard has no leader, or this node has its maximum number of watches"),
+    ),
+)]
 async fn watch(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     header::refuse(&headers, &header::OF_READS)?;
     let query = Query::parse(&uri, &["prefix", "after", "timeout_ms"])?;
@@ -55,14 +43,7 @@ async fn watch(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failu
     Ok(events::respond(watch, event))
 }
 
-fn event(Changes { shard, revision, changes }: Changes) -> Value {
-    let changes: Vec<Value> = changes.iter().map(change).collect();
-    json!({ "shard": shard.0, "revision": revision.0, "changes": changes })
-}
-
-fn change(change: &KeyChange) -> Value {
-    match &change.record {
-        Some(record) => record_json(&change.key, record),
-        None => json!({ "key": query::encoded(&change.key), "deleted": true }),
-    }
+fn event(Changes { shard, revision, changes }: Changes) -> StrongEvent {
+    let changes = changes.into_iter().map(Into::into).collect();
+    StrongEvent { shard: shard.0, revision: revision.0, changes }
 }

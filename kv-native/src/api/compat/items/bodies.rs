@@ -1,0 +1,80 @@
+//! The bodies of the items API.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use crate::api::http::json::StoredValue;
+
+/// The value of a key.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Item<'a> {
+    /// Any JSON. Other bytes are shown as a string.
+    #[schema(value_type = Value)]
+    value: StoredValue<'a>,
+    /// `base64` if the value is neither JSON nor text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    encoding: Option<&'static str>,
+}
+
+/// The value to store.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewItem<'a> {
+    /// Any JSON, including null.
+    #[serde(borrow)]
+    #[schema(value_type = Value)]
+    pub(super) value: &'a RawValue,
+}
+
+/// What was stored.
+#[derive(Serialize, ToSchema)]
+pub(super) struct StoredItem<'a> {
+    pub(super) key: &'a str,
+    #[schema(value_type = Value)]
+    pub(super) value: StoredValue<'a>,
+}
+
+/// The node to add.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewPeer {
+    /// `http://HOST:PORT`.
+    #[schema(value_type = String)]
+    pub(super) peer_url: Value,
+}
+
+/// The other members.
+#[derive(Serialize, ToSchema)]
+pub(super) struct PeerUrls {
+    /// Each is `http://HOST:PORT`.
+    pub(super) peers: Vec<String>,
+}
+
+/// Whether a member can be reached.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum PeerHealth {
+    Success,
+    Failure,
+}
+
+/// A fixed sentence that reports success.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Confirmation {
+    pub(super) message: &'static str,
+}
+
+impl<'a> Item<'a> {
+    pub(super) fn new(stored: &'a [u8]) -> Self {
+        match std::str::from_utf8(stored) {
+            Ok(_) => Self { value: StoredValue::new(stored), encoding: None },
+            Err(_) => Self {
+                value: StoredValue::Text(STANDARD.encode(stored).into()),
+                encoding: Some("base64"),
+            },
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! JSON for dialects that store values exactly as written, and tell a malformed body from a missing field.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde::de::value::MapDeserializer;
+use serde::{Deserialize, Serialize};
+use serde_json::Result;
+use serde_json::value::RawValue;
+
+/// The fields of a JSON object. If a name occurs twice, its last value counts.
+#[derive(Default)]
+pub(crate) struct Fields<'a>(BTreeMap<String, &'a RawValue>);
+
+impl<'a> Fields<'a> {
+    /// Fails unless the body is an object. A derived parser would also accept a list.
+    pub(crate) fn parse(body: &'a [u8]) -> Result<Self> {
+        serde_json::from_slice(body).map(Self)
+    }
+
+    /// Fails if a field of `T` is missing or has the wrong type.
+    pub(crate) fn to<T: Deserialize<'a>>(&self) -> Result<T> {
+        T::deserialize(MapDeserializer::new(
+            self.0.iter().map(|(name, value)| (name.as_str(), *value)),
+        ))
+    }
+}
+
+/// A stored value inside a JSON response.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum StoredValue<'a> {
+    /// Keeps its exact text, such as all digits of a number.
+    Json(&'a RawValue),
+    /// Other dialects store any bytes.
+    Text(Cow<'a, str>),
+}
+
+impl<'a> StoredValue<'a> {
+    /// Bytes that are not JSON become a string, in which invalid UTF-8 is replaced.
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        serde_json::from_slice(bytes)
+            .map_or_else(|_| Self::Text(String::from_utf8_lossy(bytes)), Self::Json)
+    }
+}

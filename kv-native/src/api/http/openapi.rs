@@ -1,0 +1,133 @@
+//! What the descriptions of all operations share.
+//!
+//! A handler describes itself with `#[utoipa::path]`, and [`Routes`] takes both its route and its part of
+//! `/openapi.json` from there. The annotation states only what is specific to the operation. [`complete`] adds
+//! authentication, the bodies of errors and the meanings of response headers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use utoipa::openapi::path::Operation;
+use utoipa::openapi::{
+    Content, HeaderBuilder, KnownFormat, Object, ObjectBuilder, Ref, RefOr, Response, Schema,
+    SchemaFormat, SecurityRequirement, Type,
+};
+use utoipa::{IntoResponses, PartialSchema, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+
+use super::caller::is_open;
+use crate::api::App;
+
+/// Handlers together with their descriptions.
+pub(crate) type Routes = OpenApiRouter<Arc<App>>;
+
+/// The name of the security scheme for tokens.
+pub(crate) const BEARER: &str = "bearer";
+
+/// The headers that responses refer to by name.
+const HEADERS: [(&str, Type, &str); 6] = [
+    ("ETag", Type::String, "The revision of the value, in quotes."),
+    ("KV-Context", Type::String, "What the client has now seen. Send it back unchanged."),
+    ("KV-Error", Type::String, "Why the first of the failed keys failed."),
+    (
+        "KV-Receipt",
+        Type::String,
+        "With `receipt`: `EventualReceipt`, `CausalReceipt` or `StrongReceipt`, as JSON.",
+    ),
+    ("KV-Siblings", Type::Integer, "How many values the key has; absent unless there are several."),
+    ("KV-TTL", Type::Integer, "The remaining lifetime in milliseconds; absent if it is unlimited."),
+];
+
+/// Completes the descriptions of a dialect whose errors have the body `E`.
+pub(crate) fn complete<E: ToSchema>(mut routes: Routes) -> Routes {
+    let document = routes.get_openapi_mut();
+    let mut schemas = vec![(E::name().into_owned(), E::schema())];
+    E::schemas(&mut schemas);
+    document.components.get_or_insert_default().schemas.extend(schemas);
+    for (path, item) in &mut document.paths.paths {
+        let methods =
+            [&mut item.get, &mut item.put, &mut item.post, &mut item.patch, &mut item.delete];
+        for operation in methods.into_iter().flatten() {
+            complete_operation(operation, is_open(path), &E::name());
+        }
+    }
+    routes
+}
+
+/// The usual errors of a request that reads keys.
+pub(crate) struct ReadErrors;
+
+/// The usual errors of a request that writes keys.
+pub(crate) struct WriteErrors;
+
+/// The schema of a body that is a value: any bytes.
+pub(crate) struct Binary;
+
+impl IntoResponses for ReadErrors {
+    fn responses() -> BTreeMap<String, RefOr<Response>> {
+        responses(&[
+            ("400", "The request is invalid, or has an unsupported option or header"),
+            ("503", "Too few nodes responded, or the node is busy"),
+        ])
+    }
+}
+
+impl IntoResponses for WriteErrors {
+    fn responses() -> BTreeMap<String, RefOr<Response>> {
+        responses(&[
+            (
+                "400",
+                "The request is invalid, or has an unsupported option or header; nothing was changed",
+            ),
+            ("503", "Too few nodes responded, or the node is busy; nothing was changed"),
+            ("504", "It is unknown whether the write took effect; read before you retry"),
+            ("507", "A disk is full; nothing was acknowledged"),
+        ])
+    }
+}
+
+impl ToSchema for Binary {}
+
+impl PartialSchema for Binary {
+    fn schema() -> RefOr<Schema> {
+        ObjectBuilder::new()
+            .schema_type(Type::String)
+            .format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))
+            .description(Some("Any bytes, without an encoding."))
+            .into()
+    }
+}
+
+fn complete_operation(operation: &mut Operation, is_public: bool, error_schema: &str) {
+    let mut all = responses(&[("default", "Any other error")]);
+    let security = operation.security.insert(Vec::new());
+    if !is_public {
+        security.push(SecurityRequirement::new(BEARER, [""; 0]));
+        all.extend(responses(&[
+            ("401", "The cluster requires a token, and the request has no valid one"),
+            ("403", "The client is not allowed to do this"),
+        ]));
+    }
+    all.append(&mut operation.responses.responses);
+    for (status, response) in &mut all {
+        let RefOr::T(response) = response else { continue };
+        if response.content.is_empty() && !status.starts_with(['2', '3']) {
+            let content = Content::new(Some(Ref::from_schema_name(error_schema)));
+            response.content.insert("application/json".into(), RefOr::T(content));
+        }
+        for (name, kind, meaning) in HEADERS {
+            if let Some(header) = response.headers.get_mut(name) {
+                let typed = HeaderBuilder::new().schema(Some(Object::with_type(kind)));
+                *header = RefOr::T(typed.description(Some(meaning)).build());
+            }
+        }
+    }
+    operation.responses.responses = all;
+}
+
+fn responses(meanings: &[(&str, &str)]) -> BTreeMap<String, RefOr<Response>> {
+    meanings
+        .iter()
+        .map(|&(status, meaning)| (status.into(), Response::new(meaning).into()))
+        .collect()
+}
