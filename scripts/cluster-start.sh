@@ -62,6 +62,7 @@ if [ "$(echo "$known" | wc -l)" -le 1 ]; then
     while [ "$partitions" -lt $((4 * count)) ]; do partitions=$((2 * partitions)); done
     export KV_PARTITIONS="${KV_PARTITIONS:-$partitions}"
     server -c start -h "127.0.0.1:$first"
+    unset KV_PARTITIONS
     new=$(printf %s "$new" | tail -n +2)
 fi
 printf %s "$new" | each join

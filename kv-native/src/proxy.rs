@@ -30,7 +30,7 @@ use clap::Args;
 use kv_core::model::error::Code;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::api::Failure;
 use crate::cli::{Exit, serve};
@@ -54,9 +54,9 @@ pub(crate) struct ProxyArgs {
     /// Addresses of the servers: members of one cluster, or standalone nodes
     #[arg(required = true, value_name = "HOST:PORT")]
     servers: Vec<String>,
-    /// Port to listen on, for programs on this machine
-    #[arg(short, long, env = "KV_PROXY_PORT", value_name = "PORT", default_value_t = 8080)]
-    port: u16,
+    /// Port to listen on, for programs on this machine [default: 8080]
+    #[arg(short, long, env = "KV_PROXY_PORT", value_name = "PORT")]
+    port: Option<u16>,
     /// Address to listen on, instead of --port, if other machines use the proxy [default: 127.0.0.1:PORT]
     #[arg(long, env = "KV_PROXY_LISTEN", value_name = "HOST:PORT")]
     listen: Option<String>,
@@ -78,8 +78,14 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
     log::init(&args.log).map_err(Exit::misuse)?;
     let listen = match &args.listen {
         Some(address) => Address::parse(address).map_err(Exit::misuse)?,
-        None => Address { host: "127.0.0.1".into(), port: args.port },
+        None => Address { host: "127.0.0.1".into(), port: args.port.unwrap_or(8080) },
     };
+    if args.port.is_some_and(|port| port != listen.port) {
+        warn!("--port has no effect, because --listen takes precedence");
+    }
+    if let Some(warning) = args.clients.unused_option(std::slice::from_ref(&listen)) {
+        warn!("{warning}");
+    }
     let servers = servers(&args.servers, &listen)?;
     let runtime = serve::runtime()?;
     let result = runtime.block_on(run_until_stopped(args, &listen, servers));

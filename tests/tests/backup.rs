@@ -141,7 +141,7 @@ fn a_restore_that_fails_names_the_key() {
     assert_eq!(kv(node, "backup", &folder).0, Some(0));
     node.put("/config", br#"{"value_bytes_max": 5}"#).is(200).unwrap();
     let (code, message) = kv(node, "restore", &folder);
-    assert_eq!(code, Some(1), "{message}");
+    assert_eq!(code, Some(10), "{message}");
     for part in ["writing the key %FFname: ", "value_bytes_max (5 bytes)", "1 keys were restored"] {
         assert!(message.contains(part), "{part:?} is not in {message}");
     }

@@ -63,7 +63,7 @@ fn a_wrong_history_returns_exit_code_1_and_a_counterexample() {
     ]
     .concat();
     let (code, output, errors) = check(&[], &history);
-    assert_eq!(code, Some(1), "{output}{errors}");
+    assert_eq!(code, Some(11), "{output}{errors}");
     let lines: Vec<&str> = output.lines().collect();
     assert_eq!(lines[..2], ["5 operations", "linearizable: WRONG at 20 µs"]);
     let named = lines[3..].iter().map(|line| line.split_whitespace().next().unwrap());
@@ -74,17 +74,17 @@ fn a_wrong_history_returns_exit_code_1_and_a_counterexample() {
     let (code, output, _) = check(&["--model", "session"], &history);
     assert_eq!((code, output.as_str()), (Some(0), "5 operations\nsession guarantees: holds\n"));
     let (code, output, _) = check(&["--model", "all"], &history);
-    assert_eq!(code, Some(1));
+    assert_eq!(code, Some(11));
     assert!(output.contains("linearizable: WRONG") && output.contains("session guarantees: holds"));
 
     let with_old_value = history + &line(1, "read", "\"a\"", (30, 35), "ok");
     let (code, _, errors) = check(&["--model", "session"], &with_old_value);
-    assert_eq!(code, Some(1));
+    assert_eq!(code, Some(11));
     let moment = "kv: read your writes at 35 µs: on key \"k\", #3 client 1 wrote";
     assert!(errors.starts_with(moment), "{errors}");
     // A linearizable key never has several values.
     let (code, _, errors) = check(&[], &line(1, "read", "[\"a\",\"b\"]", (0, 1), "ok"));
-    assert_eq!(code, Some(1));
+    assert_eq!(code, Some(11));
     assert!(errors.contains("but a key has only one value"), "{errors}");
 }
 
@@ -191,7 +191,7 @@ fn errors_about_malicious_histories_are_short_and_escaped() {
     let key = line(1, "read", "\"\\u001b[2J\\u009b\"", (0, u64::MAX), "ok")
         .replace("\"k\"", "\"\\u0000\\u001b]0;title\\u0007\"");
     let (code, output, errors) = check(&["--model", "all"], &key);
-    assert_eq!(code, Some(1), "{errors}");
+    assert_eq!(code, Some(11), "{errors}");
     let plain = |text: &str| !text.replace('\n', "").chars().any(char::is_control);
     assert!(plain(&output) && plain(&errors), "{output:?} {errors:?}");
     assert!(errors.contains("\\x00\\x1b]0;title\\x07"), "{errors}");

@@ -246,9 +246,9 @@ fn the_client_commands_work() {
         assert_eq!(code, Some(0), "{arguments:?}: {error}");
         String::from_utf8(output).unwrap()
     };
-    let failed = |arguments: &[&str]| {
+    let failed = |expected: i32, arguments: &[&str]| {
         let (code, output, error) = kv(node, arguments, b"");
-        assert_eq!((code, output.as_slice()), (Some(1), &b""[..]), "{arguments:?}: {error}");
+        assert_eq!((code, output.as_slice()), (Some(expected), &b""[..]), "{arguments:?}: {error}");
         error
     };
     assert_eq!(done(&["put", "a key/1", "one"], b""), "");
@@ -257,13 +257,14 @@ fn the_client_commands_work() {
     done(&["put", "piped"], b"from a pipe\n");
     assert_eq!(done(&["get", "piped"], b""), "from a pipe\n");
     done(&["delete", "piped"], b"");
-    assert!(failed(&["get", "piped"]).contains("no value under this key"));
+    assert!(failed(4, &["get", "piped"]).contains("no value under this key"));
 
     let empty = node.get("/v1/eventual/keys/twice").is(404).unwrap();
     let empty = empty.header("kv-context");
     put(node, "/v1/eventual/keys/twice", empty, b"x").is(200).unwrap();
     put(node, "/v1/eventual/keys/twice", empty, b"y").is(200).unwrap();
-    assert_eq!(done(&["get", "twice"], b""), "y\nx\n");
+    let (code, output, _) = kv(node, &["get", "twice"], b"");
+    assert_eq!((code, output.as_slice()), (Some(6), &b"y\nx\n"[..]));
     done(&["put", "twice", "z"], b"");
     assert_eq!(done(&["get", "twice"], b""), "z");
 
@@ -272,11 +273,11 @@ fn the_client_commands_work() {
     assert!(row.contains(" 2000 ms ") && row.contains(" 10 to 60000 "), "{row}");
     assert!(done(&["settings", "read_quorum", "1"], b"").starts_with("read_quorum = 1 nodes"));
     assert!(done(&["settings", "blocking_read_repair", "false"], b"").contains("= false"));
-    assert!(failed(&["settings", "read_quorum", "99"]).contains("from 1 to 9"));
-    assert!(failed(&["settings", "nonsense"]).contains("no setting"));
+    assert!(failed(2, &["settings", "read_quorum", "99"]).contains("from 1 to 9"));
+    assert!(failed(2, &["settings", "nonsense"]).contains("no setting"));
     assert!(done(&["status"], b"").contains("this node"));
-    assert!(failed(&["get", "--keyspace", "nowhere", "k"]).contains("eventual and strong"));
-    assert!(failed(&["get", "--addr", "127.0.0.1:1", "k"]).contains("--addr"));
+    assert!(failed(2, &["get", "--keyspace", "nowhere", "k"]).contains("eventual, causal, strong"));
+    assert!(failed(8, &["get", "--addr", "127.0.0.1:1", "k"]).contains("--addr"));
     assert_eq!(kv(node, &["get"], b"").0, Some(2));
     assert_eq!(kv(node, &["nonsense"], b"").0, Some(2));
 }

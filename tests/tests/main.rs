@@ -7,6 +7,7 @@ mod backup;
 mod bad_input;
 mod causal;
 mod check_tool;
+mod cli;
 mod cluster;
 mod containers;
 mod disks;

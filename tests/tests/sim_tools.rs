@@ -92,7 +92,7 @@ fn a_share_link_can_be_replayed_from_text_a_url_or_a_file() {
     }
     let other = share_link::encode(&Run { hash: 1, ..a_run() });
     let (code, _, err) = run_kv(&["replay", &other]);
-    assert_eq!(code, 1);
+    assert_eq!(code, 11);
     assert!(err.contains("the link has 0000000000000001") && err.contains("bug in kv"), "{err}");
 }
 
@@ -197,7 +197,7 @@ fn an_interrupted_search_still_writes_its_report() {
     assert!(text.contains("no violation in any run"), "{text}");
 }
 
-/// Exit code 1 is reserved for violations.
+/// Exit code 11 is reserved for violations.
 #[test]
 #[cfg(target_os = "linux")]
 fn an_output_error_is_not_reported_as_a_violation() {

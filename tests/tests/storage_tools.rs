@@ -81,7 +81,7 @@ fn inspect_and_verify_change_nothing() {
     assert!(line.contains("valid") && line.contains("batches"), "{line}");
 
     let (code, output, error) = verify_with_flipped_bit(&folder, "0000000000000001.log", 100);
-    assert_eq!(code, Some(1), "{output}{error}");
+    assert_eq!(code, Some(11), "{output}{error}");
     assert!(error.contains("damage first occurs in 0000000000000001.log at offset "), "{error}");
     assert!(error.contains("durable batches are lost"), "{error}");
     assert!(contents(&folder) == before, "the command has changed the folder");
@@ -138,7 +138,7 @@ fn damage_in_a_table_or_a_root_is_located() {
         [(table.as_str(), offset, None), ("0.root", 30, Some(0)), ("1.root", 30, Some(0))]
     {
         let (code, output, error) = verify_with_flipped_bit(&folder, file, offset);
-        assert_eq!(code, Some(1), "{output}");
+        assert_eq!(code, Some(11), "{output}");
         let start = format!("kv: damage first occurs in {file} at offset ");
         let rest = error.strip_prefix(&start).unwrap_or_else(|| panic!("{error}"));
         let named: usize = rest.split(':').next().unwrap().parse().unwrap();

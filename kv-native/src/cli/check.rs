@@ -8,9 +8,10 @@ use std::path::Path;
 
 use kv_sim::checker::linearizability::{self, Bounds};
 use kv_sim::checker::{Operation, Verdict, Violation, causal, overlapping, sessions};
+use serde_json::{Value, json};
 
 use super::table::Table;
-use super::{CheckModel, Exit, output};
+use super::{CheckModel, Exit, report};
 
 /// Runs `kv check`.
 pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
@@ -32,12 +33,13 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
         checked.push(("linearizable", linearizability::check(&history, Bounds::default())));
     }
     if sessions {
-        checked.push(("session guarantees", sessions::check(&history)));
+        checked.push(("session", sessions::check(&history)));
     }
     if let CheckModel::Causal = model {
         checked.push(("causal", causal::check(&history)));
     }
-    output(report(&history, &checked).as_bytes())?;
+    let checks: Value = checked.iter().map(|(model, verdict)| check_json(model, verdict)).collect();
+    report(&json!({ "operations": history.len(), "checks": checks }), &text(&history, &checked))?;
     end(checked.into_iter().map(|(_, verdict)| verdict).fold(Verdict::Holds, Verdict::and))
 }
 
@@ -45,12 +47,29 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
 fn end(verdict: Verdict) -> Result<(), Exit> {
     match verdict {
         Verdict::Holds => Ok(()),
-        Verdict::Wrong(violation) => Err(Exit::failed(violation.to_string())),
+        Verdict::Wrong(violation) => Err(Exit::violation(violation.to_string())),
         Verdict::Undecided(reason) => Err(Exit::undecided(reason)),
     }
 }
 
-fn report(history: &[Operation], checked: &[(&str, Verdict)]) -> String {
+fn check_json(model: &str, verdict: &Verdict) -> Value {
+    match verdict {
+        Verdict::Holds => json!({ "model": model, "verdict": "holds" }),
+        Verdict::Undecided(reason) => {
+            json!({ "model": model, "verdict": "undecided", "reason": reason })
+        }
+        Verdict::Wrong(violation) => json!({
+            "model": model,
+            "verdict": "violation",
+            "reason": violation.description,
+            "at_us": violation.at.0,
+            "lines": violation.operations,
+            "more_lines": violation.more,
+        }),
+    }
+}
+
+fn text(history: &[Operation], checked: &[(&str, Verdict)]) -> String {
     let mut text = format!("{} operations\n", history.len());
     for (model, verdict) in checked {
         let result = match verdict {
@@ -58,6 +77,7 @@ fn report(history: &[Operation], checked: &[(&str, Verdict)]) -> String {
             Verdict::Wrong(violation) => format!("WRONG at {} µs", violation.at.0),
             Verdict::Undecided(_) => "undecided".into(),
         };
+        let model = if *model == "session" { "session guarantees" } else { model };
         text.push_str(&format!("{model}: {result}\n"));
         if let Some(violation) = verdict.violation() {
             text.push_str(&witness(history, violation));

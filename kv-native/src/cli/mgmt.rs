@@ -11,9 +11,10 @@ mod server;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args};
+use serde_json::json;
 
 use super::table::Table;
-use super::{Exit, output};
+use super::{Exit, report, warn};
 use crate::server::config::Address;
 
 /// Options of `kv mgmt`.
@@ -78,10 +79,31 @@ const COMMANDS: [[&str; 4]; 10] = [
 
 /// Runs `kv mgmt`.
 pub(crate) fn run(args: &MgmtArgs) -> Result<(), Exit> {
-    let Some((role, command)) = parse_command(args)? else { return output(usage().as_bytes()) };
+    let Some((role, command)) = parse_command(args)? else {
+        return report(&json!({ "usage": usage() }), &usage());
+    };
+    warn_about_unused(command, args);
     match role {
         "client" => keys::run(command, args),
         _ => run_server(command, args),
+    }
+    .map_err(Exit::with_exit_code_1)
+}
+
+/// Warns about the options that a command does not take.
+fn warn_about_unused(command: &str, args: &MgmtArgs) {
+    let Some([role, _, options, _]) = COMMANDS.iter().find(|row| row[1] == command) else { return };
+    // KV_HOME is usually set once, for all commands.
+    let has_home = args.home != std::env::var_os("KV_HOME").map(PathBuf::from);
+    for (option, is_given) in [
+        ("-h", args.host.is_some()),
+        ("-k", args.key.is_some()),
+        ("-v", args.value.is_some()),
+        ("--home", has_home && *role == "client"),
+    ] {
+        if is_given && !options.contains(option) {
+            warn(&format!("{option} has no effect on the command {command}"));
+        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 mod record;
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
@@ -16,8 +15,9 @@ use kv_sim::share_link::{self, LinkError};
 use kv_sim::timeline::Timeline;
 use kv_sim::trial::Schedule;
 use kv_sim::{ActionRefused, BUILD, Run, World};
+use serde_json::json;
 
-use super::{Exit, output};
+use super::{Exit, is_json, json_line, report};
 
 pub(crate) use record::{create_folder, record};
 
@@ -58,16 +58,27 @@ pub(crate) fn run(what: &str, show: bool, journals: Option<&Path>) -> Result<(),
         world.steps(),
         world.hash()
     );
+    let result = json!({
+        "type": "replay",
+        "matches": world.hash() == run.hash,
+        "hash": format!("{:016x}", world.hash()),
+        "expected_hash": format!("{:016x}", run.hash),
+        "nodes": run.config.nodes,
+        "actions": run.actions.len(),
+        "events": world.steps(),
+        "simulated_us": run.until.0,
+    });
     if world.hash() == run.hash {
-        return output(format!("{summary}, as in the link\n").as_bytes());
+        return report(&result, &format!("{summary}, as in the link\n"));
     }
+    report(&result, "")?;
     let reason = match decoded.build == BUILD {
         true => String::from(
             "this build also created the link, so either the link was altered or this is a bug in kv; please report it with the link",
         ),
         false => other_build(&decoded.build),
     };
-    Err(Exit::failed(format!("{summary}, but the link has {:016x}: {reason}", run.hash)))
+    Err(Exit::violation(format!("{summary}, but the link has {:016x}: {reason}", run.hash)))
 }
 
 /// Says what to do with a share link from another build.
@@ -93,13 +104,13 @@ pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
             // effects.
             let at = entry.at;
             while let Some(timed) = actions.next_if(|timed| timed.at <= at) {
-                let _ = writeln!(text, "{}  --   {}", seconds(timed.at), timed.action);
+                text += &trace_line(timed.at, None, &timed.action.to_string());
             }
             let (node, event) = (name_of(entry.node), entry.event.kind.describe(name));
-            let _ = writeln!(text, "{}  {node:<4} {event}", seconds(at));
+            text += &trace_line(at, Some(&node), &event);
         }
         for timed in actions {
-            let _ = writeln!(text, "{}  --   {}", seconds(timed.at), timed.action);
+            text += &trace_line(timed.at, None, &timed.action.to_string());
         }
         (events, actions_done) = (world.trace_len(), world.actions().len());
         out.write_all(text.as_bytes())
@@ -116,6 +127,15 @@ pub(crate) fn schedule_lines(schedule: &Schedule) -> impl Iterator<Item = String
     let actions = actions.map(|timed| format!("{}  {}", seconds(timed.at), timed.action));
     let last = format!("{}  all faults end", seconds(schedule.until));
     std::iter::once(first).chain(actions).chain([last])
+}
+
+/// An event of a node or, without a node, an action.
+fn trace_line(at: Mono, node: Option<&str>, text: &str) -> String {
+    let kind = if node.is_some() { "event" } else { "action" };
+    match is_json() {
+        true => json_line(&json!({ "type": kind, "at_us": at.0, "node": node, "text": text })),
+        false => format!("{}  {:<4} {text}\n", seconds(at), node.unwrap_or("--")),
+    }
 }
 
 /// Replays a run with a progress bar, because a day of a large cluster takes minutes.
@@ -152,10 +172,18 @@ fn refused(refused: ActionRefused) -> Exit {
 /// Replays the journal of a node.
 fn replay_journal(bytes: &[u8]) -> Result<(), Exit> {
     let replayed = journal::replay(bytes).map_err(|error| match error {
-        JournalError::Differs { .. } => Exit::failed(error.to_string()),
+        JournalError::Differs { .. } => Exit::violation(error.to_string()),
         _ => Exit::misuse(error.to_string()),
     })?;
     let Replayed { name, inputs, hash, end } = replayed;
+    let result = json!({
+        "type": "replay",
+        "matches": true,
+        "hash": format!("{hash:016x}"),
+        "node": name,
+        "inputs": inputs,
+        "complete": matches!(end, journal::End::Complete),
+    });
     let name = text::of_bytes(name.as_bytes());
     let end = match end {
         journal::End::Complete => String::new(),
@@ -167,7 +195,7 @@ fn replay_journal(bytes: &[u8]) -> Result<(), Exit> {
             String::from("; the journal was full, so later inputs were not recorded")
         }
     };
-    output(format!("{name}, {inputs} inputs; hash {hash:016x}, as recorded{end}\n").as_bytes())
+    report(&result, &format!("{name}, {inputs} inputs; hash {hash:016x}, as recorded{end}\n"))
 }
 
 /// The content of the file with this name; `None` if there is no such file.

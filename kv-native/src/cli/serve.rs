@@ -40,9 +40,13 @@ const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs a node until it is asked to stop.
 pub(crate) fn run(args: &NodeArgs) -> Result<(), Exit> {
-    let config = NodeConfig::of(args, |name| std::env::var(name).ok())
-        .map_err(|misuse| Exit::misuse(misuse.to_string()))?;
+    let variable = |name: &str| std::env::var(name).ok();
+    let config =
+        NodeConfig::of(args, variable).map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     log::init(&config.log).map_err(Exit::misuse)?;
+    for warning in config.unused_options(args, variable) {
+        warn!("{warning}");
+    }
     keep_files_private();
     let runtime = runtime()?;
     let result = runtime.block_on(serve(config, args.with_parent));
@@ -119,8 +123,8 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         address: setup.advertise.to_string(),
         entropy: u64::from_le_bytes(random()?),
         context_key: Hidden(random()?),
-        partitions: config.partitions,
-        shards: config.shards,
+        partitions: config.partitions.unwrap_or(config::DEFAULT_PARTITIONS),
+        shards: config.shards.unwrap_or(1),
         founding: config.founding.clone(),
         placement: config.placement.clone(),
         storage: StoreOptions::SERVER,
@@ -131,6 +135,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     })?;
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
     let (handle, mut ended) = driver::start(node, disk, clock).map_err(threads)?;
+    warn_about_overruled_options(config.clone(), &handle);
 
     let connections = Connections::new(limits);
     tokio::spawn(Arc::clone(&connections).close_idle());
@@ -169,6 +174,20 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
             finish(ended.await)
         }
     }
+}
+
+/// Compares the options with the cluster, as soon as the node is in one.
+fn warn_about_overruled_options(config: NodeConfig, handle: &driver::Handle) {
+    let mut status = handle.status_watch();
+    let was_member = status.borrow().layout.is_some();
+    tokio::spawn(async move {
+        let Ok(status) = status.wait_for(|status| status.layout.is_some()).await else { return };
+        for warning in
+            status.layout.iter().flat_map(|layout| config.overruled_options(layout, was_member))
+        {
+            warn!("{warning}");
+        }
+    });
 }
 
 fn finish(ending: Result<Ending, tokio::sync::oneshot::error::RecvError>) -> Result<(), Exit> {

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use clap::{Args, value_parser};
 use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::model::time::Micros;
-use kv_sim::fault::Faults;
+use kv_sim::fault::{Fault, Faults};
 use kv_sim::trial::{self, Plan};
 use kv_sim::{SimConfig, Workload};
+use serde_json::json;
 
-use super::{Exit, output, replay};
+use super::{Exit, is_json, json_line, output, replay, report};
 use search::Progress;
 use totals::Totals;
 
@@ -125,7 +126,10 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
             print(&bar, &message)
         }
         Progress::Panicked { seed, message } => {
-            let line = format!("seed {seed}: {message}\n");
+            let line = match is_json() {
+                true => json_line(&json!({ "type": "violation", "seed": seed, "reason": message })),
+                false => format!("seed {seed}: {message}\n"),
+            };
             totals.add_panic(seed, message);
             bar.inc(1);
             print(&bar, &line)
@@ -153,6 +157,7 @@ fn print(bar: &ProgressBar, message: &str) -> Result<(), Exit> {
 
 /// Prints the result of the search, or returns it as an error with its exit code.
 fn print_result(totals: &Totals, took: Duration, signal: Option<i32>) -> Result<(), Exit> {
+    report(&totals.json(took, signal.is_some()), "")?;
     let summary = totals.summary(took);
     match (signal, totals.failed()) {
         (Some(signal), 0) => {
@@ -163,12 +168,13 @@ fn print_result(totals: &Totals, took: Duration, signal: Option<i32>) -> Result<
             format!("interrupted: {summary}: {failed} failed so far"),
         )),
         (None, 0) => match totals.undecided() {
+            None if is_json() => Ok(()),
             None => output(format!("{summary}: no violation\n").as_bytes()),
             Some(undecided) => {
                 Err(Exit::undecided(format!("{summary}: no violation, but {undecided}")))
             }
         },
-        (None, failed) => Err(Exit::failed(format!(
+        (None, failed) => Err(Exit::violation(format!(
             "{summary}: {failed} failed; repeat the command with --seeds SEED, and with --shrink to shrink that run or --trace to see its events"
         ))),
     }
@@ -185,6 +191,13 @@ fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
     if (args.trace || args.journals.is_some()) && args.seeds.first != args.seeds.last {
         return Err(Exit::misuse(
             "--trace and --journals work on one run; choose one seed with --seeds",
+        ));
+    }
+    let changes_settings = args.settings_every.is_some()
+        || args.faults.is_none_or(|faults| faults.contains(Fault::Settings));
+    if args.moves && !changes_settings {
+        return Err(Exit::misuse(
+            "--moves has no effect unless settings change; add settings to --faults, or use --settings-every",
         ));
     }
     // Checked first: hours of results must not be lost because a path cannot be written.
@@ -210,16 +223,21 @@ fn progress_bar(seeds: Seeds) -> ProgressBar {
 
 /// Traces or records a single run, and then prints the verdict.
 fn run_one(args: &SimArgs, plan: &Plan) -> Result<(), Exit> {
-    let seed = args.seeds.first;
-    let report = trial::of_seed(seed, plan).map_err(|refused| Exit::misuse(refused.0))?;
+    let (seed, start) = (args.seeds.first, Instant::now());
+    let trial = trial::of_seed(seed, plan).map_err(|refused| Exit::misuse(refused.0))?;
     match &args.journals {
-        Some(folder) => drop(replay::record(&report.run, folder)?),
-        None => drop(replay::trace(&report.run)?),
+        Some(folder) => drop(replay::record(&trial.run, folder)?),
+        None => drop(replay::trace(&trial.run)?),
     }
-    match (report.violation, report.undecided) {
-        (Some(violation), _) => Err(Exit::failed(format!("seed {seed}: {violation}"))),
+    let mut totals = Totals::default();
+    totals.add(seed, &trial);
+    let summary = totals.json(start.elapsed(), false);
+    let holds = trial.violation.is_none() && trial.undecided.is_none();
+    report(&summary, if holds { "no violation\n" } else { "" })?;
+    match (trial.violation, trial.undecided) {
+        (Some(violation), _) => Err(Exit::violation(format!("seed {seed}: {violation}"))),
         (None, Some(reason)) => Err(Exit::undecided(format!("seed {seed} is undecided: {reason}"))),
-        (None, None) => output(b"no violation\n"),
+        (None, None) => Ok(()),
     }
 }
 

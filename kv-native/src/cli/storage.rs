@@ -1,5 +1,7 @@
 //! `kv storage`: inspects the data folder of a stopped node, and changes nothing in it.
 
+mod json;
+
 use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -9,9 +11,10 @@ use kv_core::node::describe::{describe_key, describe_last_key, describe_value};
 use kv_core::storage::disk::Disk;
 use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
 use kv_core::storage::{Change, TableView, Unreadable};
+use serde_json::{Value, json};
 
 use super::table::{Table, format_bytes};
-use super::{Exit, output};
+use super::{Exit, is_json, report};
 use crate::server::disk::FileDisk;
 
 /// Runs `kv storage inspect`.
@@ -22,7 +25,7 @@ pub(crate) fn inspect(folder: &Path) -> Result<(), Exit> {
         text.push_str(&segments(log));
     }
     text.push_str(&tables(&inspection));
-    output(text.as_bytes())
+    report(&json::inspection(&inspection), &text)
 }
 
 /// Runs `kv storage inspect --dump`.
@@ -41,12 +44,15 @@ pub(crate) fn dump(folder: &Path, table: Option<u64>) -> Result<(), Exit> {
     let mut dump = Dump { out: BufWriter::new(io::stdout().lock()), result: Ok(()) };
     if table.is_none() {
         dump.heading("log: changes that are not in a table yet");
-        let dumped = inspect::dump_log(&disk, &mut |entry| dump.entry("batch", entry));
+        let dumped = inspect::dump_log(&disk, &mut |entry| dump.entry("log", "batch", entry));
         dumped.map(drop).map_err(|error| Exit::failed(error.to_string()))?;
     }
     for file in tables {
-        dump.heading(&file.name());
-        if inspect::dump_table(file, &disk, &mut |entry| dump.entry("serial", entry)).is_break() {
+        let name = file.name();
+        dump.heading(&name);
+        if inspect::dump_table(file, &disk, &mut |entry| dump.entry(&name, "serial", entry))
+            .is_break()
+        {
             break;
         }
     }
@@ -64,13 +70,16 @@ pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
         let name = report.file.name();
         table.row([name, format_bytes(report.bytes), describe(report)]);
     }
-    output(table.to_string().as_bytes())?;
+    let files: Value = reports.iter().map(json::file).collect();
+    report(&json!({ "valid": first.is_none(), "files": files }), &table.to_string())?;
     match first {
         None => Ok(()),
         Some(flaw) => {
             let (file, offset) = flaw.place();
             let file = file.name();
-            Err(Exit::failed(format!("damage first occurs in {file} at offset {offset}: {flaw}")))
+            Err(Exit::violation(format!(
+                "damage first occurs in {file} at offset {offset}: {flaw}"
+            )))
         }
     }
 }
@@ -227,12 +236,21 @@ struct Dump<W> {
 
 impl<W: Write> Dump<W> {
     fn heading(&mut self, heading: &str) {
+        if is_json() {
+            return;
+        }
         // If the heading cannot be written, the next entry cannot either.
         let _ = self.line(&format!("# {heading}"));
     }
 
-    fn entry(&mut self, number: &str, entry: Result<Entry<'_>, Unreadable>) -> ControlFlow<()> {
+    fn entry(
+        &mut self,
+        source: &str,
+        number: &str,
+        entry: Result<Entry<'_>, Unreadable>,
+    ) -> ControlFlow<()> {
         let line = match entry {
+            _ if is_json() => json::entry(source, entry).to_string(),
             Err(fault) => format!("# DAMAGED: {fault}; the entries there are missing"),
             Ok(Entry { number: value, change }) => {
                 let change = match change {

@@ -10,12 +10,14 @@
 mod access;
 mod causal;
 mod limits;
+mod unused;
 
 pub use access::{Access, AccessArgs, ClientArgs};
 pub use causal::{CausalArgs, CausalConfig, ShardFormat};
 pub use limits::LimitArgs;
 
 use super::secure::Reach;
+use kv_core::model::ring::layout::SHARDS;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -26,6 +28,8 @@ use kv_core::model::ring::{PARTITIONS, Placement, WEIGHT_MAX};
 
 /// The default address to listen on.
 pub const LISTEN: &str = "127.0.0.1:7101";
+/// The default number of partitions.
+pub const DEFAULT_PARTITIONS: u16 = 64;
 
 /// A variable of another program, and the option that it sets.
 struct Alias {
@@ -99,12 +103,12 @@ pub struct NodeArgs {
     )]
     pub cluster: Vec<String>,
     /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose
-    /// at least four for each member that you expect
-    #[arg(long, env = "KV_PARTITIONS", value_name = "N", default_value_t = 64, value_parser = partitions)]
-    pub partitions: u16,
-    /// Number of shards of the strong keyspace, if this node founds a cluster; fixed from then on
-    #[arg(long, env = "KV_SHARDS", value_name = "N", default_value_t = 1)]
-    pub shards: u32,
+    /// at least four for each member that you expect [default: 64]
+    #[arg(long, env = "KV_PARTITIONS", value_name = "N", value_parser = partitions)]
+    pub partitions: Option<u16>,
+    /// Number of shards of the strong keyspace, if this node founds a cluster; fixed from then on [default: 1]
+    #[arg(long, env = "KV_SHARDS", value_name = "N", value_parser = shards)]
+    pub shards: Option<u32>,
     /// The first shards of the `causal` keyspace, and the format of its API.
     #[command(flatten)]
     pub causal: CausalArgs,
@@ -149,10 +153,10 @@ pub struct NodeConfig {
     pub data: Option<PathBuf>,
     /// How the node finds its cluster when its data folder is new.
     pub founding: Founding,
-    /// The number of partitions, if this node founds a cluster.
-    pub partitions: u16,
-    /// The number of shards of the `strong` keyspace, if this node founds a cluster.
-    pub shards: u32,
+    /// The number of partitions that the user chose for a new cluster.
+    pub partitions: Option<u16>,
+    /// The number of shards of the `strong` keyspace that the user chose for a new cluster.
+    pub shards: Option<u32>,
     /// The first shards of the `causal` keyspace, and the format of its API.
     pub causal: CausalConfig,
     /// The node's weight and zone.
@@ -436,6 +440,12 @@ fn partitions(text: &str) -> Result<u16, String> {
     let (least, most) = PARTITIONS.into_inner();
     let count = text.parse().ok().filter(is_valid);
     count.ok_or_else(|| format!("choose a power of two from {least} to {most}"))
+}
+
+/// Parses the number of shards.
+fn shards(text: &str) -> Result<u32, String> {
+    let count = text.parse().ok().filter(|count| SHARDS.contains(count));
+    count.ok_or_else(|| format!("choose a number from {} to {}", SHARDS.start(), SHARDS.end()))
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use kv_core::model::event::{Cause, Event, Severity};
 use kv_core::text;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt;
+use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::format::debug_fn;
 
 use super::driver::NodeStatus;
@@ -18,6 +19,11 @@ use super::driver::NodeStatus;
 /// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
 /// `info,kv_native::transport=debug`.
 pub(crate) fn init(filter: &str) -> Result<(), String> {
+    // Any other word would be taken for the name of a module, and silence the log.
+    let is_valid = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
+    if !filter.split(',').all(is_valid) {
+        return Err(format!("invalid log level {filter:?}; use error, warn, info, debug or trace"));
+    }
     let filter = EnvFilter::try_new(filter).map_err(|error| {
         format!("invalid log filter {filter:?}: {error}; use error, warn, info, debug or trace")
     })?;
@@ -29,6 +35,8 @@ pub(crate) fn init(filter: &str) -> Result<(), String> {
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
+        // Reporting that standard error is closed would panic.
+        .log_internal_errors(false)
         // Text that comes from others stays on one line, and cannot control the terminal.
         .fmt_fields(
             debug_fn(|writer, field, value| {

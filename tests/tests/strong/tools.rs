@@ -28,18 +28,18 @@ fn the_client_commands_support_the_strong_keyspace() {
         assert_eq!(code, Some(0), "{arguments:?}: {error}");
         output
     };
-    let failed = |node: usize, arguments: &[&str], expected: &str| {
+    let failed = |node: usize, arguments: &[&str], exit_code: i32, expected: &str| {
         let (code, output, error) = strong(node, arguments);
-        assert_eq!((code, &*output), (Some(1), ""), "{arguments:?}: {error}");
+        assert_eq!((code, &*output), (Some(exit_code), ""), "{arguments:?}: {error}");
         assert!(error.contains(expected), "{arguments:?}: {error}");
     };
-    failed(0, &["get", "a/b"], "no value");
+    failed(0, &["get", "a/b"], 4, "no value");
     done(0, &["put", "a/b", "one", "--if-absent"]);
-    failed(1, &["put", "a/b", "two", "--if-absent"], "nothing was changed");
+    failed(1, &["put", "a/b", "two", "--if-absent"], 5, "nothing was changed");
     assert_eq!(done(2, &["get", "a/b"]), "one");
     let revision = put(&cluster.nodes[0], "a%2Fb", "two").to_string();
     done(1, &["put", "a/b", "three", "--if-match", &revision]);
-    failed(1, &["delete", "a/b", "--if-match", &revision], "nothing was changed");
+    failed(1, &["delete", "a/b", "--if-match", &revision], 5, "nothing was changed");
     done(0, &["put", "a/c", "four", "--ttl", "600"]);
     put(&cluster.nodes[0], "a%2Fd", "\u{1}");
     let mut lines: Vec<String> = done(2, &["scan", "a/"]).lines().map(str::to_owned).collect();
@@ -48,13 +48,13 @@ fn the_client_commands_support_the_strong_keyspace() {
     done(1, &["delete", "a/b"]);
     eventually("every replica has applied the delete", || {
         let (code, _, error) = strong(0, &["get", "--stale", "a/b"]);
-        if code == Some(1) && error.contains("no value") { Ok(()) } else { Err(error) }
+        if code == Some(4) && error.contains("no value") { Ok(()) } else { Err(error) }
     });
-    failed(0, &["get", "--quorum", "2", "a/c"], "not supported");
+    failed(0, &["get", "--quorum", "2", "a/c"], 2, "not supported");
     let (code, _, error) = kv(&cluster.nodes[0], &["put", "--if-absent", "k", "v"]);
-    assert!(code == Some(1) && error.contains("not supported"), "{error}");
+    assert!(code == Some(2) && error.contains("not supported"), "{error}");
     let (code, _, error) = kv(&cluster.nodes[0], &["get", "--stale", "k"]);
-    assert!(code == Some(1) && error.contains("not supported"), "{error}");
+    assert!(code == Some(2) && error.contains("not supported"), "{error}");
     assert_eq!(kv(&cluster.nodes[0], &["put", "--ttl", "600", "k", "v"]).0, Some(0));
     assert_eq!(kv(&cluster.nodes[0], &["scan"]), (Some(0), "k\tv\n".into(), String::new()));
     assert_eq!(kv(&cluster.nodes[1], &["scan", "--count"]), (Some(0), "1\n".into(), String::new()));
@@ -79,7 +79,7 @@ fn kv_watch_prints_changes() {
     child.kill().unwrap();
     child.wait().unwrap();
     let (code, _, error) = kv(node, &["watch", "--after", "nonsense"]);
-    assert!(code == Some(1) && error.contains("not the id"), "{error}");
+    assert!(code == Some(2) && error.contains("not the id"), "{error}");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn members_can_be_added_listed_and_removed() {
         (_, _, error) => Err(error),
     });
     let (code, _, error) = kv(node, &["members", "remove", "n3"]);
-    assert!(code == Some(1) && error.contains("no member"), "{error}");
+    assert!(code == Some(4) && error.contains("no member"), "{error}");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_member_needed_for_a_majority_is_removed_only_by_force() {
         "{refusal}"
     );
     let (code, _, error) = kv(node, &["members", "remove", "n2"]);
-    assert!(code == Some(1) && error.contains("nothing was changed"), "{error}");
+    assert!(code == Some(5) && error.contains("nothing was changed"), "{error}");
     node.put("/v1/strong/keys/k", b"v").is(200).unwrap();
     let (code, _, error) = kv(node, &["members", "remove", "n2", "--force"]);
     assert_eq!(code, Some(0), "{error}");

@@ -162,7 +162,7 @@ impl IntoResponse for Failure {
     }
 }
 
-fn status_of(code: Code) -> StatusCode {
+pub(crate) fn status_of(code: Code) -> StatusCode {
     match code {
         Code::InvalidKey
         | Code::InvalidOption

@@ -5,88 +5,97 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-use serde_json::{Value, json};
+use serde_json::json;
+use ureq::http::Method;
 
-use super::members::check_ok;
-use super::node::Node;
-use super::text;
+use super::args::{AtArgs, AuthCommand};
+use super::{Client, Request, encoded};
+use crate::api::v1::bodies::auth::{
+    Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
+    UsersAndRoles,
+};
 use crate::cli::table::Table;
-use crate::cli::{AtArgs, AuthCommand, Exit, output, say};
+use crate::cli::{Exit, confirm, report, warn};
 
 /// Runs `kv auth`.
 pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exit> {
-    let node = match command {
-        // A user who logs in may have no token yet.
-        Some(AuthCommand::Login { .. }) => {
-            Node::from_args(&AtArgs { token_file: None, ..at.clone() })
+    let mut at = at.clone();
+    // A user who logs in may have no token yet.
+    if let Some(AuthCommand::Login { file, .. }) = command
+        && at.token_file.take().is_some_and(|given| Some(given) != *file)
+    {
+        warn(
+            "--token-file has no effect on a login; kv auth login NAME FILE saves the new token in FILE",
+        );
+    }
+    Client::run(&at, |client| match command {
+        Some(command) => run(client, command),
+        None => {
+            let auth = client.fetch(&Request::get("/v1/auth"))?;
+            report(&auth, &auth_text(&auth))
         }
-        _ => Node::from_args(at),
-    }?;
-    let call = |method: &str, path: &str, body: Option<Value>| {
-        let url = node.url(&format!("/v1/auth{path}"));
-        let body = body.map(|body| body.to_string());
-        let answer = node.call(method, &url, body.as_ref().map(|it| it.as_bytes()), &[])?;
-        check_ok(answer).map(|answer| answer.json())
+    })
+}
+
+fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
+    let named =
+        |method, kind, name| Request::new(method, format!("/v1/auth/{kind}/{}", encoded(name)));
+    // Nodes do not store tokens, so asking for one changes nothing.
+    let for_token = |path| Request::new(Method::POST, path).read_only();
+    let enable = |enabled: bool, message| {
+        client.call(&Request::new(Method::PUT, "/v1/auth/enabled").json(&enabled))?;
+        confirm(&json!({ "enabled": enabled }), message)
     };
-    let path_of =
-        |kind: &str, name: &str| format!("/{kind}/{}", utf8_percent_encode(name, NON_ALPHANUMERIC));
+    let remove = |kind, name| {
+        client.call(&named(Method::DELETE, kind, name))?;
+        report(&json!({ "removed": name }), "")
+    };
     match command {
-        None => output(auth_text(&call("GET", "", None)?).as_bytes()),
-        Some(AuthCommand::User { name, role, password }) => {
-            let mut body = json!({});
-            if !role.is_empty() {
-                body["roles"] = role.iter().filter(|role| !role.is_empty()).cloned().collect();
-            }
-            if *password {
-                body["password"] = ask_password(&format!("New password for {name}: "))?.into();
-            }
-            let answer = call("PUT", &path_of("users", name), Some(body))?;
-            let done = if answer["is_new"] == true { "created" } else { "changed" };
-            say(&format!("kv: {done} user {name}"));
-            Ok(())
+        AuthCommand::User { name, role, password } => {
+            let roles = role.iter().filter(|role| !role.is_empty()).cloned();
+            let password = password.then(|| ask_password(&format!("New password for {name}: ")));
+            let change = UserChange {
+                roles: (!role.is_empty()).then(|| roles.collect()),
+                password: password.transpose()?,
+            };
+            let UserChanged { is_new } =
+                client.fetch(&named(Method::PUT, "users", name).json(&change))?;
+            let done = if is_new { "created" } else { "changed" };
+            confirm(&json!({ "user": name, "created": is_new }), &format!("{done} user {name}"))
         }
-        Some(AuthCommand::Role { name, read, write }) => {
-            let body = json!({ "grants": grants(read, write)? });
-            call("PUT", &path_of("roles", name), Some(body)).map(drop)
+        AuthCommand::Role { name, read, write } => {
+            let role = RoleGrants { grants: grants(read, write)? };
+            client.call(&named(Method::PUT, "roles", name).json(&role))?;
+            report(&json!({ "role": name }), "")
         }
-        Some(AuthCommand::RemoveUser { name }) => {
-            call("DELETE", &path_of("users", name), None).map(drop)
-        }
-        Some(AuthCommand::RemoveRole { name }) => {
-            call("DELETE", &path_of("roles", name), None).map(drop)
-        }
-        Some(AuthCommand::Login { name, file }) => {
+        AuthCommand::RemoveUser { name } => remove("users", name),
+        AuthCommand::RemoveRole { name } => remove("roles", name),
+        AuthCommand::Login { name, file } => {
             let password = ask_password(&format!("Password for {name}: "))?;
-            let body = json!({ "user": name, "password": password });
-            save_token(&call("POST", "/login", Some(body))?, file.as_deref())
+            let body = Credentials { user: name.clone(), password };
+            save_token(&client.fetch(&for_token("/v1/auth/login").json(&body))?, file.as_deref())
         }
-        Some(AuthCommand::Token { name, days, file }) => {
-            let body = json!({ "user": name, "ttl_s": days.saturating_mul(24 * 3_600) });
-            save_token(&call("POST", "/tokens", Some(body))?, file.as_deref())
+        AuthCommand::Token { name, days, file } => {
+            let body = TokenRequest { user: name.clone(), ttl_s: days.saturating_mul(24 * 3_600) };
+            save_token(&client.fetch(&for_token("/v1/auth/tokens").json(&body))?, file.as_deref())
         }
-        Some(AuthCommand::Enable) => {
-            call("PUT", "/enabled", Some(true.into()))?;
-            say(
-                "kv: the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE",
-            );
-            Ok(())
-        }
-        Some(AuthCommand::Disable) => {
-            call("PUT", "/enabled", Some(false.into()))?;
-            say(
-                "kv: the cluster no longer requires a token; everyone who can reach it has full access",
-            );
-            Ok(())
-        }
+        AuthCommand::Enable => enable(
+            true,
+            "the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE",
+        ),
+        AuthCommand::Disable => enable(
+            false,
+            "the cluster no longer requires a token; everyone who can reach it has full access",
+        ),
     }
 }
 
 /// Prints a token, or writes it to a file that only its owner can read.
-fn save_token(answer: &Value, file: Option<&Path>) -> Result<(), Exit> {
-    let token = format!("{}\n", text(&answer["token"]));
-    let Some(path) = file else { return output(token.as_bytes()) };
+fn save_token(issued: &IssuedToken, file: Option<&Path>) -> Result<(), Exit> {
+    let token = format!("{}\n", issued.token);
+    let Some(path) = file else { return report(issued, &token) };
     // Replaces the file. Writing to an existing one would keep permissions that may let others read it.
     let temporary = path.with_extension(format!("new-{}", std::process::id()));
     let mut options = OpenOptions::new();
@@ -101,48 +110,57 @@ fn save_token(answer: &Value, file: Option<&Path>) -> Result<(), Exit> {
         // If the temporary file cannot be removed, only its owner can read it.
         drop(fs::remove_file(&temporary));
         Exit::misuse(format!("the token cannot be written to {}: {error}", path.display()))
-    })
+    })?;
+    report(&json!({ "file": path.to_string_lossy(), "expires_in_s": issued.expires_in_s }), "")
 }
 
 /// The grants for keys given as `KEYSPACE/PREFIX`.
-fn grants(read: &[String], write: &[String]) -> Result<Vec<Value>, Exit> {
+fn grants(read: &[String], write: &[String]) -> Result<Vec<KeyGrant>, Exit> {
     let mut prefixes: Vec<&String> = read.iter().chain(write).collect();
     prefixes.sort_unstable();
     prefixes.dedup();
     let grant = |given: &String| {
-        let (keyspace, prefix) = given.split_once('/').ok_or_else(|| {
+        let parts = given.split_once('/').and_then(|(keyspace, prefix)| {
+            Some((serde_json::from_value(keyspace.into()).ok()?, prefix))
+        });
+        let (keyspace, prefix) = parts.ok_or_else(|| {
             Exit::misuse(format!(
                 "{given:?} is not of the form KEYSPACE/PREFIX; for example, strong/app/ means the keys in strong that begin with app/"
             ))
         })?;
-        let (reads, writes) = (read.contains(given), write.contains(given));
-        Ok(json!({ "keyspace": keyspace, "prefix": prefix, "read": reads, "write": writes }))
+        let (read, write) = (read.contains(given), write.contains(given));
+        Ok(KeyGrant {
+            keyspace,
+            prefix: Some(prefix.into()),
+            key: None,
+            from: None,
+            to: None,
+            read,
+            write,
+        })
     };
     prefixes.into_iter().map(grant).collect()
 }
 
-fn auth_text(auth: &Value) -> String {
-    let state = match auth["enabled"] == true {
+fn auth_text(auth: &UsersAndRoles) -> String {
+    let state = match auth.enabled {
         true => "a token is required",
         false => "no token is required: everyone has full access until you run kv auth enable",
     };
     let mut users = Table::new(&["USER", "ROLES", "PASSWORD"]);
-    for (name, user) in auth["users"].as_object().into_iter().flatten() {
-        let roles = user["roles"].as_array().map(Vec::as_slice).unwrap_or_default();
-        let roles: Vec<String> = roles.iter().map(text).collect();
-        let password = if user["has_password"] == true { "yes" } else { "no, only tokens" };
-        users.row([name.clone(), roles.join(", "), password.into()]);
+    for (name, user) in &auth.users {
+        let password = if user.has_password { "yes" } else { "no, only tokens" };
+        users.row([name.clone(), user.roles.join(", "), password.into()]);
     }
     let mut roles = Table::new(&["ROLE", "PERMISSIONS", "KEYS"]);
     roles.row(["root".into(), "everything".into(), String::new()]);
     roles.row(["view".into(), "status and metrics".into(), String::new()]);
-    for (name, role) in auth["roles"].as_object().into_iter().flatten() {
-        let grants = role["grants"].as_array().map(Vec::as_slice).unwrap_or_default();
+    for (name, RoleGrants { grants }) in &auth.roles {
         if grants.is_empty() {
             roles.row([name.clone(), "none".into(), String::new()]);
         }
         for grant in grants {
-            let permissions = match (grant["read"] == true, grant["write"] == true) {
+            let permissions = match (grant.read, grant.write) {
                 (true, true) => "read and write",
                 (true, false) => "read",
                 (false, true) => "write",
@@ -155,13 +173,17 @@ fn auth_text(auth: &Value) -> String {
 }
 
 /// The keys of a grant, if possible in the form that `kv auth role` accepts.
-fn keys_of(grant: &Value) -> String {
-    let keyspace = text(&grant["keyspace"]);
-    let plain = |field: &str| {
-        let key = grant[field].as_str()?;
-        Some(percent_decode_str(key).decode_utf8_lossy().into_owned())
+fn keys_of(grant: &KeyGrant) -> String {
+    let keyspace = grant.keyspace.name();
+    let plain = |key: &Option<String>| {
+        Some(percent_decode_str(key.as_ref()?).decode_utf8_lossy().into_owned())
     };
-    match (plain("prefix"), plain("key"), plain("from"), plain("to")) {
+    match (
+        plain(&grant.prefix),
+        plain(&grant.key),
+        plain(&grant.from),
+        grant.to.as_ref().and_then(plain),
+    ) {
         (Some(prefix), ..) => format!("{keyspace}/{prefix}…"),
         (_, Some(key), ..) => format!("only {keyspace}/{key}"),
         (.., Some(from), Some(to)) => {
@@ -208,7 +230,7 @@ mod tests {
         let (app, all) = ("strong/app/".to_owned(), "eventual/".to_owned());
         let grants = grants(&[app.clone(), all], std::slice::from_ref(&app)).unwrap();
         assert_eq!(
-            grants,
+            grants.iter().map(|grant| json!(grant)).collect::<Vec<_>>(),
             [
                 json!({ "keyspace": "eventual", "prefix": "", "read": true, "write": false }),
                 json!({ "keyspace": "strong", "prefix": "app/", "read": true, "write": true }),

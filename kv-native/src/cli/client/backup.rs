@@ -20,13 +20,12 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use ring::digest::{self, SHA256};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::api::v1::bodies::Base64;
 use crate::cli::Exit;
 
 /// The version of the format.
@@ -92,6 +91,11 @@ impl Manifest {
     fn keyspaces(&self) -> impl Iterator<Item = (&'static str, &Summary)> {
         let causal = self.causal.iter().map(|summary| ("causal", summary));
         [("eventual", &self.eventual), ("strong", &self.strong)].into_iter().chain(causal)
+    }
+
+    /// The number of keys in each keyspace, for `--json`.
+    fn counts(&self) -> Value {
+        self.keyspaces().map(|(keyspace, file)| (keyspace, file.keys)).collect()
     }
 
     /// The number of keys, for people.
@@ -201,27 +205,18 @@ enum Record {
 }
 
 impl Record {
+    fn keyspace(&self) -> &'static str {
+        match self {
+            Self::Eventual { .. } => "eventual",
+            Self::Strong { .. } => "strong",
+            Self::Causal { .. } => "causal",
+        }
+    }
+
     fn key(&self) -> &str {
         match self {
             Self::Eventual { key, .. } | Self::Strong { key, .. } | Self::Causal { key, .. } => key,
         }
-    }
-}
-
-/// Bytes that are base64 in JSON.
-#[derive(Debug, PartialEq, Eq)]
-struct Base64(Vec<u8>);
-
-impl Serialize for Base64 {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&STANDARD.encode(&self.0))
-    }
-}
-
-impl<'de> Deserialize<'de> for Base64 {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        STANDARD.decode(text).map(Self).map_err(de::Error::custom)
     }
 }
 
@@ -283,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_record_is_written_as_a_scan_returns_it() {
-        let values_base64 = vec![Base64(b"\x00\xff".to_vec()), Base64(Vec::new())];
+        let values_base64 = vec![Base64(vec![0, 0xff].into()), Base64(Vec::new().into())];
         assert_eq!(
             record(EVENTUAL),
             Record::Eventual { key: "a%FF".into(), values_base64, ttl_ms: None }

@@ -1,168 +1,196 @@
-//! An HTTP request to a node, and its answer, for the client commands.
+//! One attempt to send a request to one node.
+//!
+//! Only the moment of a network error shows whether the request may have arrived: a reset, a timeout or a TLS
+//! error can each occur before or after sending. So [`BeforeSending`] marks the errors of resolving and
+//! connecting, and after any other error the request counts as sent.
 
-use std::io;
+use std::fmt;
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
-use ureq::Agent;
-use ureq::config::ConfigBuilder;
-use ureq::http::{Response, StatusCode};
+use ureq::config::Config;
+use ureq::http::header::{AUTHORIZATION, EXPECT};
+use ureq::http::{self, Uri};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::typestate::AgentScope;
+use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, NextTimeout};
+use ureq::{Agent, AsSendBody, Body, Error};
 
-use crate::cli::{AtArgs, Exit, KeyArgs};
+use super::args::{AtArgs, NodeAddress};
+use super::{Request, Response};
+use crate::cli::{Exit, Kind, warn};
 use crate::server::secure::tls_error;
 
-/// The time limit for an answer.
-const WAIT: Duration = Duration::from_secs(70);
 /// The most requests that a command sends at the same time. As many connections stay open for the next ones.
 pub(super) const CONNECTIONS_MAX: usize = 16;
-/// The largest answer in bytes, with room for many siblings of the largest value.
-const ANSWER_BYTES_MAX: u64 = 1 << 30;
+/// The time limit for opening a connection.
+const CONNECT_WAIT: Duration = Duration::from_secs(5);
+/// After this silence, a stream counts as broken. Nodes send something every 10 seconds.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The largest response in bytes, with room for many siblings of the largest value.
+const RESPONSE_BYTES_MAX: u64 = 1 << 30;
+/// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
+/// is being sent, and the refusal would be lost.
+const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 
-/// The node that a command asks.
-pub(crate) struct Node {
-    address: String,
-    /// The URL scheme: `http` or `https`.
-    scheme: &'static str,
-    tls: TlsConfig,
+/// A node, and the connections to it.
+pub(super) struct Node {
+    pub(super) address: NodeAddress,
     agent: Agent,
-    /// The token of the user, if one is given.
     token: Option<String>,
 }
 
-/// The answer of a node.
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) receipt: Option<String>,
-    /// The header `KV-Context`.
-    pub(crate) context: Option<String>,
-    pub(crate) body: Vec<u8>,
-}
-
 impl Node {
-    /// The node that the options name.
-    pub(crate) fn from_args(args: &AtArgs) -> Result<Self, Exit> {
-        let (scheme, address) = match args.addr.strip_prefix("https://") {
-            Some(address) => ("https", address),
-            None => ("http", args.addr.trim_start_matches("http://")),
-        };
+    /// The nodes that the options name.
+    pub(super) fn all(args: &AtArgs) -> Result<Vec<Self>, Exit> {
         let token = args.token_file.as_deref().map(read).transpose()?;
         let token = token.map(|token| token.trim().to_owned());
-        let tls = args.ca_file.as_deref().map(trusted).transpose()?.unwrap_or_default();
-        let node = Self::with_timeout(address.trim_end_matches('/'), WAIT);
-        let agent = config(&tls).timeout_global(Some(WAIT)).build().into();
-        Ok(Self { scheme, tls, agent, token, ..node })
-    }
-
-    /// The node at `HOST:PORT`, which must answer within `timeout`.
-    pub(crate) fn with_timeout(address: &str, timeout: Duration) -> Self {
-        let tls = TlsConfig::default();
-        let agent = config(&tls).timeout_global(Some(timeout)).build().into();
-        Self { address: address.to_owned(), scheme: "http", tls, agent, token: None }
-    }
-
-    /// The node's address, as `HOST:PORT`.
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    pub(crate) fn url(&self, path: &str) -> String {
-        format!("{}://{}{path}", self.scheme, self.address)
-    }
-
-    pub(crate) fn key_url(&self, args: &KeyArgs, quorum: &str) -> String {
-        let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-        let mut url =
-            self.url(&format!("/v1/{}/keys/{}?", encode(&args.keyspace), encode(&args.key)));
-        if let Some(nodes) = args.quorum {
-            url.push_str(&format!("{quorum}={nodes}&"));
-        }
-        if let Some(timeout) = args.timeout_ms {
-            url.push_str(&format!("timeout_ms={timeout}&"));
-        }
-        url.push_str(if args.receipt { "receipt=1" } else { "receipt=0" });
-        url
-    }
-
-    /// Sends a GET request whose answer has no end, and returns a reader for the body.
-    pub(super) fn stream(&self, url: &str) -> Result<impl io::Read + use<>, Exit> {
-        let mut request = Agent::from(config(&self.tls).build()).get(url);
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {token}"));
-        }
-        let answer = request.call().map_err(|error| self.no_answer(&error))?;
-        if answer.status() != StatusCode::OK {
-            return Err(Answer::read(answer).map_err(|error| self.no_answer(&error))?.failure());
-        }
-        Ok(answer.into_body().into_reader())
-    }
-
-    pub(crate) fn call(
-        &self,
-        method: &str,
-        url: &str,
-        body: Option<&[u8]>,
-        headers: &[(&str, String)],
-    ) -> Result<Answer, Exit> {
-        self.send(method, url, body, headers).map_err(|error| self.no_answer(&error))
-    }
-
-    /// Like [`Self::call`], but leaves it to the caller to explain why nothing answers.
-    pub(crate) fn send(
-        &self,
-        method: &str,
-        url: &str,
-        body: Option<&[u8]>,
-        headers: &[(&str, String)],
-    ) -> Result<Answer, ureq::Error> {
-        let mut request = ureq::http::Request::builder().method(method).uri(url);
-        for (name, value) in headers {
-            request = request.header(*name, value);
-        }
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {token}"));
-        }
-        let answer = match body {
-            Some(body) => request
-                .body(body)
-                .map_err(ureq::Error::from)
-                .and_then(|request| self.agent.run(request)),
-            None => request
-                .body(())
-                .map_err(ureq::Error::from)
-                .and_then(|request| self.agent.run(request)),
-        };
-        answer.and_then(Answer::read)
-    }
-
-    /// The failure if a request got no answer.
-    pub(super) fn no_answer(&self, error: &ureq::Error) -> Exit {
-        if let ureq::Error::Io(error) = error
-            && let Some(error) = tls_error(error)
-        {
-            return Exit::failed(format!(
-                "no trusted connection to {}: {error}; nothing was sent. If no public authority has signed the node's certificate, pass the signer's certificate with --ca-file. If the node does not use TLS, use http://",
-                self.address
+        let tls = args.ca_file.as_deref().map(trusted).transpose()?;
+        for address in args.addr.iter().filter(|address| tls.is_some() && !address.is_tls) {
+            warn(&format!(
+                "--ca-file has no effect on {address}, which is used without TLS; write https://{address}"
             ));
         }
-        Exit::failed(format!(
-            "{} is not responding: {error}. Check that a node is running there, or choose another node with --addr HOST:PORT",
-            self.address
-        ))
+        let node = |address: &NodeAddress| {
+            let config = Agent::config_builder()
+                .http_status_as_error(false)
+                .max_redirects(0)
+                .max_idle_connections(CONNECTIONS_MAX)
+                .max_idle_connections_per_host(CONNECTIONS_MAX)
+                .timeout_connect(Some(CONNECT_WAIT))
+                .tls_config(tls.clone().unwrap_or_default())
+                .build();
+            let connector = BeforeSending(DefaultConnector::new());
+            let agent =
+                Agent::with_parts(config, connector, BeforeSending(DefaultResolver::default()));
+            Self { address: address.clone(), agent, token: token.clone() }
+        };
+        Ok(args.addr.iter().map(node).collect())
+    }
+
+    /// Sends a request once. Fails only if no complete response arrives.
+    pub(super) fn send(&self, request: &Request) -> Result<Response, Exit> {
+        let response = match &request.body {
+            Some(body) => self.run(request, &body[..], Some(request.wait)),
+            None => self.run(request, (), Some(request.wait)),
+        };
+        self.read_body(request, response?)
+    }
+
+    /// Like [`Self::send`], but an error in the response is a failure, too.
+    pub(super) fn call(&self, request: &Request) -> Result<Response, Exit> {
+        let response = self.send(request)?;
+        response.check(request)?;
+        Ok(response)
+    }
+
+    /// Sends a request whose response has no end, and returns a reader for the body.
+    pub(super) fn stream(&self, request: &Request) -> Result<impl Read + use<>, Exit> {
+        let response = self.run(request, (), None)?;
+        if response.body().mime_type() == Some("text/event-stream") {
+            return Ok(response.into_body().into_reader());
+        }
+        self.read_body(request, response)?.check(request)?;
+        Err(request.lost(&format!("{} did not send a stream of events", self.address)))
+    }
+
+    fn run(
+        &self,
+        request: &Request,
+        body: impl AsSendBody,
+        wait: Option<Duration>,
+    ) -> Result<http::Response<Body>, Exit> {
+        let scheme = if self.address.is_tls { "https" } else { "http" };
+        let url = format!("{scheme}://{}{}", self.address, request.path);
+        let mut head = http::Request::builder().method(&request.method).uri(url);
+        for (name, value) in &request.headers {
+            head = head.header(name, value);
+        }
+        if let Some(token) = &self.token {
+            head = head.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        if request.body.as_ref().is_some_and(|body| body.len() > UNANNOUNCED_BYTES_MAX) {
+            head = head.header(EXPECT, "100-continue");
+        }
+        let built = head.body(body).map_err(|error| {
+            Exit::misuse(format!(
+                "the request is invalid: {error}; nothing was sent. Check the key, the token file and the context file"
+            ))
+        })?;
+        let limited = self.agent.configure_request(built).timeout_global(wait);
+        let limited = limited.timeout_per_read(wait.is_none().then_some(SILENCE_MAX));
+        self.agent.run(limited.build()).map_err(|error| self.failure(request, &error))
+    }
+
+    fn read_body(
+        &self,
+        request: &Request,
+        response: http::Response<Body>,
+    ) -> Result<Response, Exit> {
+        let (head, mut body) = response.into_parts();
+        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
+        let body = body.map_err(|error| self.failure(request, &error))?;
+        Ok(Response { status: head.status, headers: head.headers, body: body.into() })
+    }
+
+    fn failure(&self, request: &Request, error: &Error) -> Exit {
+        let address = &self.address;
+        let marked = if let Error::Other(other) = error { other.downcast_ref() } else { None };
+        let Some(NotSent(error)) = marked else {
+            return request.lost(&format!("{address} did not respond to the request ({error})"));
+        };
+        if let Error::Io(error) = error
+            && let Some(error) = tls_error(error)
+        {
+            let message = format!(
+                "no trusted connection to {address}: {error}; nothing was sent. If no public authority has signed the node's certificate, pass the signer's certificate with --ca-file. If the node does not use TLS, use http://"
+            );
+            return Exit::new(Kind::Denied, message).with("code", "untrusted");
+        }
+        let message = format!("{address} is not responding ({error}); nothing was sent");
+        Exit::new(Kind::Unavailable, message).with("code", "no_connection")
     }
 }
 
-fn config(tls: &TlsConfig) -> ConfigBuilder<AgentScope> {
-    Agent::config_builder()
-        .http_status_as_error(false)
-        .max_redirects(0)
-        .max_idle_connections(CONNECTIONS_MAX)
-        .max_idle_connections_per_host(CONNECTIONS_MAX)
-        .tls_config(tls.clone())
+/// A resolver or connector that wraps its errors in [`NotSent`].
+#[derive(Debug)]
+struct BeforeSending<T>(T);
+
+/// An error that occurred before the first byte of the request was sent.
+#[derive(Debug)]
+struct NotSent(Error);
+
+impl Resolver for BeforeSending<DefaultResolver> {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        config: &Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, Error> {
+        self.0.resolve(uri, config, timeout).map_err(|error| Error::Other(NotSent(error).into()))
+    }
 }
+
+impl Connector for BeforeSending<DefaultConnector> {
+    type Out = <DefaultConnector as Connector>::Out;
+
+    fn connect(
+        &self,
+        details: &ConnectionDetails<'_>,
+        chained: Option<()>,
+    ) -> Result<Option<Self::Out>, Error> {
+        self.0.connect(details, chained).map_err(|error| Error::Other(NotSent(error).into()))
+    }
+}
+
+impl fmt::Display for NotSent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for NotSent {}
 
 fn read(path: &Path) -> Result<String, Exit> {
     std::fs::read_to_string(path)
@@ -182,35 +210,6 @@ fn trusted(path: &Path) -> Result<TlsConfig, Exit> {
         true => Err(Exit::misuse(format!("{} contains no PEM certificate", path.display()))),
         false => {
             Ok(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&certificates)).build())
-        }
-    }
-}
-
-impl Answer {
-    fn read(mut response: Response<ureq::Body>) -> Result<Self, ureq::Error> {
-        let header = |name: &str| {
-            response.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned)
-        };
-        let receipt = header("kv-receipt");
-        let context = header("kv-context");
-        let status = response.status();
-        let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec()?;
-        Ok(Self { status, receipt, context, body })
-    }
-
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_default()
-    }
-
-    pub(crate) fn failure(&self) -> Exit {
-        Exit::failed(self.failure_message())
-    }
-
-    /// The node's explanation of a failure.
-    pub(crate) fn failure_message(&self) -> String {
-        match self.json()["error"].as_str() {
-            Some(message) => message.to_owned(),
-            None => format!("the node answered {}", self.status),
         }
     }
 }

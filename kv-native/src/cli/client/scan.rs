@@ -2,60 +2,85 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
-use ureq::http::StatusCode;
+use serde_json::json;
 
-use super::node::Node;
-use crate::cli::{Exit, ScanArgs, output};
+use super::args::{ScanArgs, check_options};
+use super::record::Record;
+use super::{Client, Request, encoded};
+use crate::api::http::query;
+use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
+use crate::api::v1::bodies::causal::CausalPage;
+use crate::api::v1::bodies::eventual::EventualPage;
+use crate::api::v1::bodies::strong::StrongPage;
+use crate::cli::{Exit, is_json, json_line, output, report};
 
-/// Runs `kv scan`: prints each key with its value, or only their number. Keys are percent-encoded where they
-/// are not plain text, and a value that is not one line of text is printed as base64.
+/// Runs `kv scan`: prints each key with its value, or only their number.
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
-    let node = Node::from_args(&args.at)?;
-    let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-    let path = format!("/v1/{}/keys?prefix={}", encode(&args.keyspace), encode(&args.prefix));
-    let mut first = node.url(&path);
-    for (chosen, option) in [(args.stale, "&read=stale"), (args.local, "&local=true")] {
-        if chosen {
-            first += option;
+    check_options(
+        args.keyspace,
+        &[("--stale", args.stale, &[Strong]), ("--local", args.local, &[Eventual])],
+    )?;
+    if args.local && args.at.addr.len() > 1 {
+        return Err(Exit::misuse(
+            "--local lists the keys of one node; give --addr only one address",
+        ));
+    }
+    let first = Request::get(format!("/v1/{}/keys", args.keyspace.name()))
+        .option("prefix", Some(encoded(args.prefix.as_encoded_bytes())))
+        .option("read", args.stale.then_some("stale"))
+        .option("local", args.local.then_some(true))
+        .option("values", (args.count && args.keyspace == Eventual).then_some(false));
+    Client::run(&args.at, |client| {
+        if args.count {
+            let count = each_page(client, args.keyspace, &first, |_| Ok(()))?;
+            return report(&json!({ "count": count }), &format!("{count}\n"));
         }
+        let print =
+            |records: &[Record]| output(records.iter().map(lines).collect::<String>().as_bytes());
+        each_page(client, args.keyspace, &first, print).map(drop)
+    })
+}
+
+/// Passes all pages of a scan to `take`, and returns the number of records. Each page may come from another node.
+pub(crate) fn each_page(
+    client: &Client,
+    keyspace: KeyspaceName,
+    first: &Request,
+    take: impl Fn(&[Record]) -> Result<(), Exit>,
+) -> Result<usize, Exit> {
+    fn all(records: Vec<impl Into<Record>>) -> Vec<Record> {
+        records.into_iter().map(Into::into).collect()
     }
-    if args.count && args.keyspace == "eventual" {
-        first += "&values=false";
-    }
-    let (mut url, mut count) = (first.clone(), 0);
+    let (mut after, mut count) = (None, 0);
     loop {
-        let answer = node.call("GET", &url, None, &[])?;
-        if answer.status != StatusCode::OK {
-            return Err(answer.failure());
+        let request = first.clone().option("after", after);
+        let (records, next) = match keyspace {
+            Eventual => {
+                client.fetch(&request).map(|page: EventualPage| (all(page.records), page.next))
+            }
+            Strong => client.fetch(&request).map(|page: StrongPage| (all(page.records), page.next)),
+            Causal => client.fetch(&request).map(|page: CausalPage| (all(page.records), page.next)),
         }
-        let page = answer.json();
-        let records = page["records"].as_array().map(Vec::as_slice).unwrap_or_default();
+        .map_err(|exit| if count > 0 { exit.also("the scan is incomplete") } else { exit })?;
+        take(&records)?;
         count += records.len();
-        if !args.count {
-            let lines: String = records.iter().map(record_lines).collect();
-            output(lines.as_bytes())?;
+        if next.is_none() {
+            return Ok(count);
         }
-        let Some(next) = page["next"].as_str() else { break };
-        url = format!("{first}&after={next}");
+        after = next;
     }
-    if args.count {
-        output(format!("{count}\n").as_bytes())?;
-    }
-    Ok(())
 }
 
-/// One line for each value of a key. There are several if concurrent writes left them.
-fn record_lines(record: &Value) -> String {
-    let key = record["key"].as_str().unwrap_or_default();
-    let several = record["values_base64"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let values = several.iter().chain(record.get("value_base64")).filter_map(Value::as_str);
-    values.map(|base64| format!("{key}\t{}\n", value_text(base64))).collect()
-}
-
-fn value_text(base64: &str) -> String {
-    let bytes = STANDARD.decode(base64).unwrap_or_default();
-    let value = String::from_utf8(bytes).ok().filter(|text| !text.contains(char::is_control));
-    value.unwrap_or_else(|| format!("base64:{base64}"))
+/// One line for each value of a key. The key is percent-encoded, and a value that is not one line of text is
+/// printed as base64.
+fn lines(record: &Record) -> String {
+    if is_json() {
+        return json_line(record);
+    }
+    let key = query::encoded(&record.key);
+    let lines = record.values.iter().map(|value| match str::from_utf8(value) {
+        Ok(text) if !text.contains(char::is_control) => format!("{key}\t{text}\n"),
+        _ => format!("{key}\tbase64:{}\n", STANDARD.encode(value)),
+    });
+    lines.collect()
 }

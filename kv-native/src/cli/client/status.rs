@@ -1,28 +1,34 @@
-//! The text that `kv status` and `kv members` print.
+//! `kv status`, and the table of members that it shares with `kv members`.
 
 use kv_core::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, NodeIdentity, Quotient, RepairStatus, SettingsStatus,
     StorageStatus,
 };
+use serde::Serialize;
 
+use super::args::AtArgs;
+use super::{Client, Request};
 use crate::cli::table::{Table, format_bytes};
+use crate::cli::{Exit, report};
 use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
 
-/// A line for each part of a node, and then the members.
-pub(super) fn status_text(status: &Status, members: &MemberList) -> String {
-    let Status { core, server } = status;
-    let NodeIdentity { name, address, boot, version, .. } = &core.node;
-    let mut text = format!("node     {name} at {address}, boot {boot}, version {version}\n");
-    text.extend(core.cluster.as_ref().map(cluster_text));
-    text.extend(core.waits_for.iter().map(|why| format!("cluster  not a member yet; {why}\n")));
-    let SettingsStatus { version, digest } = &core.settings;
-    text += &format!("settings version {version}, digest {digest}\n");
-    text += &keys_text(server);
-    text.extend(core.groups.iter().map(group_text));
-    text.extend(core.causal.as_ref().map(causal_text));
-    text += &repairs_text(&core.repairs);
-    text += &storage_text(&core.storage);
-    text + "\n" + &members_text(members)
+/// Runs `kv status`.
+pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
+    #[derive(Serialize)]
+    struct Both<'a> {
+        #[serde(flatten)]
+        status: &'a Status,
+        #[serde(flatten)]
+        members: &'a MemberList,
+    }
+    Client::run(at, |client| {
+        // Both describe what one node sees.
+        let (status, members) = &client.try_nodes(|node| {
+            let status = node.call(&Request::get("/v1/status"))?.parse()?;
+            Ok((status, node.call(&Request::get("/v1/members"))?.parse()?))
+        })?;
+        report(&Both { status, members }, &status_text(status, members))
+    })
 }
 
 /// A table of the members, and a warning if there is one. Weights and zones are shown only if a member has
@@ -46,6 +52,23 @@ pub(super) fn members_text(list: &MemberList) -> String {
         Some(warning) => format!("{table}\n{warning}\n"),
         None => table.to_string(),
     }
+}
+
+/// A line for each part of a node, and then the members.
+fn status_text(status: &Status, members: &MemberList) -> String {
+    let Status { core, server } = status;
+    let NodeIdentity { name, address, boot, version, .. } = &core.node;
+    let mut text = format!("node     {name} at {address}, boot {boot}, version {version}\n");
+    text.extend(core.cluster.as_ref().map(cluster_text));
+    text.extend(core.waits_for.iter().map(|why| format!("cluster  not a member yet; {why}\n")));
+    let SettingsStatus { version, digest } = &core.settings;
+    text += &format!("settings version {version}, digest {digest}\n");
+    text += &keys_text(server);
+    text.extend(core.groups.iter().map(group_text));
+    text.extend(core.causal.as_ref().map(causal_text));
+    text += &repairs_text(&core.repairs);
+    text += &storage_text(&core.storage);
+    text + "\n" + &members_text(members)
 }
 
 fn member_cells(member: &MemberStatus) -> Vec<String> {

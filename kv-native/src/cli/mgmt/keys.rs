@@ -2,30 +2,44 @@
 //!
 //! Every wait is bounded: the node gets a time limit, and `kv mgmt` waits a little longer than that.
 
-use std::time::Duration;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use kv_core::model::error::Code;
 use kv_core::model::request::KEY_BYTES;
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
-use ureq::http::StatusCode;
+use ureq::http::Method;
+use ureq::http::header::IF_MATCH;
 
 use super::{MgmtArgs, missing};
-use crate::cli::client::node::{Answer, Node};
-use crate::cli::{Exit, output, say};
+use crate::api::v1::bodies::auth::KeyspaceName;
+use crate::cli::client::record::Record;
+use crate::cli::client::{Client, Request, each_page, encoded};
+use crate::cli::{Exit, Kind, is_json, output, report, say};
 
 /// How long a node may try to reach a majority, in milliseconds.
 const TRY_MS: u64 = 5_000;
-/// How long to wait for an answer.
-const WAIT: Duration = Duration::from_secs(10);
 
 /// Runs one of these commands.
 pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
-    let host = args.host()?.reachable().to_string();
-    let store = Store { node: Node::with_timeout(&host, WAIT), host };
+    let at = args.host()?.reachable().into();
+    let result = Client::session(&at, |client| send(client, command, args));
+    result.map_err(|exit| match (exit.kind(), &args.key) {
+        // The only condition that these commands set is that the key exists.
+        (Kind::NotFound | Kind::Conflict, Some(key)) => Exit::failed(format!(
+            "there is no key {key:?}; nothing was changed (kv mgmt -r client -c write creates a key)"
+        )).with("code", Code::KeyNotFound),
+        (Kind::Unavailable | Kind::Unknown, _) => exit.also(
+            "this node and a majority of the nodes must be running (kv mgmt -r server -c list shows all nodes, -c restart starts one again)",
+        ),
+        _ => exit,
+    })
+}
+
+fn send(client: &Client, command: &str, args: &MgmtArgs) -> Result<(), Exit> {
+    let write = |request: Request, done| {
+        let request = request.header(IF_MATCH, (command != "write").then_some("*"));
+        report(&client.fetch::<Value>(&request)?, done)
+    };
     match (command, &args.key) {
-        ("read", None) => store.read_all(),
+        ("read", None) => read_all(client),
         (_, None) => Err(missing("-k", "the key")),
         (_, Some(key)) if !KEY_BYTES.contains(&key.len()) => Err(Exit::failed(format!(
             "a key must be {} to {} bytes long, not {}; choose another key with -k",
@@ -33,134 +47,41 @@ pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
             KEY_BYTES.end(),
             key.len()
         ))),
-        ("read", Some(key)) => store.read(key),
-        ("delete", Some(key)) => store.delete(key),
+        ("read", Some(key)) => read(client, key),
+        ("delete", Some(key)) => write(request(Method::DELETE, key), "deleted\n"),
         (_, Some(key)) => {
             let value = args.value.as_ref().ok_or_else(|| missing("-v", "the value"))?;
-            store.put(key, value, command == "update")
+            let done = if command == "update" { "updated\n" } else { "written\n" };
+            write(request(Method::PUT, key).body(value.clone()), done)
         }
     }
 }
 
-/// The `strong` keyspace, as one node serves it.
-struct Store {
-    host: String,
-    node: Node,
-}
-
-impl Store {
-    fn read(&self, key: &str) -> Result<(), Exit> {
-        let answer = self.call("GET", &key_path(key), None, &[])?;
-        match answer.status {
-            StatusCode::OK => {
-                output(&answer.body)?;
-                output(b"\n")
-            }
-            StatusCode::NOT_FOUND => Err(no_such_key(key)),
-            _ => Err(failure(&answer)),
-        }
-    }
-
-    /// Prints every key with its value, one per line, fetching page by page.
-    fn read_all(&self) -> Result<(), Exit> {
-        let mut after = None;
-        let mut any = false;
-        loop {
-            let from = after.map(|key| format!("&after={key}")).unwrap_or_default();
-            let answer = self.call("GET", &format!("?timeout_ms={TRY_MS}{from}"), None, &[])?;
-            if answer.status != StatusCode::OK {
-                return Err(failure(&answer));
-            }
-            let page = answer.json();
-            let records = page["records"].as_array().ok_or_else(unreadable)?;
-            let lines: Option<String> = records.iter().map(record_line).collect();
-            output(lines.ok_or_else(unreadable)?.as_bytes())?;
-            any |= !records.is_empty();
-            // The key is already percent-encoded.
-            after = page["next"].as_str().map(str::to_owned);
-            if after.is_none() {
-                break;
-            }
-        }
-        if !any {
-            say("there are no keys");
-        }
-        Ok(())
-    }
-
-    fn put(&self, key: &str, value: &str, update: bool) -> Result<(), Exit> {
-        let condition: &[(&str, String)] = &[("if-match", "*".into())];
-        let condition = if update { condition } else { &[] };
-        let answer = self.call("PUT", &key_path(key), Some(value.as_bytes()), condition)?;
-        match answer.status {
-            StatusCode::OK | StatusCode::CREATED => {
-                output(if update { b"updated\n" } else { b"written\n" })
-            }
-            StatusCode::PRECONDITION_FAILED => Err(no_such_key(key)),
-            _ => Err(failure(&answer)),
-        }
-    }
-
-    fn delete(&self, key: &str) -> Result<(), Exit> {
-        let answer = self.call("DELETE", &key_path(key), None, &[("if-match", "*".into())])?;
-        match answer.status {
-            StatusCode::OK => output(b"deleted\n"),
-            StatusCode::PRECONDITION_FAILED | StatusCode::NOT_FOUND => Err(no_such_key(key)),
-            _ => Err(failure(&answer)),
-        }
-    }
-
-    fn call(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&[u8]>,
-        headers: &[(&str, String)],
-    ) -> Result<Answer, Exit> {
-        let url = self.node.url(&format!("/v1/strong/keys{path}"));
-        self.node.send(method, &url, body, headers).map_err(|error| {
-            let outcome = match (method, &error) {
-                ("GET", _) | (_, ureq::Error::ConnectionFailed | ureq::Error::HostNotFound) => "",
-                (_, ureq::Error::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => "",
-                _ => "; it is unknown whether the key was changed, so read it before you try again",
-            };
-            Exit::failed(format!(
-                "{} is not responding: {error}{outcome}; kv mgmt -r server -c list shows which nodes are running",
-                self.host
-            ))
-        })
+fn read(client: &Client, key: &str) -> Result<(), Exit> {
+    let response = client.call(&request(Method::GET, key))?;
+    match is_json() {
+        true => report(&Record::of_read(key.as_bytes(), &response)?, ""),
+        false => output(&[&response.body, &b"\n"[..]].concat()),
     }
 }
 
-fn key_path(key: &str) -> String {
-    format!("/{}?timeout_ms={TRY_MS}", utf8_percent_encode(key, NON_ALPHANUMERIC))
-}
-
-fn no_such_key(key: &str) -> Exit {
-    Exit::failed(format!(
-        "there is no key {key:?}; nothing was changed (kv mgmt -r client -c write creates a key)"
-    ))
-}
-
-fn failure(answer: &Answer) -> Exit {
-    let message = answer.failure_message();
-    if matches!(answer.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) {
-        return Exit::failed(format!(
-            "{message}. A majority of the nodes must be running (kv mgmt -r server -c list shows all nodes, -c restart starts one again)"
-        ));
+/// Prints every key with its value, one per line.
+fn read_all(client: &Client) -> Result<(), Exit> {
+    let first = Request::get("/v1/strong/keys").timeout_ms(Some(TRY_MS));
+    let print =
+        |page: &[Record]| page.iter().try_for_each(|record| report(record, &record_line(record)));
+    if each_page(client, KeyspaceName::Strong, &first, print)? == 0 {
+        say("there are no keys");
     }
-    Exit::failed(message)
+    Ok(())
 }
 
-fn unreadable() -> Exit {
-    Exit::failed("the node's answer cannot be read; use the same version of kv as the node")
+fn request(method: Method, key: &str) -> Request {
+    Request::new(method, format!("/v1/strong/keys/{}", encoded(key))).timeout_ms(Some(TRY_MS))
 }
 
-/// A record as one line of output; `None` if it is malformed.
-fn record_line(record: &Value) -> Option<String> {
-    let key: Vec<u8> = percent_decode_str(record["key"].as_str()?).collect();
-    let value = STANDARD.decode(record["value_base64"].as_str()?).ok()?;
-    Some(format!("{}\t{}\n", escaped(&key), escaped(&value)))
+fn record_line(record: &Record) -> String {
+    format!("{}\t{}\n", escaped(&record.key), escaped(&record.values.concat()))
 }
 
 /// Bytes on one line: text with its control characters escaped, anything else in escaped ASCII.
@@ -178,17 +99,20 @@ mod tests {
 
     #[test]
     fn a_record_is_always_printed_on_one_line() {
-        let record = |key: &str, value: &[u8]| {
-            record_line(&serde_json::json!({ "key": key, "value_base64": STANDARD.encode(value) }))
+        let record = |key: &'static [u8], value: &'static [u8]| {
+            record_line(&Record {
+                key: key.into(),
+                values: vec![value.into()],
+                ..Record::default()
+            })
         };
-        assert_eq!(record("a%2Fb", "ä\"".as_bytes()).unwrap(), "a/b\tä\"\n");
-        assert_eq!(record("a", b"1\n\t2").unwrap(), "a\t1\\n\\t2\n");
-        assert_eq!(record("%FF", b"\xfe\n").unwrap(), "\\xff\t\\xfe\\n\n");
-        assert_eq!(record_line(&serde_json::json!({ "key": "a" })), None);
+        assert_eq!(record(b"a/b", "ä\"".as_bytes()), "a/b\tä\"\n");
+        assert_eq!(record(b"a", b"1\n\t2"), "a\t1\\n\\t2\n");
+        assert_eq!(record(b"\xff", b"\xfe\n"), "\\xff\t\\xfe\\n\n");
     }
 
     #[test]
     fn a_key_is_encoded_as_one_path_segment() {
-        assert_eq!(key_path("a/ ?ä"), format!("/a%2F%20%3F%C3%A4?timeout_ms={TRY_MS}"));
+        assert_eq!(encoded("a/ ?ä"), "a%2F%20%3F%C3%A4");
     }
 }

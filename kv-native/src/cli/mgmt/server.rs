@@ -16,12 +16,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use serde_json::json;
 
 use self::home::Home;
 use self::registry::{Entry, Registry};
 use super::MgmtArgs;
 use crate::cli::serve::keep_files_private;
-use crate::cli::{Exit, output, say};
+use crate::cli::{self, Exit, Kind, say};
 use crate::server::config::{Address, default_name};
 
 /// How long a node may take to become a member.
@@ -132,10 +133,13 @@ fn end_process(entry: &Entry, process: &process::Process, signal: Signal) -> Res
     if process.ended(STOP_WAIT)? {
         return Ok(());
     }
-    Err(Exit::failed(format!(
-        "{} did not stop within {STOP_WAIT:?}; kill it with kv mgmt -r server -c kill -h {}",
-        entry.name, entry.address
-    )))
+    Err(Exit::new(
+        Kind::Unknown,
+        format!(
+            "{} did not stop within {STOP_WAIT:?}; kill it with kv mgmt -r server -c kill -h {}",
+            entry.name, entry.address
+        ),
+    ))
 }
 
 /// Starts a node again, after stopping it if it runs.
@@ -152,7 +156,7 @@ fn restart(home: &Home, host: &Address) -> Result<(), Exit> {
         process::start(home, &entry).map(Some)
     })?;
     let members = await_member(home, &entry, child).map_err(|error| match error {
-        StartError::Ended(exit) | StartError::TimedOut(exit) => exit,
+        StartError::Ended(exit) | StartError::TimedOut(exit) => exit.into_kind(Kind::Partial),
     })?;
     report(&entry, &format!("is running again in a cluster of {}", node_count(members)))
 }
@@ -272,12 +276,15 @@ fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<
             return Ok(cluster.members);
         }
         if deadline < Instant::now() {
-            return Err(StartError::TimedOut(Exit::failed(format!(
-                "{} is running at {} but did not become a member within {START_WAIT:?}; it is still trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
-                entry.name,
-                entry.address,
-                home.log(&entry.name).display()
-            ))));
+            return Err(StartError::TimedOut(Exit::new(
+                Kind::Partial,
+                format!(
+                    "{} is running at {} but did not become a member within {START_WAIT:?}; it is still trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
+                    entry.name,
+                    entry.address,
+                    home.log(&entry.name).display()
+                ),
+            )));
         }
         thread::sleep(POLL_INTERVAL);
     }
@@ -310,7 +317,10 @@ fn log_end(home: &Home, entry: &Entry) -> String {
 }
 
 fn report(entry: &Entry, what: &str) -> Result<(), Exit> {
-    output(format!("{} at {} {what}\n", entry.name, entry.address).as_bytes())
+    let (name, address) = (&entry.name, entry.address.to_string());
+    let message = format!("{name} at {address} {what}");
+    let data = json!({ "name": name, "address": address, "message": message });
+    cli::report(&data, &(message + "\n")).map_err(|exit| exit.into_kind(Kind::Partial))
 }
 
 fn node_count(members: u64) -> String {

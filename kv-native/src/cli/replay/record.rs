@@ -1,6 +1,5 @@
 //! Records the journals of a run: the inputs of each node, in one file for each time that it started.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
@@ -8,9 +7,10 @@ use kv_core::model::time::Mono;
 use kv_sim::journal::Recorder;
 use kv_sim::{Run, TimedAction, World};
 use rustix::fs::{Access, access};
+use serde_json::json;
 
 use super::refused;
-use crate::cli::{Exit, output};
+use crate::cli::{Exit, report};
 
 /// The most bytes that all journals of a run may have together.
 const BYTES_MAX: u64 = 1 << 30;
@@ -40,7 +40,7 @@ pub(crate) fn record(run: &Run, folder: &Path) -> Result<World, Exit> {
     }
     // The run may end before all events of its last moment, so the result does not matter.
     go_on(&mut world, run, run.until)?;
-    let mut text = String::new();
+    let mut written = Vec::new();
     for node in 0..world.nodes() {
         for (number, journal) in (1..).zip(world.journals(node)) {
             let file = folder.join(format!("{}-{number}.journal", super::name_of(node)));
@@ -52,10 +52,12 @@ pub(crate) fn record(run: &Run, folder: &Path) -> Result<World, Exit> {
             } else {
                 ""
             };
-            let _ = writeln!(text, "{}  hash {:016x}{full}", file.display(), journal.hash());
+            let (file, hash) = (file.display().to_string(), format!("{:016x}", journal.hash()));
+            let data = json!({ "type": "journal", "file": file, "hash": hash, "complete": !journal.is_full() });
+            written.push((data, format!("{file}  hash {hash}{full}\n")));
         }
     }
-    output(text.as_bytes())?;
+    written.iter().try_for_each(|(data, text)| report(data, text))?;
     Ok(world)
 }
 

@@ -14,11 +14,12 @@ use std::{fs, process, thread};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report};
 use kv_sim::{scenario, share_link};
+use serde_json::json;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::SimArgs;
-use crate::cli::{Exit, replay};
+use crate::cli::{Exit, is_json, json_line, replay};
 
 /// What the threads report.
 pub(super) enum Progress {
@@ -163,7 +164,12 @@ impl Search {
             return sender.send(Progress::Finished { seed, report, message }).is_ok();
         };
         // Reported and saved at once, because shrinking may take minutes.
-        let message = format!("seed {seed}: {violation}\n{}", self.save_and_link(seed, &report));
+        let message = self.save_and_describe(
+            "violation",
+            seed,
+            &report,
+            format!("seed {seed}: {violation}\n"),
+        );
         let is_done = self.stop_if_first();
         let shrinking = Shrinking::new(report.clone()).filter(|_| self.args.shrink && !is_done);
         if sender.send(Progress::Finished { seed, report: Box::new(report), message }).is_err() {
@@ -193,14 +199,33 @@ impl Search {
         for line in scenario::of(report).unwrap_or_default().lines() {
             let _ = writeln!(message, "    {line}");
         }
-        message + &self.save_and_link(seed, report)
+        self.save_and_describe("shrunk", seed, report, message)
     }
 
-    /// Saves a run if a folder was given. Returns its share link and the name of the file.
-    fn save_and_link(&self, seed: u64, report: &Report) -> String {
-        let mut text = format!("  link #run={}\n", share_link::encode(&report.run));
-        if let Some(folder) = &self.args.save {
-            let _ = match save(folder, seed, report) {
+    /// Saves a run if a folder was given. Returns `text` followed by the share link and the name of the file
+    /// or, with `--json`, a line whose type is `kind`.
+    fn save_and_describe(
+        &self,
+        kind: &str,
+        seed: u64,
+        report: &Report,
+        mut text: String,
+    ) -> String {
+        let link = format!("#run={}", share_link::encode(&report.run));
+        let saved = self.args.save.as_ref().map(|folder| save(folder, seed, report));
+        if is_json() {
+            return json_line(&json!({
+                "type": kind,
+                "seed": seed,
+                "reason": report.violation.as_ref().map(ToString::to_string),
+                "link": link,
+                "file": saved.iter().flatten().next().map(|file| file.to_string_lossy()),
+                "save_error": saved.as_ref().and_then(|saved| saved.as_ref().err()),
+            }));
+        }
+        let _ = writeln!(text, "  link {link}");
+        if let Some(saved) = saved {
+            let _ = match saved {
                 Ok(file) => writeln!(text, "  saved as {}", file.display()),
                 Err(error) => writeln!(text, "  not saved: {error}; copy the link instead"),
             };

@@ -8,6 +8,7 @@ use indicatif::HumanCount;
 use kv_core::model::time::Micros;
 use kv_sim::fault::count::Kind;
 use kv_sim::trial::Report;
+use serde_json::{Map, Value, json};
 
 use super::Seeds;
 
@@ -100,6 +101,28 @@ impl Totals {
             let _ = writeln!(text, "- seed {seed}: {reason}");
         }
         text
+    }
+
+    /// The totals for `--json`.
+    pub(super) fn json(&self, took: Duration, interrupted: bool) -> Value {
+        let list = |runs: &BTreeMap<u64, String>| -> Value {
+            runs.iter().map(|(seed, reason)| json!({ "seed": seed, "reason": reason })).collect()
+        };
+        let faults = self.faults.iter().map(|(kind, (times, runs))| {
+            (kind.name().to_owned(), json!({ "times": times, "runs": runs }))
+        });
+        json!({
+            "type": "summary",
+            "runs": self.runs,
+            "operations": self.operations,
+            "events": self.events,
+            "simulated_us": self.simulated.0,
+            "elapsed_s": took.as_secs_f64(),
+            "faults": faults.collect::<Map<_, _>>(),
+            "failed": list(&self.failed),
+            "undecided": list(&self.undecided),
+            "interrupted": interrupted,
+        })
     }
 
     /// The totals in one line, with the speed.

@@ -1,12 +1,13 @@
 //! Access to a node: who may connect, and which secret and certificate protect it.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
 
 use super::{Address, Misuse};
-use crate::server::secure::{Reach, SecurityFiles};
+use crate::server::secure::{Reach, SecurityFiles, is_local_name};
 
 /// Options for access and encryption.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub struct ClientArgs {
     pub tls_key: Option<PathBuf>,
     /// Host names by which browsers reach the node, besides IP addresses, localhost and the names of
     /// members
-    #[arg(long, env = "KV_ALLOW_HOST", value_name = "NAME,…", value_delimiter = ',')]
+    #[arg(long, env = "KV_ALLOW_HOST", value_name = "NAME,…", value_delimiter = ',', value_parser = host_name)]
     pub allow_host: Vec<String>,
 }
 
@@ -51,6 +52,17 @@ impl ClientArgs {
     pub(crate) fn hosts(&self) -> Vec<String> {
         let machine = gethostname::gethostname().to_string_lossy().into_owned();
         self.allow_host.iter().cloned().chain([machine]).collect()
+    }
+
+    /// A warning if clients are allowed that cannot reach any of these addresses.
+    pub(crate) fn unused_option(&self, listen: &[Address]) -> Option<String> {
+        let is_local = |Address { host, .. }: &Address| {
+            let number = host.trim_matches(['[', ']']).parse::<IpAddr>();
+            number.map_or_else(|_| is_local_name(host), |address| address.is_loopback())
+        };
+        (self.plain_http_from > Some(Reach::Loopback) && listen.iter().all(is_local)).then(|| {
+            "--plain-http-from has no effect, because only this machine can connect; add --listen 0.0.0.0:PORT".into()
+        })
     }
 }
 
@@ -103,6 +115,14 @@ impl AccessArgs {
             hosts: self.clients.hosts(),
             warning,
         })
+    }
+}
+
+/// Parses an entry of `--allow-host`. A URL or a pattern would never match.
+fn host_name(text: &str) -> Result<String, &'static str> {
+    match text.contains([':', '/', '*']) {
+        true => Err("write only the host name, without a scheme, port or wildcard"),
+        false => Ok(text.trim().to_owned()),
     }
 }
 

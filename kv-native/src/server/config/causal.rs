@@ -33,6 +33,8 @@ pub enum ShardFormat {
 pub struct CausalConfig {
     /// What the node proposes if nobody has chosen shards yet.
     pub first_shards: Option<ShardingChange>,
+    /// Whether the user chose the number of these shards.
+    pub is_count_given: bool,
     /// The format of the causal API.
     pub format: ShardFormat,
 }
@@ -48,6 +50,7 @@ impl CausalArgs {
             alias("shard format", &variable)?.and_then(|it| ShardFormat::from_str(&it, true).ok());
         let count = alias("causal shards", &variable)?.and_then(|count| count.parse().ok());
         let of_view = alias("view", &variable)?.map(|_| 1);
+        let is_count_given = self.causal_shards.or(count).is_some();
         let count = self.causal_shards.or(count).or(of_view);
         let most = (listed.len() / SHARD_NODES_MIN).max(1);
         if let Some(count) = count.filter(|count| !(1..=most).contains(count)) {
@@ -60,7 +63,11 @@ impl CausalArgs {
             shards: Sharding::default().divide(&nodes, count),
             view: listed.iter().map(|(_, address)| address.to_string()).collect(),
         });
-        Ok(CausalConfig { first_shards, format: self.shard_format.or(format).unwrap_or_default() })
+        Ok(CausalConfig {
+            first_shards,
+            is_count_given,
+            format: self.shard_format.or(format).unwrap_or_default(),
+        })
     }
 }
 

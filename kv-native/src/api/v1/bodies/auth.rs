@@ -77,12 +77,23 @@ pub(crate) struct KeyGrant {
 }
 
 /// One of the three keyspaces.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum KeyspaceName {
     Eventual,
     Strong,
     Causal,
+}
+
+impl KeyspaceName {
+    /// The name as it is written in paths and options.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Eventual => "eventual",
+            Self::Strong => "strong",
+            Self::Causal => "causal",
+        }
+    }
 }
 
 /// The name and password of a user.

@@ -9,28 +9,31 @@ use std::{fs, io};
 
 use indicatif::ProgressBar;
 use serde::Deserialize;
+use serde_json::json;
 
 use super::{FORMAT, KeyFile, Manifest, Record, Summary, file_of, styled};
-use crate::cli::client::node::Node;
-use crate::cli::client::retry::{call, retry};
-use crate::cli::{AtArgs, Exit, say};
+use crate::cli::client::args::AtArgs;
+use crate::cli::client::{Client, Request};
+use crate::cli::{Exit, Kind, confirm};
 use crate::server::disk::{make_folder, sync_folder};
 
 /// Runs `kv backup`.
 pub(crate) fn backup(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
-    let node = Node::from_args(at)?;
-    prepare(folder)?;
-    let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved");
-    let saved = save(&node, folder, &bar);
-    bar.finish_and_clear();
-    let manifest = saved.map_err(|exit| {
-        exit.also(&format!(
-            "the backup is incomplete; delete {} before you run the command again",
-            folder.display()
-        ))
-    })?;
-    say(&format!("kv: saved {} in {}", manifest.totals(), folder.display()));
-    Ok(())
+    Client::run(at, |client| {
+        prepare(folder)?;
+        let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved");
+        let saved = save(client, folder, &bar);
+        bar.finish_and_clear();
+        let name = folder.to_string_lossy();
+        let manifest = saved.map_err(|exit| match prepare(folder) {
+            Ok(()) => exit.also("nothing was saved"),
+            Err(_) => exit.into_kind(Kind::Partial).also(&format!(
+                "the backup is incomplete; delete {name} before you run the command again"
+            )),
+        })?;
+        let message = format!("saved {} in {name}", manifest.totals());
+        confirm(&json!({ "folder": name, "keys": manifest.counts() }), &message)
+    })
 }
 
 /// Creates the folder if necessary, and checks that it is empty.
@@ -46,14 +49,14 @@ fn prepare(folder: &Path) -> Result<(), Exit> {
 }
 
 /// Saves all keyspaces, and then the manifest.
-fn save(node: &Node, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit> {
+fn save(client: &Client, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit> {
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let manifest = Manifest {
         format: FORMAT,
         started_s: started.as_secs(),
-        eventual: save_keys(node, folder, "eventual", bar)?,
-        strong: save_keys(node, folder, "strong", bar)?,
-        causal: Some(save_keys(node, folder, "causal", bar)?),
+        eventual: save_keys(client, folder, "eventual", bar)?,
+        strong: save_keys(client, folder, "strong", bar)?,
+        causal: Some(save_keys(client, folder, "causal", bar)?),
     };
     let written = manifest.write(folder).and_then(|()| sync_folder(folder));
     written.map_err(|error| cannot_write(folder, &error))?;
@@ -61,22 +64,25 @@ fn save(node: &Node, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit>
 }
 
 fn save_keys(
-    node: &Node,
+    client: &Client,
     folder: &Path,
     keyspace: &str,
     bar: &ProgressBar,
 ) -> Result<Summary, Exit> {
     let path = file_of(folder, keyspace);
     let failed = |error: io::Error| cannot_write(&path, &error);
-    let first = node.url(&format!("/v1/{keyspace}/keys"));
+    let read_page = |after: Option<String>| {
+        let request = Request::get(format!("/v1/{keyspace}/keys")).option("after", after);
+        client.call_with_retries(&request)?.parse::<Page>()
+    };
     // Read before the file is created: if the node cannot be asked at all, the folder stays empty.
-    let mut page = read_page(node, &first)?;
+    let mut page = read_page(None)?;
     let mut file = KeyFile::create(&path).map_err(failed)?;
     loop {
         file.add(&page.records).map_err(failed)?;
         bar.inc(page.records.len() as u64);
         let Some(next) = page.next else { break };
-        page = read_page(node, &format!("{first}?after={next}"))?;
+        page = read_page(Some(next))?;
     }
     file.finish().map_err(failed)
 }
@@ -87,15 +93,6 @@ struct Page {
     records: Vec<Record>,
     /// The key after which the next page begins. The last page has none.
     next: Option<String>,
-}
-
-fn read_page(node: &Node, url: &str) -> Result<Page, Exit> {
-    let answer = retry(|| call(node, "GET", url, None, &[]))?;
-    serde_json::from_slice(&answer.body).map_err(|error| {
-        Exit::failed(format!(
-            "the node's answer cannot be read: {error}; use the same version of kv as the node"
-        ))
-    })
 }
 
 fn cannot_write(path: &Path, error: &io::Error) -> Exit {

@@ -2,13 +2,15 @@
 
 use std::thread;
 
+use serde_json::json;
+
 use kv_core::model::status::{NodeStatus, RaftRole};
 
 use super::home::Home;
 use super::registry::{Entry, Registry};
 use super::{process, status};
 use crate::cli::table::Table;
-use crate::cli::{Exit, output, say};
+use crate::cli::{Exit, report, say};
 
 /// Prints all nodes as a table.
 pub(super) fn list(home: &Home) -> Result<(), Exit> {
@@ -17,6 +19,7 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
         say("there are no nodes; kv mgmt -r server -c start -h 127.0.0.1:7101 starts one");
     }
     let statuses = fetch_all(&registry.nodes);
+    let mut nodes = Vec::new();
     let mut table = Table::new(&["NAME", "ADDRESS", "HEALTH", "ROLE"]);
     let mut groups = statuses.iter().flatten().flat_map(|status| &status.groups);
     let sharded = groups.any(|group| group.shard.is_some());
@@ -27,10 +30,12 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
             None if process::find(home, entry)?.is_some() => "unresponsive",
             None => "down",
         };
-        let role = status.as_ref().map_or("-", |status| role(status, sharded));
-        table.row([&entry.name, &entry.address.to_string(), health, role].map(str::to_owned));
+        let role = status.as_ref().map(|status| role(status, sharded));
+        let (name, address) = (&entry.name, entry.address.to_string());
+        nodes.push(json!({ "name": name, "address": address, "health": health, "role": role }));
+        table.row([name, &address, health, role.unwrap_or("-")].map(str::to_owned));
     }
-    output(table.to_string().as_bytes())
+    report(&json!({ "nodes": nodes }), &table.to_string())
 }
 
 /// Fetches the status of all nodes at the same time.

@@ -14,13 +14,15 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use clap::{Arg, Args};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, geteuid, pidfd_open, pidfd_send_signal};
 
 use super::home::Home;
 use super::registry::Entry;
-use crate::cli::Exit;
+use crate::cli::{Exit, warn};
+use crate::server::config::NodeArgs;
 
 /// The environment variables that a node inherits. Everything else is in its command line.
 const VARIABLES: [&str; 7] = [
@@ -60,6 +62,7 @@ pub(super) fn start(home: &Home, entry: &Entry) -> Result<Child, Exit> {
     let failed = |error: io::Error| {
         Exit::failed(format!("{} cannot be started: {error}; nothing was changed", entry.name))
     };
+    warn_about_other_variables();
     let log = home.log(&entry.name);
     let log = File::options().create(true).append(true).open(log).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -69,6 +72,20 @@ pub(super) fn start(home: &Home, entry: &Entry) -> Result<Child, Exit> {
     command.envs(FILES.iter().filter_map(|name| Some((name, absolute(name)?))));
     command.process_group(0).stdin(Stdio::null());
     command.stdout(log.try_clone().map_err(failed)?).stderr(log).spawn().map_err(failed)
+}
+
+/// Warns about the variables of `kv node` that are set, but that a node does not inherit.
+fn warn_about_other_variables() {
+    let options = NodeArgs::augment_args(clap::Command::new("node"));
+    for name in options.get_arguments().filter_map(Arg::get_env) {
+        let is_inherited = VARIABLES.iter().chain(&FILES).any(|inherited| name == *inherited);
+        if !is_inherited && std::env::var_os(name).is_some() {
+            warn(&format!(
+                "{} has no effect on nodes that kv mgmt starts; use kv node",
+                name.display()
+            ));
+        }
+    }
 }
 
 /// The process of a node, if it runs.

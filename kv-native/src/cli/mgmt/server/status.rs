@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use kv_core::model::status::NodeStatus;
-use ureq::http::StatusCode;
 
-use crate::cli::client::node::Node;
+use crate::cli::client::{Client, Request};
+use crate::server::config::Address;
 
 /// How long to wait for the status.
 const WAIT: Duration = Duration::from_secs(3);
@@ -14,9 +14,8 @@ const VOTERS_MAX: u64 = 5;
 
 /// Asks the node at `HOST:PORT` for its status; `None` if there is no valid answer.
 pub(super) fn fetch(address: &str) -> Option<NodeStatus> {
-    let node = Node::with_timeout(address, WAIT);
-    let answer = node.send("GET", &node.url("/v1/status"), None, &[]).ok()?;
-    if answer.status == StatusCode::OK { serde_json::from_slice(&answer.body).ok() } else { None }
+    let at = Address::parse(address).ok()?.into();
+    Client::session(&at, |client| client.fetch(&Request::get("/v1/status").wait(WAIT))).ok()
 }
 
 /// Whether each Raft group has the voters it should have in a cluster of at least `members` members.

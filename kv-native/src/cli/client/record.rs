@@ -1,0 +1,100 @@
+//! A key with its values, in the one form that `--json` uses for all commands and keyspaces.
+
+use bytes::Bytes;
+use serde::{Serialize, Serializer};
+use serde_json::{Map, Value, json};
+use ureq::http::StatusCode;
+use ureq::http::header::ETAG;
+
+use super::Response;
+use crate::api::http::names::TTL;
+use crate::api::v1::bodies::causal::CausalRecord;
+use crate::api::v1::bodies::eventual::{EventualRecord, Siblings};
+use crate::api::v1::bodies::strong::StrongRecord;
+use crate::api::v1::bodies::{Base64, DeletedKey};
+use crate::cli::Exit;
+
+/// A key with its values.
+#[derive(Default)]
+pub(crate) struct Record {
+    pub(crate) key: Bytes,
+    /// None if the key was deleted. Several, newest first, if concurrent writes left siblings.
+    pub(crate) values: Vec<Bytes>,
+    /// Only `strong` has revisions.
+    pub(crate) revision: Option<u64>,
+    /// The remaining lifetime; unlimited if absent.
+    pub(crate) ttl_ms: Option<u64>,
+}
+
+impl Record {
+    /// The result of a successful read of `key`.
+    pub(crate) fn of_read(key: &[u8], response: &Response) -> Result<Self, Exit> {
+        let key = Bytes::copy_from_slice(key);
+        if response.status == StatusCode::MULTIPLE_CHOICES {
+            let Siblings { siblings } = response.parse()?;
+            let longest =
+                siblings.iter().map(|sibling| sibling.ttl_ms).reduce(|a, b| Some(a?.max(b?)));
+            let values = siblings.into_iter().map(|sibling| sibling.value_base64.0).collect();
+            return Ok(Self { key, values, revision: None, ttl_ms: longest.flatten() });
+        }
+        let number = |name| response.header(name)?.trim_matches('"').parse().ok();
+        Ok(Self {
+            key,
+            values: vec![response.body.clone()],
+            revision: number(ETAG),
+            ttl_ms: number(TTL),
+        })
+    }
+}
+
+impl Serialize for Record {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = bytes_as("key", &self.key);
+        match self.values.as_slice() {
+            [] => fields.extend([("deleted".into(), true.into())]),
+            [value] => fields.extend(bytes_as("value", value)),
+            several => {
+                let siblings = several.iter().map(|value| bytes_as("value", value));
+                fields.insert("siblings".into(), siblings.collect());
+            }
+        }
+        for (name, number) in [("revision", self.revision), ("ttl_ms", self.ttl_ms)] {
+            fields.extend(number.map(|number| (name.into(), number.into())));
+        }
+        fields.serialize(serializer)
+    }
+}
+
+/// The fields `NAME_base64` and `NAME`. The second is null unless the bytes are UTF-8.
+fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
+    Map::from_iter([
+        (name.to_owned(), json!(str::from_utf8(bytes).ok())),
+        (format!("{name}_base64"), json!(Base64(bytes.clone()))),
+    ])
+}
+
+impl From<EventualRecord> for Record {
+    fn from(record: EventualRecord) -> Self {
+        let values = record.values_base64.into_iter().flatten().map(|value| value.0).collect();
+        Self { key: record.key.0, values, revision: None, ttl_ms: record.ttl_ms }
+    }
+}
+
+impl From<StrongRecord> for Record {
+    fn from(record: StrongRecord) -> Self {
+        let StrongRecord { key, value_base64, revision, ttl_ms } = record;
+        Self { key: key.0, values: vec![value_base64.0], revision: Some(revision), ttl_ms }
+    }
+}
+
+impl From<CausalRecord> for Record {
+    fn from(record: CausalRecord) -> Self {
+        Self { key: record.key.0, values: vec![record.value_base64.0], ..Self::default() }
+    }
+}
+
+impl From<DeletedKey> for Record {
+    fn from(deleted: DeletedKey) -> Self {
+        Self { key: deleted.key.0, ..Self::default() }
+    }
+}

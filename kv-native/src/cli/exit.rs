@@ -1,0 +1,183 @@
+//! How a command ends if it does not succeed: its exit code, its message, and whether anything was changed.
+//!
+//! Two failures have different exit codes if a script would handle them differently. `docs/cli.md` says how.
+
+use std::io;
+use std::process::ExitCode;
+
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use super::output::note;
+
+/// Why a command did not succeed.
+#[derive(Debug)]
+pub(crate) struct Exit {
+    kind: Kind,
+    /// The exit code.
+    status: u8,
+    message: String,
+    /// More fields for `--json`. A `code` here replaces the name of the kind.
+    details: Map<String, Value>,
+}
+
+/// The kinds of failure, with their exit codes. [`KINDS`] describes them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    Failed = 1,
+    Usage = 2,
+    Undecided = 3,
+    NotFound = 4,
+    Conflict = 5,
+    Siblings = 6,
+    Denied = 7,
+    Unavailable = 8,
+    Unknown = 9,
+    Partial = 10,
+    Violation = 11,
+    Missed = 12,
+    Full = 13,
+    /// The number of the signal is added to this.
+    Interrupted = 128,
+}
+
+const KINDS: [(Kind, &str); 13] = [
+    (Kind::Failed, "any other failure"),
+    (Kind::Usage, "bad usage: an invalid argument, or a file that cannot be used"),
+    (Kind::Undecided, "a check is undecided"),
+    (Kind::NotFound, "no such key, member, user or role"),
+    (Kind::Conflict, "a condition is not met, or the current state does not allow the change"),
+    (Kind::Siblings, "the key has several values; all were printed"),
+    (Kind::Denied, "denied: a token, a permission or a trusted certificate is missing"),
+    (Kind::Unavailable, "unavailable; nothing was changed"),
+    (Kind::Unknown, "unknown outcome: the write may or may not have happened"),
+    (Kind::Partial, "partly done: something was changed, then the command failed"),
+    (Kind::Violation, "a check found a violation, a different hash or damaged data"),
+    (Kind::Missed, "a watch cannot continue without missing changes"),
+    (Kind::Full, "the disk of a node is full; nothing was changed"),
+];
+
+/// The number of SIGPIPE.
+const BROKEN_PIPE: i32 = 13;
+
+/// The list of exit codes for `--help`.
+pub(super) fn help() -> String {
+    let rows = KINDS.map(|(kind, meaning)| format!("  {:<6} {meaning}\n", kind as u8)).concat();
+    format!(
+        "Exit codes:\n  0      done\n{rows}  128+N  ended by signal N: 130 for Ctrl-C, 141 if the output pipe was closed"
+    )
+}
+
+impl Exit {
+    /// A failure of this kind. The message says what happened, whether anything changed, and what to do.
+    pub(crate) fn new(kind: Kind, message: impl Into<String>) -> Self {
+        Self { kind, status: kind as u8, message: message.into(), details: Map::new() }
+    }
+
+    /// A failure that has no exit code of its own.
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
+        Self::new(Kind::Failed, message)
+    }
+
+    /// The request is invalid, or a file cannot be read or written.
+    pub(crate) fn misuse(message: impl Into<String>) -> Self {
+        Self::new(Kind::Usage, message)
+    }
+
+    /// A check found something wrong.
+    pub(crate) fn violation(message: impl Into<String>) -> Self {
+        Self::new(Kind::Violation, message)
+    }
+
+    /// A check could not be decided.
+    pub(crate) fn undecided(message: impl Into<String>) -> Self {
+        Self::new(Kind::Undecided, message)
+    }
+
+    /// A signal ended the command.
+    pub(crate) fn interrupted(signal: i32, message: String) -> Self {
+        let status = u8::try_from(Kind::Interrupted as i32 + signal).unwrap_or(u8::MAX);
+        Self { status, ..Self::new(Kind::Interrupted, message) }
+    }
+
+    /// The result cannot be written. There is no message for a reader that has closed the pipe.
+    pub(crate) fn output_failed(error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Self::interrupted(BROKEN_PIPE, String::new()),
+            _ => Self::misuse(format!("the result cannot be written: {error}")),
+        }
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Changes the kind, unless a signal ended the command.
+    pub(crate) fn into_kind(self, kind: Kind) -> Self {
+        match self.kind {
+            Kind::Interrupted => self,
+            _ => Self { kind, status: kind as u8, ..self },
+        }
+    }
+
+    /// Changes the exit code to 1, unless a signal ended the command. `--json` still shows the kind.
+    pub(crate) fn with_exit_code_1(self) -> Self {
+        Self { kind: self.kind, ..self.into_kind(Kind::Failed) }
+    }
+
+    /// Adds a field to the output of `--json`, unless it is null.
+    pub(crate) fn with(self, name: &str, value: impl Serialize) -> Self {
+        self.with_all(&json!({ name: value }))
+    }
+
+    /// Like [`Self::with`], for all fields of a struct.
+    pub(crate) fn with_all(mut self, fields: &impl Serialize) -> Self {
+        if let Value::Object(fields) = json!(fields) {
+            self.details.extend(fields.into_iter().filter(|(_, value)| !value.is_null()));
+        }
+        self
+    }
+
+    /// Adds the message of another failure, if there was one.
+    pub(crate) fn and(self, other: Option<&Self>) -> Self {
+        match other {
+            Some(other) => self.also(&format!("and {}", other.message)),
+            None => self,
+        }
+    }
+
+    /// Adds to the message, unless it is empty.
+    pub(crate) fn also(self, message: &str) -> Self {
+        match self.message.is_empty() {
+            true => self,
+            false => Self { message: format!("{}; {message}", self.message), ..self },
+        }
+    }
+
+    /// Begins the message with what was being done.
+    pub(crate) fn during(self, what: &str) -> Self {
+        Self { message: format!("while {what}: {}", self.message), ..self }
+    }
+
+    /// Prints the failure to standard error, and returns its exit code.
+    pub(super) fn report(self) -> ExitCode {
+        let outcome = match self.kind {
+            Kind::Unknown => "unknown",
+            Kind::Partial => "partial",
+            _ => "unchanged",
+        };
+        let (status, message) = (self.status, self.message.clone());
+        let mut exit =
+            self.with("error", &message).with("outcome", outcome).with("exit_code", status);
+        exit.details.entry("code").or_insert_with(|| json!(exit.kind));
+        if !message.is_empty() {
+            note(&exit.details.into(), &format!("kv: {message}"));
+        }
+        ExitCode::from(status)
+    }
+}

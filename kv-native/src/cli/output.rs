@@ -1,0 +1,88 @@
+//! What commands print: results on standard output, everything else on standard error.
+//!
+//! With `--json`, every line on both is one JSON object.
+
+use std::borrow::Cow;
+use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kv_core::text;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Exit;
+
+/// Whether `--json` was given. Like the two streams, it belongs to the whole process.
+static JSON: AtomicBool = AtomicBool::new(false);
+
+/// Chooses the format, before anything is printed.
+pub(super) fn set_json(is_json: bool) {
+    JSON.store(is_json, Ordering::Relaxed);
+}
+
+/// Whether `--json` was given.
+pub(crate) fn is_json() -> bool {
+    JSON.load(Ordering::Relaxed)
+}
+
+/// Prints a result: `data` with `--json`, otherwise `text`.
+pub(crate) fn report(data: &impl Serialize, text: &str) -> Result<(), Exit> {
+    match is_json() {
+        true => output(json_line(data).as_bytes()),
+        false => output(text.as_bytes()),
+    }
+}
+
+/// Confirms a change: with `data` as the result for `--json`, otherwise with a message on standard error.
+pub(crate) fn confirm(data: &impl Serialize, message: &str) -> Result<(), Exit> {
+    if !is_json() {
+        tell(message);
+    }
+    report(data, "")
+}
+
+/// One line of JSON, with its line break. It contains no control characters.
+pub(crate) fn json_line(data: &impl Serialize) -> String {
+    let mut line = String::new();
+    for char in json!(data).to_string().chars() {
+        // JSON allows the control characters above ASCII in strings, but a terminal would obey them.
+        match char.is_control() {
+            true => line.push_str(&format!("\\u{:04x}", u32::from(char))),
+            false => line.push(char),
+        }
+    }
+    line + "\n"
+}
+
+/// Writes the result to standard output. On a terminal, control characters are escaped.
+pub(crate) fn output(bytes: &[u8]) -> Result<(), Exit> {
+    let mut out = io::stdout().lock();
+    let escaped = match out.is_terminal() && !is_json() {
+        true => Cow::Owned(text::lines(&String::from_utf8_lossy(bytes)).into_bytes()),
+        false => Cow::Borrowed(bytes),
+    };
+    let written = out.write_all(&escaped).and_then(|()| out.flush());
+    written.map_err(|error| Exit::output_failed(&error))
+}
+
+/// Prints a message that is not part of the result to standard error.
+pub(crate) fn say(message: &str) {
+    note(&json!({ "message": message }), message);
+}
+
+/// Like [`say`], after the name of the program.
+pub(crate) fn tell(message: &str) {
+    note(&json!({ "message": message }), &format!("kv: {message}"));
+}
+
+/// Reports a problem that does not stop the command.
+pub(crate) fn warn(message: &str) {
+    note(&json!({ "warning": message }), &format!("kv: warning: {message}"));
+}
+
+/// Prints a line to standard error: `data` with `--json`, otherwise `text`.
+pub(super) fn note(data: &Value, text: &str) {
+    let line = if is_json() { json_line(data) } else { text::lines(text) + "\n" };
+    // There is nowhere left to report this failure, and the exit code must stay that of the command.
+    let _ = io::stderr().write_all(line.as_bytes());
+}

@@ -1,0 +1,117 @@
+//! The output of `kv storage --json`. Keys and values are the raw bytes of the storage engine.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_core::storage::inspect::{Checked, Entry, FileReport, Inspection, LogView, SlotView};
+use kv_core::storage::{Change, TableView, Unreadable};
+use serde_json::{Value, json};
+
+/// The result of `kv storage inspect`.
+pub(super) fn inspection(inspection: &Inspection) -> Value {
+    let roots = inspection.slots.map(|slot| match slot {
+        SlotView::Missing => json!({ "state": "unwritten" }),
+        SlotView::Broken => json!({ "state": "damaged" }),
+        SlotView::Valid(generation) => json!({ "state": "valid", "generation": generation }),
+    });
+    let levels = inspection.levels.iter().enumerate();
+    let tables = levels.flat_map(|(level, tables)| tables.iter().map(move |one| table(level, one)));
+    let streams = inspection.stream_positions.iter();
+    let streams =
+        streams.map(|(stream, position)| json!({ "stream": stream, "flushed": position }));
+    let suspects = inspection.suspects.iter().map(|suspect| {
+        json!({
+            "start_base64": STANDARD.encode(&suspect.start),
+            "end_base64": STANDARD.encode(&suspect.end),
+            "file": suspect.file.name(),
+            "offset": suspect.offset,
+        })
+    });
+    let orphans = inspection.orphans.iter();
+    let orphans = orphans.map(|(file, bytes)| json!({ "file": file.name(), "bytes": bytes }));
+    json!({
+        "roots": roots,
+        "log": inspection.log.as_ref().map_or_else(|error| json!({ "damage": error.to_string() }), log),
+        "flushed_batch": inspection.flushed_seq,
+        "tables": tables.collect::<Value>(),
+        "streams": streams.collect::<Value>(),
+        "suspects": suspects.collect::<Value>(),
+        "orphans": orphans.collect::<Value>(),
+        "reserve_bytes": inspection.reserve,
+    })
+}
+
+/// What `kv storage verify` found in a file.
+pub(super) fn file(report: &FileReport) -> Value {
+    let (state, offset) = match &report.found {
+        Checked::Valid(_) => ("valid", None),
+        Checked::Torn(cut) => ("incomplete", Some(cut.at.offset)),
+        Checked::Unwritten => ("unwritten", None),
+        Checked::Orphan => ("orphan", None),
+        Checked::Reserve => ("reserve", None),
+        Checked::Flawed(flaw) => ("damaged", Some(flaw.place().1)),
+    };
+    json!({
+        "file": report.file.name(),
+        "bytes": report.bytes,
+        "state": state,
+        "offset": offset,
+        "description": super::describe(report),
+    })
+}
+
+/// A line of a dump. `source` is `log` or the name of a table.
+pub(super) fn entry(source: &str, entry: Result<Entry<'_>, Unreadable>) -> Value {
+    let Entry { number, change } = match entry {
+        Ok(entry) => entry,
+        Err(fault) => return json!({ "source": source, "damage": fault.to_string() }),
+    };
+    let (action, key, value, end) = match change {
+        Change::Put { key, value } => ("put", key, Some(value), None),
+        Change::Remove { key } => ("remove", key, None, None),
+        Change::RemoveRange { start, end } => ("remove_range", start, None, Some(end)),
+    };
+    json!({
+        "source": source,
+        "number": number,
+        "action": action,
+        "key_base64": STANDARD.encode(key),
+        "value_base64": value.map(|value| STANDARD.encode(value)),
+        "end_base64": end.map(|end| STANDARD.encode(end)),
+    })
+}
+
+fn log(log: &LogView) -> Value {
+    let segments = log.segments.iter().map(|segment| {
+        json!({
+            "file": segment.file.name(),
+            "used_bytes": segment.bytes,
+            "bytes": segment.file_bytes,
+            "first_batch": segment.first_seq,
+            "batches": segment.batches,
+        })
+    });
+    let (versions, bytes) = log.memtable;
+    json!({
+        "last_batch": log.last_seq,
+        "end": { "file": log.end.segment.name(), "offset": log.end.offset },
+        "incomplete_bytes": log.cut.map_or(0, |cut| cut.bytes),
+        "memtable": { "versions": versions, "bytes": bytes },
+        "segments": segments.collect::<Value>(),
+    })
+}
+
+fn table(level: usize, table: &TableView) -> Value {
+    json!({
+        "level": level,
+        "file": table.file.name(),
+        "bytes": table.bytes,
+        "raw_bytes": table.raw_bytes,
+        "versions": table.versions,
+        "removals": table.removals,
+        "ranges": table.ranges,
+        "filter_bytes": table.filter_bytes,
+        "start_base64": STANDARD.encode(&table.first),
+        "end_base64": STANDARD.encode(&table.end),
+        "damage": table.fault.as_ref().map(Unreadable::to_string),
+    })
+}

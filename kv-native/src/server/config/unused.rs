@@ -1,0 +1,162 @@
+//! Warnings about options of `kv node` that cannot take effect.
+//!
+//! They are not refused, because a node must be able to restart with the command line of its first start, and
+//! because images set variables that the user cannot remove.
+
+use kv_core::io::Founding;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::ring::sharding::ShardingChange;
+
+use super::{ALIASES, NodeArgs, NodeConfig};
+use crate::server::secure::Reach;
+
+impl NodeConfig {
+    /// Warnings about options and variables that others make useless. The arguments are those of [`Self::of`].
+    pub(crate) fn unused_options(
+        &self,
+        args: &NodeArgs,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for name in ALIASES.iter().map(|alias| alias.variable) {
+            if variable(name).is_some_and(|value| !value.is_empty())
+                && is_overridden(name, args, &variable)
+            {
+                warnings.push(format!(
+                    "{name} has no effect, because another option or variable takes precedence"
+                ));
+            }
+        }
+        for (option, is_given) in
+            [("--partitions", self.partitions.is_some()), ("--shards", self.shards.is_some())]
+        {
+            if is_given && self.founding == Founding::Join {
+                warnings.push(format!(
+                    "{option} has no effect with --join; the nodes that found a cluster decide it"
+                ));
+            }
+        }
+        let has_count = variable("SHARD_COUNT").is_some_and(|count| !count.is_empty());
+        if (args.causal.causal_shards.is_some() || has_count) && self.causal.first_shards.is_none()
+        {
+            warnings.push(
+                "--causal-shards (SHARD_COUNT) has no effect without --cluster (VIEW)".into(),
+            );
+        }
+        if args.access.insecure && self.access.plain_from != Reach::Any {
+            warnings.push("--insecure does not open this node to everyone, because --plain-http-from takes precedence".into());
+        }
+        warnings.extend(args.access.clients.unused_option(&self.listen));
+        warnings
+    }
+
+    /// Warnings about options for a new cluster that the node's actual cluster does not follow. `was_member` says
+    /// whether the data folder already belonged to that cluster at the start.
+    pub(crate) fn overruled_options(&self, layout: &Layout, was_member: bool) -> Vec<String> {
+        let causal = match &self.causal.first_shards {
+            Some(ShardingChange::Begin { shards, .. }) if layout.causal.chosen => {
+                Some(shards.len())
+            }
+            _ => None,
+        };
+        let mut warnings = Vec::new();
+        for (option, given, actual) in [
+            ("--partitions", self.partitions.map(usize::from), layout.ring.partitions().into()),
+            ("--shards", self.shards.map(|shards| shards as usize), layout.shards.len()),
+            (
+                "--causal-shards",
+                causal.filter(|_| self.causal.is_count_given),
+                layout.causal.shards.len(),
+            ),
+        ] {
+            if let Some(given) = given.filter(|given| *given != actual) {
+                warnings.push(format!(
+                    "{option} {given} has no effect: it applies only to a new cluster, and this one already has {actual}"
+                ));
+            }
+        }
+        let members = || layout.members.values();
+        let other_cluster = match &self.founding {
+            Founding::Join if !members().any(|member| self.seeds.contains(&member.address)) => {
+                Some("--join")
+            }
+            Founding::Listed { nodes }
+                if !nodes.iter().all(|name| members().any(|member| member.name == *name)) =>
+            {
+                Some("--cluster")
+            }
+            Founding::Alone | Founding::Join | Founding::Listed { .. } => None,
+        };
+        warnings.extend(other_cluster.filter(|_| was_member).map(|option| format!(
+            "{option} has no effect on the members, because the data folder already belongs to a cluster; to merge two clusters, use kv members add"
+        )));
+        warnings
+    }
+}
+
+/// Whether an option, or another variable, takes precedence over a variable of [`ALIASES`].
+fn is_overridden(name: &str, args: &NodeArgs, variable: impl Fn(&str) -> Option<String>) -> bool {
+    let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
+    let has_listen =
+        !args.listen.is_empty() || (args.advertise.is_none() && is_set("SOCKET_ADDRESS"));
+    let has_cluster = !args.cluster.is_empty() || !args.join.is_empty();
+    match name {
+        "PORT" | "DKV_REST_PORT" => has_listen,
+        "DKV_RPC_PORT" => has_listen || is_set("PORT"),
+        "DKV_NODE_ID" => args.name.is_some(),
+        "DKV_DB_PATH" => args.data.is_some(),
+        "DKV_CLUSTER" => has_cluster,
+        "VIEW" => has_cluster || is_set("DKV_CLUSTER"),
+        "DKV_LOG_LEVEL" => args.log.is_some(),
+        "SOCKET_ADDRESS" => args.advertise.is_some(),
+        "SHARD_COUNT" => args.causal.causal_shards.is_some(),
+        "SHARD_FORMAT" => args.causal.shard_format.is_some(),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: NodeArgs,
+    }
+
+    fn warnings(options: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+        let Line { args } = Line::parse_from(format!("node {options}").split_whitespace());
+        NodeConfig::of(&args, &variable).unwrap().unused_options(&args, &variable).join("\n")
+    }
+
+    #[test]
+    fn options_that_others_make_useless_are_named() {
+        for (options, expected) in [
+            ("--join localhost:1 --partitions 128", "--partitions"),
+            ("--join localhost:1 --shards 2", "--shards"),
+            ("--causal-shards 1", "--causal-shards"),
+            ("--insecure --plain-http-from loopback", "--insecure"),
+            ("--plain-http-from private", "--plain-http-from"),
+            ("--partitions 128 --shards 2 --listen 0.0.0.0:1 --plain-http-from private", ""),
+        ] {
+            assert_eq!(warnings(options, |_| None).split(' ').next(), Some(expected), "{options}");
+        }
+    }
+
+    #[test]
+    fn every_variable_of_another_program_is_named_if_an_option_overrides_it() {
+        let all = "--name a --listen localhost:1 --advertise localhost:1 --data d --log info --cluster a@localhost:1 --causal-shards 1 --shard-format text";
+        for alias in ALIASES {
+            let valid = ["1", "json", "warn", "localhost:2"]
+                .into_iter()
+                .find(|value| (alias.value)(value).is_ok());
+            let found =
+                warnings(all, |name| valid.filter(|_| name == alias.variable).map(String::from));
+            assert!(found.starts_with(alias.variable), "{}: {found}", alias.variable);
+        }
+        assert_eq!(warnings("", |name| (name == "PORT").then(|| "1".into())), "");
+    }
+}

@@ -1,0 +1,90 @@
+//! Help, completions, and options that cannot take effect.
+
+use std::process::Command;
+
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{self, NodeProcess, command, eventually};
+
+use super::{NOBODY, kv};
+
+#[test]
+fn options_that_cannot_take_effect_are_refused_before_anything_is_sent() {
+    for (line, option) in [
+        ("get k --stale", "--stale"),
+        ("get k --keyspace strong --quorum 2", "--quorum"),
+        ("get k --context file", "--context"),
+        ("get k --timeout-ms 600001", "--timeout-ms"),
+        ("get k --addr localhost:1,,localhost:2", "--addr"),
+        ("put k v --keyspace causal --ttl 5", "--ttl"),
+        ("put k v --if-absent", "--if-absent"),
+        ("delete k --if-match 1", "--if-match"),
+        ("scan --keyspace strong --local", "--local"),
+        ("scan --local --addr localhost:1,localhost:2", "--local"),
+        ("members remove a --force --dry-run", "--force"),
+        ("sim --seeds 1 --moves --faults crash", "--moves"),
+        ("completions bash --json", "--json"),
+        ("node --shards 0", "--shards"),
+        ("node --tls-cert file", "--tls-key"),
+        ("proxy nowhere --log loud", "log level"),
+        ("proxy nowhere --allow-host db:7101", "--allow-host"),
+    ] {
+        let output =
+            command(&line.split(' ').collect::<Vec<_>>()).env("KV_ADDR", NOBODY).output().unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && message.contains(option), "{line}: {message}");
+    }
+}
+
+#[test]
+fn harmless_options_that_cannot_take_effect_cause_a_warning() {
+    for (line, option) in [
+        ("status --ca-file certificates/node.pem", "--ca-file"),
+        ("auth login ada --token-file file", "--token-file"),
+        ("mgmt -r client -c read -h localhost:1 -v value", "-v"),
+    ] {
+        let ran = kv(NOBODY, line);
+        let warning = ran.messages[0]["warning"].as_str().unwrap_or_default();
+        assert!(warning.starts_with(&format!("{option} has no effect")), "{ran:?}");
+    }
+}
+
+#[test]
+fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
+    let mut cluster = Cluster::start_with(&[0], &["--shards", "2"]);
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    node.start().wait_healthy();
+    node.kill();
+    assert!(!node.log().contains("no effect"), "the same options are in force");
+    let options = ["--shards", "3", "--partitions", "128", "--join", NOBODY];
+    let mut node = NodeProcess::new(cluster.folder.path(), "n1", &options);
+    node.start();
+    for option in ["--shards 3", "--partitions 128", "--join"] {
+        let warning = format!("{option} has no effect");
+        eventually(
+            &warning,
+            || if node.log().contains(&warning) { Ok(()) } else { Err(node.log()) },
+        );
+    }
+}
+
+#[test]
+fn bash_completes_options_and_their_values() {
+    let script = r#"eval "$("$0" completions bash)"; COMP_WORDS=(kv get --keyspace st); COMP_CWORD=3
+        _kv kv st --keyspace; echo "${COMPREPLY[@]}""#;
+    let output = Command::new("bash").args(["-c", script]).arg(process::kv()).output().unwrap();
+    assert_eq!(output.stdout, b"strong\n", "{output:?}");
+}
+
+#[test]
+fn the_help_and_the_manual_list_the_same_exit_codes() {
+    let help = String::from_utf8(command(&["put", "--help"]).output().unwrap().stdout).unwrap();
+    let numbers = |text: &str| -> Vec<u8> {
+        let lines = text.rsplit_once("Exit codes").unwrap().1.lines();
+        lines
+            .filter_map(|line| line.trim_start_matches(['|', ' ']).split(' ').next()?.parse().ok())
+            .collect()
+    };
+    assert_eq!(numbers(&help), (0..=13).collect::<Vec<_>>());
+    assert_eq!(numbers(include_str!("../../../docs/cli.md")), numbers(&help));
+}
