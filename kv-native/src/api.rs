@@ -12,48 +12,23 @@ pub(crate) mod v1;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, Request, State, WebSocketUpgrade};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use kv_core::model::error::Code;
 
-use crate::server::config::ShardFormat;
-use crate::server::connections::{Connections, Peer};
-use crate::server::log::AuditLog;
-use crate::server::secure::Security;
-use crate::server::transport::Transport;
-use crate::server::{connections, transport};
-use crate::service::Service;
+use crate::server::connections;
+use crate::server::connections::Peer;
+use crate::server::link::LINK;
 use compat::dkv;
 use dialect::Dialect;
 use dkv::is_grpc;
-pub(crate) use guard::Guarded;
-pub(crate) use http::error::Failure;
+use http::app::App;
+use http::error::Failure;
+use http::guard::Guarded;
 use http::{guard, headers};
-
-/// The path at which other nodes open links.
-pub(crate) const LINK: &str = "/ws/peer";
-
-/// The state that handlers work with.
-#[derive(Clone)]
-pub(crate) struct App {
-    /// The node. Its requests have no user until the user of an HTTP request is known.
-    pub(crate) service: Service,
-    /// The node's links.
-    pub(crate) transport: Transport,
-    /// The connections that others have opened to the node.
-    pub(crate) connections: Arc<Connections>,
-    /// What protects the node's connections.
-    pub(crate) security: Arc<Security>,
-    /// Log entries about refused clients.
-    pub(crate) audit_log: Arc<AuditLog>,
-    /// Other host names by which browsers reach the node.
-    pub(crate) hosts: Arc<Vec<String>>,
-    /// How the causal API writes lists.
-    pub(crate) shard_format: ShardFormat,
-}
 
 /// The router of a node.
 pub(crate) fn router(app: App) -> Router {
@@ -61,7 +36,7 @@ pub(crate) fn router(app: App) -> Router {
     let shared = Arc::new(app);
     let router = document::router()
         .merge(dkv::grpc_services())
-        .route(LINK, get(transport::accept))
+        .route(LINK, get(accept_link))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path);
     guarded(router, Arc::clone(&shared)).with_state(shared)
@@ -85,9 +60,18 @@ async fn check_all<G: Guarded>(
 ) -> Response {
     let identify = |request| program.identify(&peer, request, next);
     let serve = |request| headers::serve(request, identify);
-    let admit = |request| connections::admit(&peer, request, serve);
+    let busy = |message| Failure::new(Code::Busy, message).into();
+    let admit = |request| connections::admit(&peer, request, busy, serve);
     let dialect = Dialect::of(&request);
     dialect.translate(guard::check(&*program, &peer, request, admit).await)
+}
+
+async fn accept_link(
+    app: App,
+    ConnectInfo(from): ConnectInfo<Peer>,
+    upgrade: WebSocketUpgrade,
+) -> Response {
+    app.transport.accept(from, upgrade)
 }
 
 async fn unknown_path(method: Method, uri: Uri, headers: HeaderMap) -> Response {

@@ -8,8 +8,9 @@ mod exit;
 mod mgmt;
 mod output;
 mod play;
+mod proxy;
 mod replay;
-pub(crate) mod serve;
+mod serve;
 mod simulate;
 mod storage;
 mod table;
@@ -28,11 +29,10 @@ use serde_json::json;
 use crate::cli::client::args::{
     AtArgs, AuthCommand, KeyArgs, MembersCommand, PutArgs, ScanArgs, WatchArgs,
 };
-use crate::proxy;
-use crate::proxy::ProxyArgs;
 use crate::server::config::NodeArgs;
 use crate::server::secure;
 use mgmt::MgmtArgs;
+use proxy::ProxyArgs;
 use simulate::SimArgs;
 
 /// A distributed key-value store: try it with kv play, run it with kv node.

@@ -1,12 +1,16 @@
 //! The `kv` program: sockets, files, HTTP and a command line around `kv-core`.
 //!
-//! [`kv_core::node::Node`] makes every decision. This crate feeds it inputs and carries out its outputs:
+//! [`kv_core::node::Node`] makes every decision. This crate feeds it inputs and carries out its outputs. Each
+//! layer uses only those below it, which `cargo xtask tidy` checks:
 //!
 //! ```text
-//! main → cli → config → serve → driver (one thread owns the node)
-//!                                ↑            ↑          ↕
-//!                            transport      api/*     disk, workers
-//!                        (links to nodes) (HTTP API) (files, syncs, jobs)
+//! cli       the commands; `serve` puts a node together
+//! proxy     one address in front of many nodes
+//! api       v1 │ compat: items │ causal │ dkv │ pairs    dialects, which never use each other
+//!           http                                        what they share
+//! service   typed calls, scans, sessions and watches, without HTTP
+//! server    transport → driver → workers → disk         the driver's task owns the node
+//!           connections, secure, auth, config, log
 //! ```
 //!
 //! Left out: protocol rules, and any state outside the data folder that must survive a restart.

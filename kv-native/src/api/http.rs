@@ -1,5 +1,6 @@
 //! What all dialects share: the checks before a handler, bodies, queries, headers and errors.
 
+pub(crate) mod app;
 pub(crate) mod body;
 pub(crate) mod caller;
 pub(crate) mod error;

@@ -23,7 +23,7 @@ use tracing::{error, info, warn};
 
 use super::Exit;
 use crate::api;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{Connections, LimitedListener, Peer};

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
-use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
+use crate::api::http::error::Failure;
 
 /// For how long failed keys are sent to other servers.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -13,7 +13,7 @@ use tracing::info;
 use super::Proxy;
 use super::placement::Placement;
 use super::server::Server;
-use crate::api::Failure;
+use crate::api::http::error::Failure;
 use crate::service::status::Ring;
 
 /// How long a server may take to answer.

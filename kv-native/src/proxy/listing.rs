@@ -14,8 +14,8 @@ use super::batches::no_server;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Answer;
-use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Page, Pair, Position};
+use crate::api::http::error::Failure;
 use crate::api::http::query;
 
 /// The most pairs in a page.

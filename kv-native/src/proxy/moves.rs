@@ -15,8 +15,8 @@ use tracing::debug;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Server;
-use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Found};
+use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
 use crate::api::http::query;
 

@@ -12,8 +12,8 @@ use bytes::Bytes;
 
 use super::server::{Answer, Server};
 use super::{PROXY, Proxy};
-use crate::api::Failure;
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
+use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
 
 /// The pairs on all servers, for one request of a client.

@@ -13,9 +13,8 @@ use kv_core::model::error::Code;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};
-use crate::api::Failure;
 use crate::api::compat::pairs::ERROR;
-use crate::api::http::error::ErrorBody;
+use crate::api::http::error::{ErrorBody, Failure};
 use crate::server::config::normalized;
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
@@ -142,7 +141,6 @@ impl Server {
 
 /// Keys that a server is working on. Dropping this ends the work.
 pub(super) struct Load {
-    /// The server.
     pub(super) server: Arc<Server>,
     keys: u64,
 }

@@ -163,7 +163,7 @@ pub struct NodeConfig {
     pub placement: Placement,
     /// The addresses to dial until the node is a member.
     pub seeds: Vec<String>,
-    /// The log level.
+    /// A level such as `info`, or a list of `MODULE=LEVEL`.
     pub log: String,
     /// Who may use the node, and how it is protected.
     pub access: Access,
@@ -176,7 +176,7 @@ pub struct NodeConfig {
 pub struct Address {
     /// A host name or IP address; IPv6 in brackets.
     pub host: String,
-    /// The TCP port.
+    /// The TCP port. A listener with port 0 gets any free one.
     pub port: u16,
 }
 

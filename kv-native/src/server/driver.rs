@@ -19,6 +19,7 @@
 //! Left out: any decision about keys, members or messages.
 
 mod caller;
+mod events;
 mod handle;
 mod links;
 mod queues;
@@ -45,7 +46,6 @@ use tracing::warn;
 
 use super::clock::Clock;
 use super::disk::FileDisk;
-use super::log;
 use super::workers::Workers;
 use links::Links;
 use queues::{AnswerSender, ClientRequest, Queues};
@@ -324,7 +324,7 @@ impl Driver {
                 Output::Job { id, job } => self.workers.job(id, *job),
                 Output::Event(event) => {
                     self.status_stale |= changes_status(&event.kind);
-                    log::event(&event, &self.status.borrow());
+                    events::log(&event, &self.status.borrow());
                 }
             }
         }

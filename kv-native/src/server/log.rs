@@ -1,4 +1,4 @@
-//! The log of a node: its events, written as lines by `tracing`.
+//! The log of a process: how lines are written, and how refused clients are recorded.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -7,17 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kv_core::model::event::{Cause, Event, Severity};
 use kv_core::text;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::format::debug_fn;
 
-use super::driver::NodeStatus;
-
 /// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
-/// `info,kv_native::transport=debug`.
+/// `info,kv_native::server::transport=debug`.
 pub(crate) fn init(filter: &str) -> Result<(), String> {
     // Any other word would be taken for the name of a module, and silence the log.
     let is_valid = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
@@ -115,36 +112,6 @@ impl AuditLog {
         }
         let before = addresses.insert(from, Refusals { logged: now, count: 0 });
         Some(before.map_or(1, |refusals| refusals.count))
-    }
-}
-
-/// Logs an event. Nodes are shown by name if it is known.
-pub(crate) fn event(event: &Event, status: &NodeStatus) {
-    // Most events are traces, which are rarely logged. Then nothing is formatted.
-    let severity = event.kind.severity();
-    if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
-        return;
-    }
-    let node = status.hello.name.as_str();
-    let cause = cause(&event.cause, status);
-    let message = event.kind.describe(|node| status.name_of(node));
-    match severity {
-        Severity::Trace => tracing::trace!(node, cause, "{message}"),
-        Severity::Info => tracing::info!(node, cause, "{message}"),
-        Severity::Warning => tracing::warn!(node, cause, "{message}"),
-        Severity::Error => tracing::error!(node, cause, "{message}"),
-    }
-}
-
-fn cause(cause: &Cause, status: &NodeStatus) -> String {
-    match cause {
-        Cause::Boot => "boot".into(),
-        Cause::Timer => "timer".into(),
-        Cause::Message { from, id } => format!("message {}:{}", status.name_of(*from), id.0),
-        Cause::Request(id) => format!("request {}", id.0),
-        Cause::Synced(upto) => format!("sync {}:{}", upto.segment.0, upto.offset),
-        Cause::Link(peer) => format!("link {}", status.name_of(*peer)),
-        Cause::Job(id) => format!("job {}", id.0),
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Each side first sends its [`Hello`] and the identity of its process, then [`Envelope`]s, each in one
 //! frame of [`kv_core::codec::encode_frame`]. This file runs a connection, whoever dialled it. `accept.rs`
-//! and `dial.rs` open connections, and the driver decides which one to keep. If a peer violates the
+//! and `dial.rs` open connections, `handshake.rs` checks the version and identity of the peer, and the driver
+//! decides which connection to keep. If a peer violates the
 //! protocol, its connection is closed. That is counted and logged, and has no other effect.
 //!
 //! If the cluster has a secret, a link is a TLS connection on which both sides have proved that they know
@@ -12,19 +13,16 @@
 //! matter.
 
 mod accept;
-mod close;
 mod dial;
+mod handshake;
 mod parts;
 
-pub(crate) use accept::accept;
-pub(crate) use close::CloseReason;
 pub(crate) use dial::{DialError, keep_dialling};
-pub(crate) use parts::PART_BYTES;
 use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -32,18 +30,15 @@ use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream, StreamExt};
 use kv_core::codec::{self, DecodeError};
 use kv_core::model::message::{Envelope, Hello, Lane};
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;
 use tracing::{debug, warn};
 
-use super::config::{Address, check_name};
 use super::driver::{Arrival, Connection, ConnectionId, Control, Handle, Verdict};
 use super::secure::{Key, Security};
+use crate::server::link::{CloseReason, Pings, Process};
 
-/// The largest frame, in bytes: the largest value that the settings allow, with room for its key and
-/// versions.
-pub(crate) const FRAME_BYTES_MAX: usize = (64 << 20) + (8 << 20);
 /// How many bytes are read from a link at a time. The buffer is cleared before each read, so it is only as
 /// large as most frames need.
 const READ_BYTES: usize = 16 << 10;
@@ -55,26 +50,6 @@ const LANE: usize = 16_384;
 const PING_AFTER: Duration = Duration::from_secs(4);
 /// A connection is closed after this time without a complete frame.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// How long the peer may take to send its hello.
-const HELLO_WAIT: Duration = Duration::from_secs(5);
-
-/// Identifies one run of the program: its start time by its own wall clock, and a random number. Of two
-/// processes, the one with the greater value is the newer.
-pub(crate) type Process = (u64, u64);
-
-/// The pings on a connection. They are numbered, so an answer proves that the peer was there after some
-/// moment.
-#[derive(Debug, Default)]
-pub(crate) struct Pings {
-    /// The number of the last ping sent.
-    pub(crate) sent: AtomicU64,
-    /// The number of the last ping that was answered.
-    pub(crate) answered: AtomicU64,
-    /// Asks for a ping at once.
-    pub(crate) wanted: Notify,
-    /// Whether more than pings has arrived since the driver last looked, if only a part of a message.
-    pub(crate) has_received: AtomicBool,
-}
 
 /// Opens and runs the connections of one node. Cheap to clone.
 #[derive(Clone)]
@@ -153,43 +128,6 @@ impl Transport {
     /// What the transport has counted so far.
     pub(crate) fn counters(&self) -> &Counters {
         &self.counters
-    }
-
-    /// Sends this node's hello, and receives that of the peer with its process. `who` names the peer in log
-    /// lines.
-    async fn greet(
-        &self,
-        who: &str,
-        sink: &mut (impl Sink<Out, Error = String> + Unpin),
-        stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
-    ) -> Result<(Hello, Process), ConnectionError> {
-        let own = self.handle.status().hello.clone();
-        let hello = Bytes::from(codec::encode_frame(&(&own, self.process)));
-        sink.send(Out::Binary(hello)).await.map_err(ConnectionError::Lost)?;
-        let first = timeout(HELLO_WAIT, next_binary(stream));
-        let frame = first.await.map_err(|_| ConnectionError::Lost("it sent no hello".into()))??;
-        let (peer, process): (Hello, Process) =
-            codec::decode_frame(&frame).map_err(|error| unreadable("hello", error))?;
-        check_name(&peer.name).map_err(|misuse| ConnectionError::Protocol(misuse.0))?;
-        Address::parse(&peer.address).map_err(ConnectionError::Protocol)?;
-        if (peer.node, peer.incarnation) == (own.node, own.incarnation) {
-            if process == self.process {
-                return Err(ConnectionError::Myself);
-            }
-            if process < self.process {
-                return Err(ConnectionError::Refused(CloseReason::Copied));
-            }
-            // The other process is newer. It notices the conflict by itself as well.
-            let _ = sink.send(Out::Close(CloseReason::Copied)).await;
-            return Err(ConnectionError::Protocol(CloseReason::Copied.text().into()));
-        }
-        if peer.node == own.node {
-            // Sent before the connection closes, so that both nodes log the reason.
-            let _ = sink.send(Out::Close(CloseReason::SameName)).await;
-            return Err(ConnectionError::Protocol(CloseReason::SameName.text().into()));
-        }
-        debug!(who, peer = peer.name, "received a hello");
-        Ok((peer, process))
     }
 
     /// Offers a connection to the driver. If it becomes the link, returns what [`Self::run`] needs.

@@ -20,7 +20,7 @@ use serde::Serialize;
 use utoipa_axum::routes;
 
 use self::error::ItemsError;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::names::SIBLINGS;
 use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete};

@@ -6,8 +6,8 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use kv_core::model::error::Code;
 
+use super::app::App;
 use super::error::Failure;
-use crate::api::App;
 use crate::server::connections;
 use crate::service::Error;
 

@@ -17,11 +17,12 @@ use axum::response::Response;
 use kv_core::model::auth::Auth;
 use kv_core::model::error::Code;
 
+use super::app::App;
 use super::error::Failure;
-use crate::api::{App, LINK};
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;
+use crate::server::link::LINK;
 
 /// The paths that everybody may use: health, documentation and how to get a token. Links prove their
 /// identity by other means.

@@ -22,10 +22,11 @@ use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::error::Code;
 
+use super::app::App;
 use super::caller;
 use super::error::Failure;
-use crate::api::{App, LINK};
 use crate::server::connections::Peer;
+use crate::server::link::LINK;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Channel, Reach, Security, is_local_name};
 

@@ -15,8 +15,8 @@ use utoipa::openapi::{
 use utoipa::{IntoResponses, PartialSchema, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
+use super::app::App;
 use super::caller::is_open;
-use crate::api::App;
 
 /// Handlers together with their descriptions.
 pub(crate) type Routes = OpenApiRouter<Arc<App>>;

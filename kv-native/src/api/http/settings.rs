@@ -13,7 +13,7 @@ use utoipa::openapi::schema::AdditionalProperties;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::api::App;
+use super::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::service::Progress;

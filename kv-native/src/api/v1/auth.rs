@@ -15,7 +15,7 @@ use super::bodies::auth::{
     AuthChanged, Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange,
     UserChanged, UserSummary, UsersAndRoles,
 };
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};

@@ -18,7 +18,7 @@ use super::attach_receipt;
 use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
 use super::eventual::refuse_headers;
 use super::params;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
 use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};

@@ -25,7 +25,7 @@ use utoipa_axum::routes;
 use super::attach_receipt;
 use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
 use super::params;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};

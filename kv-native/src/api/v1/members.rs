@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 
 use super::bodies::cluster::{MemberAdded, NewMember, Removal};
 use super::status_of;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::json::Fields;

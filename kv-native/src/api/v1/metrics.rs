@@ -7,7 +7,7 @@ use kv_core::model::error::Code;
 use utoipa_axum::routes;
 
 use super::status::status;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
 use crate::service::metrics::{MEDIA_TYPE, encode};

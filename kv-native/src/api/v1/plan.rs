@@ -8,7 +8,7 @@ use utoipa_axum::routes;
 
 use super::bodies::cluster::{Plan, PlannedMember};
 use super::members;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
 use crate::api::http::query::Query;

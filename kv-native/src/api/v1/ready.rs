@@ -4,7 +4,7 @@ use axum::Json;
 use utoipa_axum::routes;
 
 use super::bodies::cluster::Healthy;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
 

@@ -9,7 +9,7 @@ use utoipa_axum::routes;
 
 use super::bodies::settings::{SettingRow, SettingValue, SettingValues, SettingsTable};
 use super::status_of;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::settings::change;

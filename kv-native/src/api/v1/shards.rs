@@ -3,7 +3,7 @@
 use axum::Json;
 use utoipa_axum::routes;
 
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
 use crate::service::status::ShardList;

@@ -6,7 +6,7 @@ use kv_core::node::NodeView;
 use utoipa_axum::routes;
 
 use super::bodies::cluster::Healthy;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
 use crate::service::status::{Ring, ServerStatus, Status};

@@ -18,29 +18,29 @@ use axum::http::Method;
 use axum::response::Response;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
-use kv_core::model::error::Code;
 use tokio::time::{Sleep, sleep};
 use tonic::Status;
 
 use super::{ActiveRequest, Connections, Peer};
-use crate::api;
+use crate::server::link::LINK;
 
 /// The first bytes of each body do not count towards the limit. They are about as many as a connection
 /// takes anyway. So small values are served even while large ones use up all memory.
 const UNCOUNTED: u64 = 16 << 10;
 
-/// Lets a request through if the limits allow it.
+/// Lets a request through if the limits allow it. Otherwise, `refuse` makes an answer from the reason.
 pub(crate) async fn admit<F: Future<Output = Response>>(
     peer: &Peer,
     request: Request,
+    refuse: impl Fn(String) -> Response,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let all = Arc::clone(&peer.connection.all);
     let refused = |message: String| {
         all.refused.fetch_add(1, Ordering::Relaxed);
-        Response::from(api::Failure::new(Code::Busy, message))
+        refuse(message)
     };
-    let Some(active) = peer.connection.begin(request.uri().path() == api::LINK) else {
+    let Some(active) = peer.connection.begin(request.uri().path() == LINK) else {
         let most = all.busy_max();
         return refused(format!(
             "{most} connections have an open request, and this node allows no more (--max-connections); nothing was changed. Try again shortly or ask another node"

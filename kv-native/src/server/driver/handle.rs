@@ -248,7 +248,7 @@ impl Handle {
         Ok(view)
     }
 
-    /// The published status.
+    /// What the node last published about itself. This does not wait for the node.
     pub(crate) fn status(&self) -> Arc<NodeStatus> {
         Arc::clone(&self.status.borrow())
     }

@@ -24,7 +24,7 @@ use kv_core::model::message::{Envelope, Hello, Lane};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
-use crate::server::transport::{CloseReason, FRAME_BYTES_MAX, PART_BYTES, Pings, Process};
+use crate::server::link::{CloseReason, FRAME_BYTES_MAX, PART_BYTES, Pings, Process};
 
 /// The most bytes that may wait on the bulk lane of one link.
 const BULK_BYTES_MAX: u64 = 256 << 20;

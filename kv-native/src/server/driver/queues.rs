@@ -35,7 +35,7 @@ pub(crate) enum Control {
 pub(crate) enum Arrival {
     /// A connection over which the peer has sent its hello.
     Connected {
-        /// The new connection.
+        /// Its peer, and the queues of frames to send.
         connection: Connection,
         /// Gets the decision whether to keep it.
         verdict: oneshot::Sender<Verdict>,
@@ -55,7 +55,7 @@ pub(crate) enum Arrival {
 pub(super) struct ClientRequest {
     /// The request's id.
     pub(super) id: RequestId,
-    /// The request itself.
+    /// The caller's rights have been checked for it.
     pub(super) request: Request,
     /// Where the answer goes.
     pub(super) answer: AnswerSender,

@@ -2,43 +2,37 @@
 
 use std::future::ready;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{ConnectInfo, State};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use tokio_tungstenite::tungstenite;
 
-use super::{CloseReason, ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
-use crate::api::App;
+use super::{ConnectionError, Frame, Out, READ_BYTES, Transport};
 use crate::server::connections::Peer;
+use crate::server::link::{CloseReason, FRAME_BYTES_MAX};
 use crate::server::secure::{Channel, Key};
 
-/// Accepts a connection from another node.
-pub(crate) async fn accept(
-    State(app): State<Arc<App>>,
-    ConnectInfo(from): ConnectInfo<Peer>,
-    upgrade: WebSocketUpgrade,
-) -> Response {
-    // While the link exists, its connection counts as in use.
-    let link = from.connection.begin(true);
-    let key = match from.connection.channel() {
-        Channel::Link(key) => Some(key.clone()),
-        Channel::Plain | Channel::Client => None,
-    };
-    upgrade
-        .max_message_size(FRAME_BYTES_MAX)
-        .max_frame_size(FRAME_BYTES_MAX)
-        .read_buffer_size(READ_BYTES)
-        .on_upgrade(move |socket| async move {
-            app.transport.serve(from.address, key, socket).await;
-            drop(link);
-        })
-}
-
 impl Transport {
+    /// Accepts a connection from another node.
+    pub(crate) fn accept(self, from: Peer, upgrade: WebSocketUpgrade) -> Response {
+        // While the link exists, its connection counts as in use.
+        let link = from.connection.begin(true);
+        let key = match from.connection.channel() {
+            Channel::Link(key) => Some(key.clone()),
+            Channel::Plain | Channel::Client => None,
+        };
+        upgrade
+            .max_message_size(FRAME_BYTES_MAX)
+            .max_frame_size(FRAME_BYTES_MAX)
+            .read_buffer_size(READ_BYTES)
+            .on_upgrade(move |socket| async move {
+                self.serve(from.address, key, socket).await;
+                drop(link);
+            })
+    }
+
     async fn serve(&self, from: SocketAddr, key: Option<Key>, socket: WebSocket) {
         let who = from.to_string();
         let (sink, stream) = socket.split();

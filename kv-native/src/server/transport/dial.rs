@@ -28,9 +28,9 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
-use super::{CloseReason, ConnectionError, FRAME_BYTES_MAX, Frame, Out, READ_BYTES, Transport};
-use crate::api::LINK;
+use super::{ConnectionError, Frame, Out, READ_BYTES, Transport};
 use crate::server::driver::{Control, NodeStatus};
+use crate::server::link::{CloseReason, FRAME_BYTES_MAX, LINK};
 use crate::server::secure::{Key, tls_error};
 
 /// How long a dial may take until the WebSocket connection is open.

@@ -6,10 +6,8 @@
 use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc;
 
-use super::{ConnectionError, FRAME_BYTES_MAX};
-
-/// The size of a part. At 100 Mbit/s, it occupies a link for 5 ms.
-pub(crate) const PART_BYTES: usize = 64 << 10;
+use super::ConnectionError;
+use crate::server::link::{FRAME_BYTES_MAX, PART_BYTES};
 
 /// The bits of a part's first byte. The lowest one is the number of the queue.
 const PART: u8 = 0b1000_0000;

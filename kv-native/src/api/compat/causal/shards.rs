@@ -21,10 +21,11 @@ use super::bodies::{
     ShardMembers, SocketAddress, View,
 };
 use super::store::{WAIT, bad_request};
+use crate::api::http::app::App;
 use crate::api::http::body;
+use crate::api::http::error::Failure;
 use crate::api::http::json::Fields;
 use crate::api::http::openapi::Routes;
-use crate::api::{App, Failure};
 use crate::server::config::Address;
 use crate::service::Progress;
 use crate::service::causal::Shards;

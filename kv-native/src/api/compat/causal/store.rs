@@ -15,10 +15,11 @@ use kv_core::model::time::Micros;
 use utoipa_axum::routes;
 
 use super::bodies::{Dependencies, Identifier, KeyResult, NewValue};
+use crate::api::http::app::App;
+use crate::api::http::error::Failure;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::api::{App, Failure};
 use crate::service::causal::{CONTEXT_BYTES_MAX, dot_text};
 
 /// The most characters in a key.

@@ -19,7 +19,7 @@ use super::proto::cluster_service_server::{ClusterService, ClusterServiceServer}
 use super::proto::kv_store_server::{KvStore, KvStoreServer};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{health, proto, service};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 
 /// Implements the services of `dkv`.

@@ -15,7 +15,7 @@ use super::grpc;
 use crate::server::driver::NodeStatus;
 use crate::service::Service;
 
-/// Implements the service.
+/// Answers health checks from what the node has published.
 #[derive(Clone)]
 pub(super) struct Served(pub(super) Service);
 

@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 use super::error::{DkvError, unread};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::openapi::{Routes, complete};
 use crate::api::http::{body, query};
 

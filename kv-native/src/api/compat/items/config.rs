@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use utoipa_axum::routes;
 
 use super::error::ItemsError;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::settings::{SettingValues, change};
 

@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 
 use super::bodies::{Confirmation, NewPeer, PeerHealth, PeerUrls};
 use super::error::ItemsError;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::server::driver::NodeStatus;

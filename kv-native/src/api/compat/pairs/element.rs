@@ -54,9 +54,9 @@ impl From<String> for Encoding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Pair {
-    /// The key.
+    /// The same data in another encoding is another key.
     pub(crate) key: Element,
-    /// The value.
+    /// Its encoding may differ from that of the key.
     pub(crate) value: Element,
 }
 
@@ -66,7 +66,7 @@ impl Element {
         Self { encoding, data }
     }
 
-    /// A string.
+    /// An element with the encoding `string`.
     pub(crate) fn string(data: String) -> Self {
         Self::new(Encoding::String, data)
     }

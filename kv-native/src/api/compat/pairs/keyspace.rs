@@ -15,7 +15,7 @@ use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
     Wanted, too_much,
 };
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::openapi::{ReadErrors, Routes, complete};
 use crate::service::Service;

@@ -24,7 +24,7 @@ pub(crate) struct Position {
 /// Some of the pairs.
 #[derive(Debug)]
 pub(crate) struct Page {
-    /// The pairs.
+    /// May be empty although more pages follow.
     pub(crate) pairs: Vec<Pair>,
     /// Where this part continues, if it does.
     pub(crate) next: Option<Position>,

@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{add_receipt, dot_text, options, refuse_headers};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;

@@ -8,7 +8,7 @@ use axum::http::Uri;
 use kv_core::model::request::eventual::ScanRequest;
 use utoipa_axum::routes;
 
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{ReadErrors, Routes};
 use crate::api::http::query;

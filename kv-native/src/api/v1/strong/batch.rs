@@ -13,7 +13,7 @@ use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{header, receipt, session, write_failed};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};

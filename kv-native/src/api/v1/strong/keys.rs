@@ -13,7 +13,7 @@ use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{add_tag, condition, header, receipt, session, write_failed};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
 use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};

@@ -4,7 +4,7 @@ use axum::response::Response;
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::Freshness;
 
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 

@@ -6,7 +6,7 @@ use utoipa_axum::routes;
 
 use super::header;
 use super::options::Options;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{ReadErrors, Routes};
 use crate::api::http::query;

@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{bad_request, header};
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::headers::one;
 use crate::api::http::openapi::{Routes, WriteErrors};

@@ -5,7 +5,7 @@ use axum::response::Response;
 use utoipa_axum::routes;
 
 use super::header;
-use crate::api::App;
+use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::events;
 use crate::api::http::openapi::{ReadErrors, Routes};

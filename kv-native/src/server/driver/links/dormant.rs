@@ -16,7 +16,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Hello, Lane};
 
 use super::{BULK_BYTES_MAX, Connection, ConnectionId, Links, Verdict};
-use crate::server::transport::Process;
+use crate::server::link::Process;
 
 /// How long a connection stays open without messages.
 const UNUSED_MAX: Duration = Duration::from_secs(10);

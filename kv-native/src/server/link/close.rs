@@ -16,14 +16,14 @@ pub(crate) enum CloseReason {
 
 impl CloseReason {
     /// The reason with this close code, if there is one.
-    pub(super) fn of_code(code: u16) -> Option<Self> {
+    pub(crate) fn of_code(code: u16) -> Option<Self> {
         [Self::Unused, Self::SameName, Self::Copied, Self::Outdated]
             .into_iter()
             .find(|reason| *reason as u16 == code)
     }
 
     /// The reason for people. A close frame has room for 123 bytes.
-    pub(super) fn text(self) -> &'static str {
+    pub(crate) fn text(self) -> &'static str {
         match self {
             Self::SameName => {
                 "another node already has this name; give each node a --name of its own"
@@ -35,7 +35,7 @@ impl CloseReason {
     }
 
     /// Why a node that is given this reason must stop serving, if it must.
-    pub(super) fn reason_to_stop(self) -> Option<&'static str> {
+    pub(crate) fn reason_to_stop(self) -> Option<&'static str> {
         match self {
             Self::Copied => Some(
                 "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",

@@ -1,0 +1,120 @@
+//! `kv proxy`: runs a [proxy](crate::proxy) from start to stop.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::http::HeaderValue;
+use clap::Args;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use crate::cli::{Exit, serve};
+use crate::proxy;
+use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
+use crate::server::connections::{Connections, LimitedListener};
+use crate::server::log;
+use crate::server::log::AuditLog;
+use crate::server::secure::{Reach, Security, SecurityFiles};
+
+/// Options of `kv proxy`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ProxyArgs {
+    /// Addresses of the servers: members of one cluster, or standalone nodes
+    #[arg(required = true, value_name = "HOST:PORT")]
+    servers: Vec<String>,
+    /// Port to listen on, for programs on this machine [default: 8080]
+    #[arg(short, long, env = "KV_PROXY_PORT", value_name = "PORT")]
+    port: Option<u16>,
+    /// Address to listen on, instead of --port, if other machines use the proxy [default: 127.0.0.1:PORT]
+    #[arg(long, env = "KV_PROXY_LISTEN", value_name = "HOST:PORT")]
+    listen: Option<String>,
+    /// File with the token of a user with the role view, if the cluster requires tokens; clients send their
+    /// own
+    #[arg(long, env = "KV_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Log level: error, warn, info, debug or trace
+    #[arg(long, env = "KV_LOG", value_name = "LEVEL", default_value = "info")]
+    log: String,
+    #[command(flatten)]
+    clients: ClientArgs,
+    #[command(flatten)]
+    limits: LimitArgs,
+}
+
+/// Runs a proxy until SIGINT or SIGTERM.
+pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
+    log::init(&args.log).map_err(Exit::misuse)?;
+    let listen = match &args.listen {
+        Some(address) => Address::parse(address).map_err(Exit::misuse)?,
+        None => Address { host: "127.0.0.1".into(), port: args.port.unwrap_or(8080) },
+    };
+    if args.port.is_some_and(|port| port != listen.port) {
+        warn!("--port has no effect, because --listen takes precedence");
+    }
+    if let Some(warning) = args.clients.unused_option(std::slice::from_ref(&listen)) {
+        warn!("{warning}");
+    }
+    let servers = servers(&args.servers, &listen)?;
+    let runtime = serve::runtime()?;
+    let result = runtime.block_on(run_until_stopped(args, &listen, servers));
+    runtime.shutdown_background();
+    result
+}
+
+/// The servers in the order of their addresses, each once.
+fn servers(listed: &[String], own: &Address) -> Result<Vec<String>, Exit> {
+    let own = normalized(&own.to_string());
+    let mut servers = BTreeMap::new();
+    for text in listed {
+        let address = Address::parse(text).map_err(Exit::misuse)?.to_string();
+        let name = normalized(&address);
+        if name == own {
+            return Err(Exit::misuse(format!(
+                "{text} is the address of the proxy itself; list only its servers, or choose another port with -p PORT"
+            )));
+        }
+        servers.entry(name).or_insert(address);
+    }
+    Ok(servers.into_values().collect())
+}
+
+async fn run_until_stopped(
+    args: &ProxyArgs,
+    listen: &Address,
+    servers: Vec<String>,
+) -> Result<(), Exit> {
+    let stop = serve::stop_requested(false)?;
+    let limits = args.limits.of_process(serve::allow_many_files());
+    let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
+    let listeners = serve::listen(std::slice::from_ref(listen)).await?;
+    let files = SecurityFiles { secret: None, certificate: args.clients.certificate() };
+    let plain_from = args.clients.plain_http_from.unwrap_or(Reach::Loopback);
+    let audit_log = Arc::new(AuditLog::default());
+    let security = Security::open(&files, plain_from, Arc::clone(&audit_log));
+    let security = Arc::new(security.map_err(Exit::misuse)?);
+    let authorization = args.token_file.as_deref().map(authorization).transpose()?;
+    let connections = Connections::new(limits);
+    tokio::spawn(Arc::clone(&connections).close_idle());
+    let limited = |listener| LimitedListener::new(listener, &connections, &security);
+    let listeners = listeners.into_iter().map(limited).collect();
+    let (closing, close) = watch::channel(false);
+    info!("listening on {listen}, number of servers: {}", servers.len());
+    let router = proxy::start(servers, authorization, args.clients.hosts(), security, audit_log);
+    let serving = serve::Servers::start(listeners, &router, &close);
+    stop.await;
+    info!("stopping");
+    closing.send_replace(true);
+    serving.wait().await;
+    Ok(())
+}
+
+/// The `Authorization` header for the token in a file.
+fn authorization(file: &Path) -> Result<HeaderValue, Exit> {
+    let invalid = |error: String| {
+        Exit::misuse(format!("cannot read a token from {}: {error}", file.display()))
+    };
+    let token = std::fs::read_to_string(file).map_err(|error| invalid(error.to_string()))?;
+    HeaderValue::try_from(format!("Bearer {}", token.trim()))
+        .map_err(|error| invalid(error.to_string()))
+}

@@ -1,0 +1,59 @@
+//! The first frames of a link, and the version check: whether the peer is another node of the same release.
+//!
+//! Every frame begins with [`codec::WIRE_VERSION`]. A hello with another version does not decode, so such a node
+//! never gets a link, and the log names both versions.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Sink, SinkExt, Stream};
+use kv_core::codec;
+use kv_core::model::message::Hello;
+use tokio::time::timeout;
+use tracing::debug;
+
+use super::{ConnectionError, Frame, Out, Transport, next_binary, unreadable};
+use crate::server::config::{Address, check_name};
+use crate::server::link::{CloseReason, Process};
+
+/// How long the peer may take to send its hello.
+const HELLO_WAIT: Duration = Duration::from_secs(5);
+
+impl Transport {
+    /// Sends this node's hello, and receives that of the peer with its process. `who` names the peer in log
+    /// lines.
+    pub(super) async fn greet(
+        &self,
+        who: &str,
+        sink: &mut (impl Sink<Out, Error = String> + Unpin),
+        stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+    ) -> Result<(Hello, Process), ConnectionError> {
+        let own = self.handle.status().hello.clone();
+        let hello = Bytes::from(codec::encode_frame(&(&own, self.process)));
+        sink.send(Out::Binary(hello)).await.map_err(ConnectionError::Lost)?;
+        let first = timeout(HELLO_WAIT, next_binary(stream));
+        let frame = first.await.map_err(|_| ConnectionError::Lost("it sent no hello".into()))??;
+        let (peer, process): (Hello, Process) =
+            codec::decode_frame(&frame).map_err(|error| unreadable("hello", error))?;
+        check_name(&peer.name).map_err(|misuse| ConnectionError::Protocol(misuse.0))?;
+        Address::parse(&peer.address).map_err(ConnectionError::Protocol)?;
+        if (peer.node, peer.incarnation) == (own.node, own.incarnation) {
+            if process == self.process {
+                return Err(ConnectionError::Myself);
+            }
+            if process < self.process {
+                return Err(ConnectionError::Refused(CloseReason::Copied));
+            }
+            // The other process is newer. It notices the conflict by itself as well.
+            let _ = sink.send(Out::Close(CloseReason::Copied)).await;
+            return Err(ConnectionError::Protocol(CloseReason::Copied.text().into()));
+        }
+        if peer.node == own.node {
+            // Sent before the connection closes, so that both nodes log the reason.
+            let _ = sink.send(Out::Close(CloseReason::SameName)).await;
+            return Err(ConnectionError::Protocol(CloseReason::SameName.text().into()));
+        }
+        debug!(who, peer = peer.name, "received a hello");
+        Ok((peer, process))
+    }
+}
