@@ -3,7 +3,7 @@
 //! | rule | file |
 //! | --- | --- |
 //! | crates depend in one direction | `tidy/crates.rs` |
-//! | kv-core's modules use only levels below their own | `tidy/levels.rs` |
+//! | modules of kv-core and kv-native use only levels below their own | `tidy/levels.rs` |
 //! | files and functions are short | `tidy/sizes.rs` |
 //! | every file begins with a description | `tidy/openings.rs` |
 //! | tests named in documents exist | `tidy/test_names.rs` |
@@ -17,6 +17,7 @@ mod crates;
 mod levels;
 mod links;
 mod openings;
+mod paths;
 mod rust;
 mod sizes;
 mod test_names;

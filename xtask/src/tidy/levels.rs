@@ -1,15 +1,14 @@
-//! Checks the levels of kv-core's modules.
+//! Checks the levels of the modules in kv-core and kv-native.
 //!
 //! A module may only use modules of lower levels. In ordered levels, it may also use those listed before it.
-//! So the core can be read from the bottom up, and the protocols do not depend on each other.
+//! So the code can be read from the bottom up, and neither protocols nor dialects depend on each other.
 //!
 //! Test modules are exempt, because a test may need more than the code it tests.
 
 use anyhow::Result;
-use proc_macro2::TokenTree;
 
-use super::rust::{braces, is_punct, is_word, line, production};
-use super::{Finding, Source};
+use super::rust::production;
+use super::{Finding, Source, paths};
 
 /// The modules of one level.
 enum Level {
@@ -22,7 +21,7 @@ enum Level {
 use Level::{Independent, Ordered};
 
 /// All modules of kv-core, from the bottom up. See ARCHITECTURE.md.
-const LEVELS: [Level; 8] = [
+const CORE: [Level; 8] = [
     Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
     // The modules in `model`.
     Ordered(&[
@@ -49,6 +48,30 @@ const LEVELS: [Level; 8] = [
     Ordered(&["node"]),
 ];
 
+/// The modules of kv-native that are divided into levels, each with its children from the bottom up.
+const NATIVE: [(&str, &[Level]); 4] = [
+    ("crate", &[Ordered(&["server", "service", "api", "proxy", "cli"])]),
+    (
+        "crate::server",
+        &[
+            Independent(&["auth", "clock", "disk", "link", "log"]),
+            Ordered(&["workers", "secure", "connections", "config", "driver", "transport"]),
+        ],
+    ),
+    (
+        "crate::api",
+        &[
+            Ordered(&["http"]),
+            Independent(&["v1", "compat"]),
+            Independent(&["dialect", "document"]),
+        ],
+    ),
+    ("crate::api::compat", &[Independent(&["causal", "dkv", "items", "pairs"])]),
+];
+
+/// The crates that `service` in kv-native must not use, nor their companions such as `http_body`.
+const HTTP: [&str; 6] = ["axum", "http", "hyper", "tonic", "tower", "ureq"];
+
 /// Items that `lib.rs` and `model.rs` themselves provide. All modules may use them.
 const ROOT: [&str; 2] = ["BUILD", "Keyspace"];
 
@@ -57,109 +80,86 @@ const MODEL: &str = "model";
 
 const RULE: &str = "module levels";
 
-/// Checks one file of kv-core.
+/// Checks one file.
 pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
-    let only_lists_modules = |path: &&str| ["lib.rs", "model.rs"].contains(path);
-    let Some(path) =
-        source.path.strip_prefix("kv-core/src/").filter(|path| !only_lists_modules(path))
-    else {
-        return Ok(Vec::new());
+    let (tables, file): (&[(&str, &[Level])], _) = match source.path.split_once("/src/") {
+        Some(("kv-core", file)) => (&[("crate", &CORE)], file),
+        Some(("kv-native", file)) => (&NATIVE, file),
+        _ => return Ok(Vec::new()),
     };
     // Test modules in their own files are exempt too.
-    if !source.is_rust() || path.ends_with("/tests.rs") {
+    if !source.is_rust() || file.ends_with("/tests.rs") || ["lib.rs", "main.rs"].contains(&file) {
         return Ok(Vec::new());
     }
-    let names: Vec<_> = path.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-    let names = names.strip_prefix(&[MODEL]).unwrap_or(&names);
-    let Some(own) = place(names[0]) else {
-        let text = format!("`{}` has no level; add it to xtask/src/tidy/levels.rs", names[0]);
-        return Ok(vec![source.finding(1, RULE, text)]);
-    };
-    let mut uses = Vec::new();
-    collect(&production(source)?, names.len(), &mut uses);
-    let violation = |(used, line): (String, usize)| {
-        let text = check_use(names[0], own, &used)?;
-        Some(source.finding(line, RULE, text))
-    };
-    Ok(uses.into_iter().filter_map(violation).collect())
+    let names = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/');
+    let module: Vec<String> = ["crate"].into_iter().chain(names).map(String::from).collect();
+    let paths = paths::of(&production(source)?, &module);
+    let mut findings = Vec::new();
+    for (parent, levels) in tables {
+        let Some([user, ..]) = below(parent, &module) else { continue };
+        if place(levels, user).is_none() {
+            let text = format!("`{user}` has no level; add it to xtask/src/tidy/levels.rs");
+            return Ok(vec![source.finding(1, RULE, text)]);
+        }
+        for path in &paths {
+            let text = match below(parent, &path.names) {
+                Some(used) => {
+                    check_use(levels, parent, user, used.first().map_or("self", String::as_str))
+                }
+                None if user == "service" => check_no_http(&path.names),
+                None => None,
+            };
+            findings.extend(text.map(|text| source.finding(path.line, RULE, text)));
+        }
+    }
+    // A grouped import may name several items of one module.
+    findings.dedup();
+    Ok(findings)
 }
 
-/// Checks whether one module may use another. Returns what is wrong.
-fn check_use(user: &str, own: (usize, usize), used: &str) -> Option<String> {
+/// Checks whether one child of `parent` may use another. Returns what is wrong.
+fn check_use(levels: &[Level], parent: &str, user: &str, used: &str) -> Option<String> {
     if used == user || ROOT.contains(&used) {
         return None;
     }
-    let Some(other) = place(used) else {
+    let own = place(levels, user)?;
+    let Some(other) = place(levels, used) else {
         return Some(format!(
-            "`crate::{used}` is not a module that has a level; use the path of the module that defines it"
+            "`{parent}::{used}` is not a module that has a level; use the path of the module that defines it"
         ));
     };
-    let allowed = match LEVELS[own.0] {
+    let allowed = match levels[own.0] {
         Ordered(_) => other < own,
         Independent(_) => other.0 < own.0,
     };
-    if allowed {
-        return None;
-    }
-    Some(format!(
-        "`{user}` (level {}) must not use `{used}` (level {}); pass the value as an argument, \
-         or move the shared code to a lower level",
-        own.0, other.0
-    ))
-}
-
-/// The level of a module, and its position within that level.
-fn place(module: &str) -> Option<(usize, usize)> {
-    LEVELS.iter().enumerate().find_map(|(level, Ordered(names) | Independent(names))| {
-        Some((level, names.iter().position(|name| *name == module)?))
+    (!allowed).then(|| {
+        format!(
+            "`{user}` must not use `{used}`, which is not below it; pass the value as an argument, \
+         or move the shared code to a lower level"
+        )
     })
 }
 
-/// Collects the top-level modules that are used, with their line numbers. They follow `crate::`, or as many
-/// `super::` as lead to the root from a file at this depth.
-fn collect(tokens: &[TokenTree], depth: usize, uses: &mut Vec<(String, usize)>) {
-    let mut at = 0;
-    while at < tokens.len() {
-        if let TokenTree::Group(group) = &tokens[at] {
-            let inner: Vec<_> = group.stream().into_iter().collect();
-            collect(&inner, depth, uses);
-        }
-        let mut supers = 0;
-        let mut next = at;
-        while is_path_segment(tokens, next, "super") {
-            supers += 1;
-            next += 3;
-        }
-        if is_path_segment(tokens, at, "crate") {
-            next = at + 3;
-        }
-        if next > at && (supers == 0 || supers >= depth) {
-            first_modules(&tokens[next..], uses);
-        }
-        at = next.max(at + 1);
-    }
+fn check_no_http(path: &[String]) -> Option<String> {
+    let used = path.first()?;
+    used.split('_').any(|part| HTTP.contains(&part)).then(|| {
+        format!("`service` must not use `{used}`; return a typed value, and convert it in `api`")
+    })
 }
 
-/// Collects the first module of a path, or of each path in braces.
-fn first_modules(tokens: &[TokenTree], uses: &mut Vec<(String, usize)>) {
-    let Some(first) = tokens.first() else { return };
-    if let Some(group) = braces(first) {
-        let inner: Vec<_> = group.stream().into_iter().collect();
-        for path in inner.split(|token| is_punct(token, ',')) {
-            first_modules(path, uses);
-        }
-    } else if is_path_segment(tokens, 0, MODEL) {
-        first_modules(&tokens[3..], uses);
-    } else {
-        uses.push((first.to_string(), line(first)));
+/// The rest of a path that begins with `parent`. The modules in [`MODEL`] count as children of the crate.
+fn below<'a>(parent: &str, mut path: &'a [String]) -> Option<&'a [String]> {
+    for name in parent.split("::") {
+        path = path.split_first().filter(|(first, _)| *first == name)?.1;
     }
+    Some(path.strip_prefix(&[MODEL.to_owned()]).unwrap_or(path))
 }
 
-fn is_path_segment(tokens: &[TokenTree], at: usize, word: &str) -> bool {
-    let Some([first, second, third, ..]) = tokens.get(at..) else {
-        return false;
-    };
-    is_word(first, word) && is_punct(second, ':') && is_punct(third, ':')
+/// The level of a module, and its position within that level.
+fn place(levels: &[Level], module: &str) -> Option<(usize, usize)> {
+    levels.iter().enumerate().find_map(|(level, Ordered(names) | Independent(names))| {
+        Some((level, names.iter().position(|name| *name == module)?))
+    })
 }
 
 #[cfg(test)]
@@ -211,5 +211,62 @@ mod tests {
     fn in_an_ordered_level_a_module_may_use_only_earlier_ones() {
         assert!(lines("io.rs", "use crate::message::Message;").is_empty());
         assert_eq!(lines("message.rs", "use crate::io::Input;"), [1]);
+    }
+
+    fn native_allows(path: &str, text: &str) -> bool {
+        check(&source(&format!("kv-native/src/{path}"), text)).unwrap().is_empty()
+    }
+
+    #[test]
+    fn no_import_in_kv_native_runs_upwards_however_it_is_written() {
+        for text in [
+            "use crate::api::http::App;",
+            "use crate::{server::{log, transport::Pings}};",
+            "use super::{Handle, super::transport};",
+            "use self::super::super::super::service::Service;",
+            "use crate::server::{self, log};",
+            "use crate::server::*;",
+            "use crate as root;",
+            "fn f() -> Vec<crate::cli::Exit> {}",
+            "mod inner { use super::super::super::transport; }",
+        ] {
+            assert!(!native_allows("server/driver/links.rs", text), "{text}");
+        }
+        let downwards = "use super::{Handle, super::log}; pub(in crate::server) struct A; mod inner { use super::super::Handle; }";
+        assert!(native_allows("server/driver/links.rs", downwards));
+        assert!(native_allows("cli/serve.rs", "use crate::{api, proxy, server::driver};"));
+        assert!(!native_allows("proxy.rs", "use super::cli::Exit;"));
+    }
+
+    #[test]
+    fn dialects_use_what_they_share_but_not_each_other() {
+        assert!(native_allows(
+            "api/compat/dkv.rs",
+            "use crate::{api::http::body, service::Error};"
+        ));
+        assert!(native_allows("api.rs", "use self::{compat::dkv, v1::strong};"));
+        for (path, text) in [
+            ("api/compat/dkv.rs", "use super::items::peers;"),
+            ("api/compat/dkv.rs", "use crate::api::v1::shards;"),
+            ("api/v1/members.rs", "use crate::api::{compat::items, http};"),
+            ("api/v1/members.rs", "use crate::api::Shortcut;"),
+            ("api/http/guard.rs", "use super::super::v1::ready;"),
+            ("api/compat/new.rs", ""),
+        ] {
+            assert!(!native_allows(path, text), "{path}: {text}");
+        }
+    }
+
+    #[test]
+    fn the_service_must_not_use_http() {
+        for text in [
+            "use axum::Json;",
+            "use {bytes, http};",
+            "fn f(_: ::tonic::Status) {}",
+            "use http_body as b;",
+        ] {
+            assert!(!native_allows("service/strong.rs", text), "{text}");
+            assert!(native_allows("api/compat/dkv/service.rs", text), "{text}");
+        }
     }
 }
