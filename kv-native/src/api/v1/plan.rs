@@ -37,6 +37,8 @@ pub(super) fn routes() -> Routes {
     ),
 )]
 async fn plan(app: App, uri: Uri) -> Result<Json<Plan>, Failure> {
+    // A caller without the right is refused, whatever the options are.
+    app.service.check_view()?;
     let plan = app.service.cluster().plan(change_of(&uri)?).await?;
     let members = plan.members.iter().map(|planned| {
         let (member, share) = (&planned.member, planned.share);

@@ -103,6 +103,8 @@ async fn list(app: App) -> Result<Response, Failure> {
     ),
 )]
 async fn locate(app: App, uri: Uri) -> Result<Json<KeyOwners>, Failure> {
+    // A caller without the right is refused, whatever the options are.
+    app.service.check_view()?;
     let servers = app.service.eventual().locate(&super::key_to_locate(&uri)?.to_key())?;
     Ok(Json(KeyOwners { servers }))
 }
