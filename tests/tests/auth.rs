@@ -1,5 +1,6 @@
 //! Clusters with users, roles and tokens.
 
+mod secrets;
 mod tokens;
 
 use std::fmt::Write as _;

@@ -21,6 +21,7 @@ mod headers;
 mod items;
 mod limits;
 mod mgmt;
+mod monitoring;
 mod node_crashes;
 mod openapi;
 mod parity;
