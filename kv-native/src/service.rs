@@ -34,7 +34,7 @@ use kv_core::model::settings::Setting;
 use kv_core::node::NodeView;
 use tokio::sync::watch::Receiver;
 
-use crate::server::driver::{Caller, Handle, NodeStatus};
+use crate::server::driver::{Caller, Handle, PublishedState};
 use crate::server::secure::Security;
 use crate::server::transport::Transport;
 pub(crate) use error::Error;
@@ -116,12 +116,12 @@ impl Service {
     }
 
     /// What the node last published about itself. No rights are checked.
-    pub(crate) fn status(&self) -> Arc<NodeStatus> {
+    pub(crate) fn status(&self) -> Arc<PublishedState> {
         self.handle.status()
     }
 
     /// A receiver that is notified whenever [`Self::status`] changes.
-    pub(crate) fn status_watch(&self) -> Receiver<Arc<NodeStatus>> {
+    pub(crate) fn status_watch(&self) -> Receiver<Arc<PublishedState>> {
         self.handle.status_watch()
     }
 

@@ -25,7 +25,7 @@ mod links;
 mod queues;
 
 pub(crate) use caller::Caller;
-pub(crate) use handle::{Handle, NodeStatus};
+pub(crate) use handle::{Handle, PublishedState};
 pub(crate) use links::{Connection, ConnectionId, Verdict};
 pub(crate) use queues::{Arrival, Control};
 
@@ -82,7 +82,7 @@ pub(crate) struct Driver {
     clients: BTreeMap<RequestId, AnswerSender>,
     workers: Workers,
     syncing: bool,
-    status: watch::Sender<Arc<NodeStatus>>,
+    status: watch::Sender<Arc<PublishedState>>,
     status_stale: bool,
     stop_at: Option<Instant>,
     /// Why the node must not serve; `None` if it may.
@@ -99,7 +99,7 @@ pub(crate) fn start(
     clock: Clock,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let (status, status_seen) =
-        watch::channel(Arc::new(NodeStatus::of(&node, &Links::default(), clock.now().mono)));
+        watch::channel(Arc::new(PublishedState::of(&node, &Links::default(), clock.now().mono)));
     let (handle, queues) = Handle::new(status_seen);
     let workers = Workers::start(&disk, handle.reporter())?;
     let mut driver = Driver {
@@ -344,7 +344,7 @@ impl Driver {
     fn publish(&mut self) {
         if std::mem::take(&mut self.status_stale) {
             let now = self.clock.now().mono;
-            self.status.send_replace(Arc::new(NodeStatus::of(&self.node, &self.links, now)));
+            self.status.send_replace(Arc::new(PublishedState::of(&self.node, &self.links, now)));
         }
     }
 
@@ -371,7 +371,7 @@ impl Driver {
     }
 }
 
-/// Whether [`NodeStatus`] may have changed with an event.
+/// Whether [`PublishedState`] may have changed with an event.
 fn changes_status(kind: &EventKind) -> bool {
     matches!(
         kind,

@@ -30,7 +30,7 @@ use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::server::driver::NodeStatus;
+use crate::server::driver::PublishedState;
 use crate::service::eventual::{Read, Written};
 
 /// Headers that only the `strong` keyspace understands. Conditions are refused earlier.
@@ -163,7 +163,7 @@ fn add_context(response: &mut Response, context: &Context, siblings: usize) {
 
 fn add_receipt(
     response: &mut Response,
-    status: &NodeStatus,
+    status: &PublishedState,
     receipt: &Receipt,
     dots: Vec<Dot>,
     write: bool,

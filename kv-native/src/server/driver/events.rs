@@ -2,10 +2,10 @@
 
 use kv_core::model::event::{Cause, Event, Severity};
 
-use super::NodeStatus;
+use super::PublishedState;
 
 /// Logs an event. Nodes are shown by name if it is known.
-pub(super) fn log(event: &Event, status: &NodeStatus) {
+pub(super) fn log(event: &Event, status: &PublishedState) {
     // Most events are traces, which are rarely logged. Then nothing is formatted.
     let severity = event.kind.severity();
     if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
@@ -22,7 +22,7 @@ pub(super) fn log(event: &Event, status: &NodeStatus) {
     }
 }
 
-fn cause(cause: &Cause, status: &NodeStatus) -> String {
+fn cause(cause: &Cause, status: &PublishedState) -> String {
     match cause {
         Cause::Boot => "boot".into(),
         Cause::Timer => "timer".into(),

@@ -45,13 +45,13 @@ pub(crate) struct Handle {
     watches: Sender<ClientRequest>,
     next_request: Arc<AtomicU64>,
     waiting: Arc<Semaphore>,
-    pub(super) status: watch::Receiver<Arc<NodeStatus>>,
+    pub(super) status: watch::Receiver<Arc<PublishedState>>,
     pub(super) caller: Caller,
 }
 
 /// The state of the node that other tasks read without asking it, as of the last change.
 #[derive(Debug)]
-pub(crate) struct NodeStatus {
+pub(crate) struct PublishedState {
     /// The hello that this node sends on each link.
     pub(crate) hello: Hello,
     /// The settings in force.
@@ -68,7 +68,7 @@ pub(crate) struct NodeStatus {
     pub(crate) dormant: usize,
 }
 
-impl NodeStatus {
+impl PublishedState {
     pub(super) fn of(node: &Node, links: &Links, now: Mono) -> Self {
         let view = node.view(now);
         Self {
@@ -102,7 +102,7 @@ impl NodeStatus {
 }
 
 impl Handle {
-    pub(super) fn new(status: watch::Receiver<Arc<NodeStatus>>) -> (Self, Queues) {
+    pub(super) fn new(status: watch::Receiver<Arc<PublishedState>>) -> (Self, Queues) {
         let (control, control_out) = mpsc::unbounded_channel();
         let (urgent, urgent_out) = mpsc::channel(QUEUE);
         let (bulk, bulk_out) = mpsc::channel(QUEUE);
@@ -249,12 +249,12 @@ impl Handle {
     }
 
     /// What the node last published about itself. This does not wait for the node.
-    pub(crate) fn status(&self) -> Arc<NodeStatus> {
+    pub(crate) fn status(&self) -> Arc<PublishedState> {
         Arc::clone(&self.status.borrow())
     }
 
     /// A receiver that is notified whenever [`Self::status`] changes.
-    pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<NodeStatus>> {
+    pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<PublishedState>> {
         self.status.clone()
     }
 

@@ -29,7 +29,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
 use super::{ConnectionError, Frame, Out, READ_BYTES, Transport};
-use crate::server::driver::{Control, NodeStatus};
+use crate::server::driver::{Control, PublishedState};
 use crate::server::link::{CloseReason, FRAME_BYTES_MAX, LINK};
 use crate::server::secure::{Key, tls_error};
 
@@ -232,7 +232,7 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
 
 /// The addresses to dial, each with the node expected there, if that is known.
 fn wanted(
-    status: &NodeStatus,
+    status: &PublishedState,
     seeds: &[String],
     targets: &BTreeMap<String, Target>,
 ) -> BTreeMap<String, Option<NodeId>> {

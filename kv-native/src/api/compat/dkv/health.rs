@@ -12,7 +12,7 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::grpc;
-use crate::server::driver::NodeStatus;
+use crate::server::driver::PublishedState;
 use crate::service::Service;
 
 /// Answers health checks from what the node has published.
@@ -54,10 +54,10 @@ impl Health for Served {
 
 /// Waits for a status other than the last one sent; `None` when the node has stopped.
 async fn next(
-    mut status: watch::Receiver<Arc<NodeStatus>>,
+    mut status: watch::Receiver<Arc<PublishedState>>,
     known: bool,
     last: Option<ServingStatus>,
-) -> Option<(watch::Receiver<Arc<NodeStatus>>, ServingStatus)> {
+) -> Option<(watch::Receiver<Arc<PublishedState>>, ServingStatus)> {
     loop {
         let now = if known {
             serving(&status.borrow_and_update())
@@ -75,7 +75,7 @@ fn is_known(service: &str) -> bool {
     service.is_empty() || grpc::NAMES.contains(&service)
 }
 
-fn serving(status: &NodeStatus) -> ServingStatus {
+fn serving(status: &PublishedState) -> ServingStatus {
     if status.is_member() { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 

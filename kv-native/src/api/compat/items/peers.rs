@@ -17,7 +17,7 @@ use super::error::ItemsError;
 use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::server::driver::NodeStatus;
+use crate::server::driver::PublishedState;
 
 /// The operations of this module.
 pub(super) fn routes() -> Routes {
@@ -62,7 +62,7 @@ async fn health(app: App) -> Result<Json<BTreeMap<String, PeerHealth>>, ItemsErr
 }
 
 /// The other members by URL.
-fn others(status: &NodeStatus) -> BTreeMap<String, NodeId> {
+fn others(status: &PublishedState) -> BTreeMap<String, NodeId> {
     let members = status.layout.iter().flat_map(|layout| &layout.members);
     members
         .filter(|(node, _)| **node != status.hello.node)
