@@ -94,7 +94,12 @@ def use_headers(client):
     assert {base64.b64decode(sibling.value_base64) for sibling in siblings} == {b"milk", b"eggs"}
 
 
-def change_one_setting(client):
+def use_json_bodies(client):
+    put = models.StrongPut(action=models.StrongPutAction.PUT, key="new", value="v", if_=models.KeyState.ABSENT)
+    assert call(client, api.strong_batch, body=models.StrongBatch([put])).parsed.replaced == [None]
+    call(client, api.store_put, "list", body=models.NewValue([1, None]), status=201)
+    assert call(client, api.store_get, "list").parsed.value == [1, None]
+    # The client must not send defaults for the other settings.
     table = call(client, api.change_settings, body=models.SettingValues(read_quorum=1)).parsed
     assert [(row.name, row.value) for row in table.settings if row.chosen_on] == [("read_quorum", 1)]
 
@@ -112,7 +117,7 @@ anonymous = Client(URL, timeout=30, httpx_args={"trust_env": False})
 for keyspace in KEYSPACES:
     use_keyspace(anonymous, keyspace)
 use_headers(anonymous)
-change_one_setting(anonymous)
+use_json_bodies(anonymous)
 ann = require_tokens(anonymous)
 for keyspace in KEYSPACES:
     call(anonymous, getattr(api, f"{keyspace}_get"), "app/plain", status=401)

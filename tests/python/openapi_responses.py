@@ -163,6 +163,8 @@ def use_rest():
     for operation_id, (_, _, operation) in operations.items():
         if operation_id not in succeeded | {"remove_member"} and operation["tags"] != ["auth"]:
             call(operation_id)
+    for kind in ["text/plain", "application/openmetrics-text"]:
+        assert call("get_metrics", headers={"Accept": kind}).headers["content-type"].startswith(kind)
     call("remove_member", 404)
     call("remove_member", None, name=http.get(f"{THIRD}/health").json()["node"])
 

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use utoipa::openapi::path::Operation;
+use utoipa::openapi::request_body::RequestBody;
 use utoipa::openapi::{
-    Content, HeaderBuilder, KnownFormat, Object, ObjectBuilder, Ref, RefOr, Response, Schema,
-    SchemaFormat, SecurityRequirement, Type,
+    Content, HeaderBuilder, KnownFormat, Object, ObjectBuilder, Ref, RefOr, Required, Response,
+    Schema, SchemaFormat, SecurityRequirement, Type,
 };
 use utoipa::{IntoResponses, PartialSchema, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
@@ -123,6 +124,20 @@ fn complete_operation(operation: &mut Operation, is_public: bool, error_schema: 
         }
     }
     operation.responses.responses = all;
+    if let Some(RefOr::T(body)) = &mut operation.request_body {
+        remove_null(body);
+    }
+}
+
+/// An optional body may be absent, but not null as utoipa describes it.
+fn remove_null(body: &mut RequestBody) {
+    if body.required != Some(Required::True)
+        && let Some(RefOr::T(content)) = body.content.get_mut("application/json")
+        && let Some(RefOr::T(Schema::OneOf(options))) = &content.schema
+    {
+        content.schema =
+            options.items.iter().find(|option| matches!(option, RefOr::Ref(_))).cloned();
+    }
 }
 
 fn responses(meanings: &[(&str, &str)]) -> BTreeMap<String, RefOr<Response>> {

@@ -6,25 +6,25 @@ use bytes::Bytes;
 use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
 
-use super::bodies::Batch;
 use crate::api::http::error::Failure;
 use crate::api::http::query;
 
 /// Parses the operations in a body, and converts each of them. An error names the operation.
-pub(crate) fn parse<T: DeserializeOwned, W>(
+pub(crate) fn parse<B: DeserializeOwned, T, W>(
     body: &[u8],
+    operations: fn(B) -> Vec<T>,
     convert: fn(T) -> Result<W, String>,
 ) -> Result<Vec<W>, Failure> {
     let refused =
         |message: String| Failure::new(Code::InvalidBody, message + "; nothing was changed");
-    let batch: Batch<T> = serde_json::from_slice(body).map_err(|error| {
+    let batch = serde_json::from_slice(body).map_err(|error| {
         let example = r#"{"operations": [{"action": "put", "key": "foo", "value": "bar"}]}"#;
         refused(format!("the body must look like {example}: {error}"))
     })?;
     let one = |(number, operation)| {
         convert(operation).map_err(|message| refused(message).in_operation(number as u64))
     };
-    batch.operations.into_iter().enumerate().map(one).collect()
+    operations(batch).into_iter().enumerate().map(one).collect()
 }
 
 /// Decodes a key, which is percent-encoded as in a path.

@@ -28,14 +28,6 @@ pub(crate) struct EncodedKey(pub(crate) Bytes);
 #[schema(value_type = String)]
 pub(crate) struct Base64(pub(crate) Bytes);
 
-/// Operations that take effect together or not at all.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Batch<T> {
-    /// At most one for each key.
-    pub(crate) operations: Vec<T>,
-}
-
 /// A key that was deleted or has expired.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct DeletedKey {

@@ -68,8 +68,8 @@ groups! {
 fn parameter(place: ParameterIn, name: &str, schema: ObjectBuilder, meaning: &str) -> Parameter {
     ParameterBuilder::new()
         .name(name)
+        .parameter_in(place.clone())
         .required(if place == ParameterIn::Path { Required::True } else { Required::False })
-        .parameter_in(place)
         .schema(Some(schema))
         .description(Some(meaning))
         .build()

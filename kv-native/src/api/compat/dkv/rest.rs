@@ -33,7 +33,7 @@ pub(crate) fn routes() -> Routes {
     complete::<DkvError>(routes.route("/v0/kv/key/", any(empty_key)))
 }
 
-/// Stores a value, like `dkv.v0.KVStore/Put` over gRPC.
+/// Stores a value, like `dkv.v0.KVStore/Put` over gRPC. The key and the value are in base64.
 #[utoipa::path(
     post, path = PUT, operation_id = "dkv_put", tag = "dkv",
     request_body(content = PutRequest, example = json!({"key": "Zm9v", "value": "YmFy"})),

@@ -61,12 +61,20 @@ pub(crate) struct EventualRecord {
     pub(crate) values_base64: Option<Vec<Base64>>,
 }
 
+/// Operations that take effect together or not at all.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EventualBatch {
+    /// At most one for each key.
+    pub(crate) operations: Vec<EventualOperation>,
+}
+
 /// One operation of a batch. Keys are percent-encoded, as in a path.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum EventualOperation {
     /// Stores either `value`, which is text, or `value_base64`.
-    #[schema(title = "Put")]
+    #[schema(title = "EventualPut")]
     Put {
         key: String,
         value: Option<String>,
@@ -78,7 +86,7 @@ pub(crate) enum EventualOperation {
         context: Option<String>,
     },
     /// Deletes the key.
-    #[schema(title = "Delete")]
+    #[schema(title = "EventualDelete")]
     Delete {
         key: String,
         /// The `KV-Context` of an earlier response for this key.

@@ -48,12 +48,20 @@ pub(crate) struct StrongRecord {
     pub(crate) value_base64: Base64,
 }
 
+/// Operations that take effect together or not at all.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StrongBatch {
+    /// At most one for each key.
+    pub(crate) operations: Vec<StrongOperation>,
+}
+
 /// One operation of a batch. Keys are percent-encoded, as in a path.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum StrongOperation {
     /// Stores either `value`, which is text, or `value_base64`.
-    #[schema(title = "Put")]
+    #[schema(title = "StrongPut")]
     Put {
         key: String,
         value: Option<String>,
@@ -64,14 +72,14 @@ pub(crate) enum StrongOperation {
         expected: Option<Expected>,
     },
     /// Deletes the key.
-    #[schema(title = "Delete")]
+    #[schema(title = "StrongDelete")]
     Delete {
         key: String,
         #[serde(rename = "if")]
         expected: Option<Expected>,
     },
     /// Only adds a condition to the batch.
-    #[schema(title = "Check")]
+    #[schema(title = "StrongCheck")]
     Check {
         key: String,
         #[serde(rename = "if")]

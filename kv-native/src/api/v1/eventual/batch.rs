@@ -18,8 +18,7 @@ use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::v1::batch::{key_of, parse, value_of};
-use crate::api::v1::bodies::Batch;
-use crate::api::v1::bodies::eventual::{EventualBatchWritten, EventualOperation};
+use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
 use crate::api::v1::params;
 use crate::service::eventual::Written;
 
@@ -32,7 +31,7 @@ pub(super) fn routes() -> Routes {
 #[utoipa::path(
     post, path = "/v1/eventual/batch", operation_id = "eventual_batch", tag = "eventual",
     params(params::WriteQuorum, params::ReadQuorum, params::Timeout, params::Receipt),
-    request_body(content = Batch<EventualOperation>, example = json!({"operations": [
+    request_body(content = EventualBatch, example = json!({"operations": [
         {"action": "put", "key": "{cart7}items", "value": "milk", "ttl_ms": 60000},
         {"action": "delete", "key": "{cart7}coupon"},
     ]})),
@@ -54,7 +53,11 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
     }
     let status = app.service.status();
     let options = Options::of_write(&uri, &status.settings, options::DELETE)?;
-    let writes = parse(&body::batch(&app, &headers, body).await?, EventualOperation::into_write)?;
+    let writes = parse(
+        &body::batch(&app, &headers, body).await?,
+        |batch: EventualBatch| batch.operations,
+        EventualOperation::into_write,
+    )?;
     let Written { dot, receipt, .. } = app.service.eventual().batch(writes, options.quorum).await?;
     let mut response = Json(EventualBatchWritten { dot: dot_text(dot) }).into_response();
     if options.receipt {

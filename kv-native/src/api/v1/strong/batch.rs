@@ -18,8 +18,9 @@ use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::v1::batch::{key_of, parse, value_of};
-use crate::api::v1::bodies::Batch;
-use crate::api::v1::bodies::strong::{Expected, KeyState, StrongBatchWritten, StrongOperation};
+use crate::api::v1::bodies::strong::{
+    Expected, KeyState, StrongBatch, StrongBatchWritten, StrongOperation,
+};
 use crate::api::v1::params;
 use crate::service::strong::Written;
 
@@ -32,7 +33,7 @@ pub(super) fn routes() -> Routes {
 #[utoipa::path(
     post, path = "/v1/strong/batch", operation_id = "strong_batch", tag = "strong",
     params(params::Session, params::Timeout, params::Receipt),
-    request_body(content = Batch<StrongOperation>, example = json!({"operations": [
+    request_body(content = StrongBatch, example = json!({"operations": [
         {"action": "put", "key": "{cart7}items", "value": "milk", "if": "absent"},
         {"action": "put", "key": "{cart7}icon", "value_base64": "AP8=", "ttl_ms": 60000},
         {"action": "delete", "key": "{cart7}coupon"},
@@ -70,7 +71,7 @@ async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Res
 
 /// Parses the operations in a body.
 fn operations_of(body: &[u8]) -> Result<Vec<WriteOperation>, Failure> {
-    parse(body, StrongOperation::into_write)
+    parse(body, |batch: StrongBatch| batch.operations, StrongOperation::into_write)
 }
 
 impl StrongOperation {
