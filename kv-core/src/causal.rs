@@ -30,19 +30,19 @@ use alloc::vec::Vec;
 use crate::collections::{Map, Set};
 use crate::model::causality::{Actor, Span};
 use crate::model::id::{BootCount, LogPosition, NodeId, RequestId};
+use crate::model::message::Message;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::message::{CorrelationId, Message};
 use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
-use crate::replay_window::ReplayWindow;
+use crate::requests::{Origin, Requests};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::TimerTable;
-use forward::{Operation, Origin};
+use forward::Operation;
 use state::State;
 
 /// The maximum number of requests that wait on a node.
@@ -99,7 +99,7 @@ pub struct Causal {
     state_at: LogPosition,
     /// The log position from which on the progress of this replica may be reported.
     progress_at: LogPosition,
-    operations: Map<CorrelationId, Operation>,
+    operations: Requests<Operation>,
     changes: Map<RequestId, changes::Pending>,
     proposals: Vec<ShardingChange>,
     /// The latest writes of each replica of the shard.
@@ -111,8 +111,6 @@ pub struct Causal {
     /// The members from which this node is copying.
     copies: Map<NodeId, copy::Copying>,
     stability: stable::Stability,
-    last_correlation: CorrelationId,
-    replay_window: ReplayWindow,
     timers: TimerTable<2>,
 }
 
@@ -120,8 +118,7 @@ impl Causal {
     /// Creates the machine of a node that has just been opened.
     #[must_use]
     pub fn new(me: NodeId, boot: BootCount) -> Self {
-        // Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
-        Self { me, last_correlation: boot.0 << 40, ..Self::default() }
+        Self { me, operations: Requests::new(boot), ..Self::default() }
     }
 
     /// Starts a client's request.
@@ -150,11 +147,10 @@ impl Causal {
         let current = Some(self.state.generation).filter(|_| self.ready);
         match message {
             CausalMessage::Forward { correlation, request, timeout } => {
-                let incarnation = env.layout.members.get(&from).map(|member| member.incarnation);
-                if incarnation.is_some_and(|incarnation| {
-                    self.replay_window.note(from, incarnation, correlation)
-                }) {
-                    self.start(env, Origin::Member(from, correlation), *request, timeout);
+                if let Some(origin) =
+                    self.operations.accept_forwarded(env.layout, from, correlation)
+                {
+                    self.start(env, origin, *request, timeout);
                 }
             }
             CausalMessage::Answer { correlation, result } => {
@@ -230,13 +226,13 @@ impl Causal {
 
     /// Forgets a client that no longer waits.
     pub fn cancel(&mut self, id: RequestId) {
-        self.operations.retain(|_, operation| operation.origin != Origin::Client(id));
+        self.operations.cancel(id);
         self.changes.remove(&id);
     }
 
     /// Ends all requests, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
-        for operation in core::mem::take(&mut self.operations).into_values() {
+        for operation in self.operations.take_all() {
             operation.give_up(out);
         }
         for id in core::mem::take(&mut self.changes).into_keys() {
@@ -265,11 +261,6 @@ impl Causal {
 
     fn tick_soon(&mut self, now: Now) {
         self.timers.set_by(TICK_TIMER, now.mono + BUSY_TICK);
-    }
-
-    fn new_correlation(&mut self) -> CorrelationId {
-        self.last_correlation += 1;
-        self.last_correlation
     }
 }
 

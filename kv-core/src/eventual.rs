@@ -57,14 +57,14 @@ use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now, Stamp};
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
-use crate::replay_window::ReplayWindow;
+use crate::requests::{Origin, Requests};
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Unreadable};
 use crate::timers::earliest;
 
 pub use anti_entropy::{ComparisonView, RepairView};
 pub use counters::{Counters, parse_reservation, parse_reservation_key};
-use operation::{Intent, Operation, Origin, Phase, StandIns};
+use operation::{Intent, Operation, Phase, StandIns};
 pub use partition_clock::{PartitionClocks, parse_clock_key};
 
 /// The maximum number of operations that a node coordinates at a time.
@@ -104,12 +104,7 @@ pub struct Eventual {
     me: NodeId,
     actor: Incarnation,
     counters: Counters,
-    operations: Map<CorrelationId, Box<Operation>>,
-    /// The total size of the values that these operations write, in bytes.
-    bytes: u64,
-    deadlines: Set<(Mono, CorrelationId)>,
-    clients: Map<RequestId, CorrelationId>,
-    last_correlation: CorrelationId,
+    operations: Requests<Box<Operation>>,
     /// The keys that this node cannot read and is restoring from other replicas.
     restoring: Map<Bytes, repair::key::Restoring>,
     handoff: Option<handoff::HandOff>,
@@ -117,9 +112,7 @@ pub struct Eventual {
     trees: merkle::Trees,
     clocks: PartitionClocks,
     comparisons: anti_entropy::Comparisons,
-    /// The forwarded requests that this node has already carried out.
-    replay_window: ReplayWindow,
-    scans: Map<CorrelationId, scan::Scan>,
+    scans: Requests<scan::Scan>,
     recoveries: repair::partition::Recoveries,
     feed: feed::Feed,
     /// The bytes that hinted handoff and anti-entropy have sent and received.
@@ -142,21 +135,14 @@ impl Eventual {
             me,
             actor,
             counters,
-            operations: Map::new(),
-            bytes: 0,
-            deadlines: Set::new(),
-            clients: Map::new(),
-            // Each boot begins with correlation ids of its own, so that late answers to an earlier boot match
-            // nothing.
-            last_correlation: boot.0 << 40,
+            operations: Requests::new(boot),
             restoring: Map::new(),
             handoff: None,
             hints: hints::Hints::default(),
             trees: merkle::Trees::new(0),
             clocks,
             comparisons: anti_entropy::Comparisons::default(),
-            replay_window: ReplayWindow::default(),
-            scans: Map::new(),
+            scans: Requests::default(),
             recoveries: repair::partition::Recoveries::default(),
             feed: feed::Feed::new(actor, boot),
             repair_bytes: 0,
@@ -167,7 +153,7 @@ impl Eventual {
     /// The number of client requests that wait for an answer.
     #[must_use]
     pub fn open_requests(&self) -> u64 {
-        (self.clients.len() + self.scans.len()) as u64
+        (self.operations.clients() + self.scans.len()) as u64
     }
 
     /// The number of operations in progress, including those that are answered and may still repair
@@ -186,18 +172,14 @@ impl Eventual {
     ) {
         match request {
             EventualRequest::Scan(request) => self.scan(env, id, request),
-            request => self.start(env, Origin::Client(id), request),
+            request => self.start(env, Origin::Client(id), request, None),
         }
     }
 
     /// Forgets a client that no longer waits. A write that has begun continues.
     pub fn cancel(&mut self, id: RequestId) {
-        if let Some(correlation) = self.clients.remove(&id)
-            && let Some(operation) = self.operations.get_mut(&correlation)
-        {
-            operation.origin = Origin::Nobody;
-        }
-        self.cancel_scan(id);
+        self.operations.detach(id);
+        self.scans.cancel(id);
         self.feed.cancel(id);
     }
 
@@ -247,12 +229,8 @@ impl Eventual {
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.hints.interrupt();
-        let forwarded: Vec<CorrelationId> = self
-            .operations
-            .iter()
-            .filter(|(_, operation)| matches!(operation.phase, Phase::Forward { to } if to == peer))
-            .map(|(&correlation, _)| correlation)
-            .collect();
+        let forwarded =
+            self.operations.select(|it| matches!(it.phase, Phase::Forward { to } if to == peer));
         for correlation in forwarded {
             self.finish(env, correlation, Err(Unknown::LinkLost.into()));
         }
@@ -260,8 +238,7 @@ impl Eventual {
 
     /// Repeats to a peer what may have been lost with its previous link.
     pub fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
-        let open = self.operations.iter().filter(|(_, operation)| !operation.answered);
-        for correlation in open.map(|(&correlation, _)| correlation).collect::<Vec<_>>() {
+        for correlation in self.operations.select(|operation| !operation.answered) {
             self.repeat_requests(env, correlation, peer);
         }
         self.repeat_scans(env, peer);
@@ -270,16 +247,13 @@ impl Eventual {
 
     /// Ends all operations, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
-        for operation in core::mem::take(&mut self.operations).into_values() {
+        for operation in self.operations.take_all() {
             if let (Origin::Client(id), false) = (operation.origin, operation.answered) {
                 out.reply(id, operation.after, Err(operation.removal_error()));
             }
         }
         self.end_scans(out);
         self.feed.end_watches(out);
-        self.bytes = 0;
-        self.deadlines.clear();
-        self.clients.clear();
         self.restoring.clear();
         self.handoff = None;
         self.hints = hints::Hints::default();
@@ -290,8 +264,7 @@ impl Eventual {
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
     pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let correlations: Vec<CorrelationId> = self.operations.keys().copied().collect();
-        for correlation in correlations {
+        for correlation in self.operations.select(|_| true) {
             self.follow_layout(env, correlation);
         }
         self.follow_layout_in_scans(env);
@@ -303,7 +276,7 @@ impl Eventual {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        let operation = self.deadlines.first().map(|(deadline, _)| *deadline);
+        let operation = self.operations.next_deadline();
         let handoff = self.handoff.as_ref().and_then(handoff::HandOff::next_deadline);
         let background = earliest(self.comparisons.next_deadline(), self.hints.next_deadline());
         let background = earliest(background, self.recoveries.next_deadline());
@@ -313,12 +286,8 @@ impl Eventual {
 
     /// Ends operations that have timed out, and continues the work in the background.
     pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        while let Some(&(deadline, correlation)) = self.deadlines.first() {
-            if deadline > env.now.mono {
-                break;
-            }
+        while let Some(correlation) = self.operations.pop_expired(env.now.mono) {
             self.expire(env, correlation);
-            self.deadlines.remove(&(deadline, correlation));
         }
         self.continue_scans(env);
         self.feed.answer_watches(env);
@@ -363,11 +332,6 @@ impl Eventual {
         seen.is_some_and(|seen| seen.covers(dot)) || object.is_some_and(|object| object.knows(dot))
     }
 
-    fn new_correlation(&mut self) -> CorrelationId {
-        self.last_correlation += 1;
-        self.last_correlation
-    }
-
     fn on_forward<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
@@ -376,13 +340,9 @@ impl Eventual {
         request: EventualRequest,
         timeout: Micros,
     ) {
-        let incarnation = env.layout.members.get(&from).map(|member| member.incarnation);
-        if !incarnation
-            .is_some_and(|incarnation| self.replay_window.note(from, incarnation, correlation))
-        {
-            return; // A duplicate. The first request was carried out, and is answered once.
+        if let Some(origin) = self.operations.accept_forwarded(env.layout, from, correlation) {
+            self.start(env, origin, request, Some(timeout));
         }
-        self.start(env, Origin::Peer { node: from, correlation, timeout }, request);
     }
 
     fn on_forwarded<D: Disk>(
@@ -400,21 +360,23 @@ impl Eventual {
     }
 
     /// Starts an operation, or forwards it if it is a write that another node must coordinate.
-    fn start<D: Disk>(&mut self, env: &mut Env<'_, D>, origin: Origin, request: EventualRequest) {
+    /// A `timeout` replaces that of the request: the client of a forwarded one has already waited.
+    fn start<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        origin: Origin,
+        request: EventualRequest,
+        timeout: Option<Micros>,
+    ) {
         if let EventualRequest::Watch(request) = request {
             return self.watch(env, origin, request);
         }
-        let operation = match Operation::new(env, self.me, origin, &request) {
+        let operation = match Operation::new(env, self.me, origin, &request, timeout) {
             Ok(operation) if self.has_capacity(&operation) => Box::new(operation),
             Ok(_) => return self.refuse(env, origin, RequestError::Busy),
             Err(error) => return self.refuse(env, origin, error),
         };
-        let correlation = self.new_correlation();
-        if let Origin::Client(id) = origin {
-            self.clients.insert(id, correlation);
-        }
-        self.deadlines.insert((operation.deadline, correlation));
-        self.bytes += operation.bytes();
+        let correlation = self.operations.new_correlation();
         let writes = operation.intent.writes();
         let forwards = !writes.is_empty() && !self.may_coordinate(env, &operation);
         let is_batch = writes.len() > 1;
@@ -450,8 +412,7 @@ impl Eventual {
 
     /// Whether another operation may start. A single value always fits, whatever its size.
     fn has_capacity(&self, operation: &Operation) -> bool {
-        let fits = self.bytes == 0 || self.bytes + operation.bytes() <= BYTES_MAX;
-        self.operations.len() < OPERATIONS_MAX && fits
+        self.operations.len() < OPERATIONS_MAX && self.operations.fits(operation.bytes(), BYTES_MAX)
     }
 
     /// An owner of a partition that can be reached, other than this node.
@@ -468,7 +429,7 @@ impl Eventual {
         request: EventualRequest,
     ) {
         let Some(operation) = self.operations.get(&correlation) else { return };
-        if let Origin::Peer { .. } = operation.origin {
+        if let Origin::Peer(..) = operation.origin {
             return self.finish(env, correlation, Err(Unavailable::NotOwner.into()));
         }
         let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
@@ -496,18 +457,13 @@ impl Eventual {
         match operation.phase {
             Phase::Read | Phase::Repair(_) if !operation.answered => {
                 let Some(operation) = self.operations.remove(&correlation) else { return };
-                self.deadlines.remove(&(operation.deadline, correlation));
                 let before = correlation;
-                let correlation = self.new_correlation();
-                if let Origin::Client(id) = operation.origin {
-                    self.clients.insert(id, correlation);
-                }
+                let correlation = self.operations.new_correlation();
                 if let Some(restoring) = self.restoring.get_mut(&operation.key)
                     && restoring.correlation == before
                 {
                     restoring.correlation = correlation;
                 }
-                self.deadlines.insert((operation.deadline, correlation));
                 self.operations.insert(correlation, operation);
                 self.begin_read(env, correlation);
             }
@@ -530,11 +486,10 @@ impl Eventual {
         };
         operation.answer(env, result);
         let awaits_readers = operation.awaits_readers(env.reachable);
-        if let Origin::Client(id) = operation.origin {
-            self.clients.remove(&id);
-        }
         if !awaits_readers {
             self.forget(correlation);
+        } else if let Origin::Client(id) = operation.origin {
+            self.operations.detach(id);
         }
         if let Some((batch, write, result)) = for_batch {
             self.on_context(env, batch, write, result);
@@ -542,17 +497,11 @@ impl Eventual {
     }
 
     fn forget(&mut self, correlation: CorrelationId) {
-        if let Some(operation) = self.operations.remove(&correlation) {
-            self.deadlines.remove(&(operation.deadline, correlation));
-            self.bytes -= operation.bytes();
-            if matches!(operation.intent, Intent::Restore)
-                && self
-                    .restoring
-                    .get(&operation.key)
-                    .is_some_and(|restoring| restoring.correlation == correlation)
-            {
-                self.restoring.remove(&operation.key);
-            }
+        if let Some(operation) = self.operations.remove(&correlation)
+            && matches!(operation.intent, Intent::Restore)
+            && self.restoring.get(&operation.key).is_some_and(|it| it.correlation == correlation)
+        {
+            self.restoring.remove(&operation.key);
         }
     }
 

@@ -27,7 +27,7 @@ pub mod model;
 
 pub mod io;
 pub mod outbox;
-pub mod replay_window;
+mod requests;
 pub mod storage;
 pub mod timers;
 

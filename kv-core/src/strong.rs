@@ -35,6 +35,7 @@ mod reading;
 mod recovery;
 mod sessions;
 mod shard;
+mod shard_sets;
 mod snapshot;
 mod state;
 mod store_key;
@@ -44,9 +45,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::command::writes_in;
-use self::operation::{Operation, Origin};
+use self::operation::Operation;
 pub use self::placement::{NewShard, limits};
 use self::shard::ShardReplica;
+use self::shard_sets::ShardSets;
 pub use self::store_key::{describe_key, value_of};
 use crate::collections::{Map, Set};
 use crate::model::id::{BootCount, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
@@ -58,7 +60,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
-use crate::replay_window::ReplayWindow;
+use crate::requests::{Origin, Requests};
 use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
@@ -93,38 +95,17 @@ pub struct Env<'a, D> {
 pub struct Strong {
     me: NodeId,
     replicas: Map<ShardId, ShardReplica>,
-    operations: Map<CorrelationId, Box<Operation>>,
-    /// The total size of the writes in `operations`.
-    bytes: u64,
+    operations: Requests<Box<Operation>>,
     /// How many of the operations are watches.
     watches: usize,
-    /// When each operation times out.
-    deadlines: Set<(Mono, CorrelationId)>,
     /// When each waiting operation is tried again.
     retries: Set<(Mono, CorrelationId)>,
-    clients: Map<RequestId, CorrelationId>,
     /// The requests sent to other nodes, each with the operation that it is for.
     attempts: Map<CorrelationId, CorrelationId>,
-    last_correlation: CorrelationId,
     last_round: u64,
-    /// The requests from other nodes that were accepted.
-    replay_window: ReplayWindow,
     /// The messages to send at the end of the turn.
     outgoing: Map<NodeId, Vec<StrongMessage>>,
-    /// The shards for which reads or writes have gathered in this turn.
-    gathered: Set<ShardId>,
-    /// The shards in which some key expires.
-    expiring: Set<ShardId>,
-    /// The shards whose snapshot is being made or installed, chunk by chunk.
-    transferring: Set<ShardId>,
-    /// The shards with data that could not be read in this turn.
-    unreadable: Map<ShardId, Unreadable>,
-    /// The shards whose state is damaged, until a snapshot replaces it.
-    damaged: Set<ShardId>,
-    /// The shards whose Raft groups have removed this node, according to other replicas.
-    dismissed: Set<ShardId>,
-    /// The shards whose leadership this node has transferred because its disk was full, and when.
-    transferred: Map<ShardId, Mono>,
+    shards: ShardSets,
     /// Whether the leaders of shards must review who votes in their groups.
     review_due: bool,
     /// When the next entry that only moves a clock is due.
@@ -153,25 +134,13 @@ impl Strong {
         Self {
             me,
             replicas: Map::new(),
-            operations: Map::new(),
-            bytes: 0,
+            operations: Requests::new(boot),
             watches: 0,
-            deadlines: Set::new(),
             retries: Set::new(),
-            clients: Map::new(),
             attempts: Map::new(),
-            // Start at a different number in each boot, so that a late answer cannot match a new request.
-            last_correlation: boot.0 << 40,
             last_round: 0,
-            replay_window: ReplayWindow::default(),
             outgoing: Map::new(),
-            gathered: Set::new(),
-            expiring: Set::new(),
-            transferring: Set::new(),
-            unreadable: Map::new(),
-            damaged: Set::new(),
-            dismissed: Set::new(),
-            transferred: Map::new(),
+            shards: ShardSets::default(),
             review_due: false,
             tick_at: None,
             now,
@@ -206,7 +175,7 @@ impl Strong {
     /// The shards whose state is damaged, until a snapshot replaces it.
     #[must_use]
     pub fn damaged(&self) -> &Set<ShardId> {
-        &self.damaged
+        &self.shards.damaged
     }
 
     /// How many client sessions a shard remembers. `None` if this node does not hold the shard.
@@ -218,7 +187,7 @@ impl Strong {
     /// How many requests of this node's clients are open.
     #[must_use]
     pub fn open_requests(&self) -> u64 {
-        self.clients.len() as u64
+        self.operations.clients() as u64
     }
 
     /// How many operations are open, including those for other nodes, but not watches.
@@ -291,13 +260,10 @@ impl Strong {
         for message in messages {
             match message {
                 StrongMessage::Forward { correlation, request, timeout } => {
-                    let incarnation =
-                        env.layout.members.get(&from).map(|member| member.incarnation);
-                    // A request that arrives twice is carried out only once.
-                    if incarnation.is_some_and(|incarnation| {
-                        self.replay_window.note(from, incarnation, correlation)
-                    }) {
-                        self.start(env, Origin::Peer(from, correlation), *request, Some(timeout));
+                    if let Some(origin) =
+                        self.operations.accept_forwarded(env.layout, from, correlation)
+                    {
+                        self.start(env, origin, *request, Some(timeout));
                     }
                 }
                 StrongMessage::Answer { correlation, result } => {
@@ -309,9 +275,8 @@ impl Strong {
 
     /// Handles a client that no longer waits. A write that has begun continues.
     pub fn cancel(&mut self, id: RequestId) {
-        let Some(correlation) = self.clients.remove(&id) else { return };
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        operation.origin = Origin::Nobody;
+        let Some(correlation) = self.operations.detach(id) else { return };
+        let Some(operation) = self.operations.get(&correlation) else { return };
         if let StrongRequest::Watch { shard, prefix, .. } = &operation.request {
             if let Some(replica) = self.replicas.get_mut(shard) {
                 replica.watches.remove(prefix, correlation);
@@ -322,15 +287,13 @@ impl Strong {
 
     /// Ends all operations, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
-        for operation in core::mem::take(&mut self.operations).into_values() {
+        for operation in self.operations.take_all() {
             if let Origin::Client(id) = operation.origin {
                 out.reply(id, LogPosition::START, Err(operation.removal_error()));
             }
         }
-        (self.bytes, self.watches) = (0, 0);
-        self.deadlines.clear();
+        self.watches = 0;
         self.retries.clear();
-        self.clients.clear();
         self.attempts.clear();
         self.outgoing.clear();
     }
@@ -341,8 +304,8 @@ impl Strong {
         if self.has_turn_timer {
             return Some(self.now);
         }
-        let first = |set: &Set<(Mono, CorrelationId)>| set.first().map(|(at, _)| *at);
-        let waiting = earliest(first(&self.deadlines), first(&self.retries));
+        let retry = self.retries.first().map(|(at, _)| *at);
+        let waiting = earliest(self.operations.next_deadline(), retry);
         earliest(waiting, earliest(self.next_step(), self.tick_at))
     }
 
@@ -358,10 +321,7 @@ impl Strong {
             self.retries.pop_first();
             self.try_again(env, correlation);
         }
-        while let Some(&(at, correlation)) = self.deadlines.first()
-            && at <= now
-        {
-            self.deadlines.pop_first();
+        while let Some(correlation) = self.operations.pop_expired(now) {
             self.expire(env, correlation);
         }
         self.make_snapshots(env.store, &*env.disk);

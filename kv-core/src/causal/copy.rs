@@ -58,7 +58,7 @@ impl Causal {
         start: Cursor,
         theirs: Option<Seen>,
     ) {
-        let correlation = self.new_correlation();
+        let correlation = self.operations.new_correlation();
         self.copies.insert(source, Copying { correlation, start, theirs, ..Copying::default() });
         self.ask_for_pages(env);
     }

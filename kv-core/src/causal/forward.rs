@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
 use crate::model::causality::{PARTITIONS, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
-use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
+use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
@@ -17,6 +17,7 @@ use crate::model::request::{Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
+use crate::requests::{OpenRequest, Origin};
 use crate::storage::disk::Disk;
 
 /// The size of the values in waiting requests from which on large ones are refused, in bytes.
@@ -28,18 +29,25 @@ const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
 /// A request that has not been answered yet.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    pub(super) origin: Origin,
+    origin: Origin,
     request: CausalRequest,
     partition: u16,
     deadline: Mono,
     awaits: Awaited,
 }
 
-/// Who waits for the answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
-    Client(RequestId),
-    Member(NodeId, CorrelationId),
+impl OpenRequest for Operation {
+    fn origin(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
+
+    fn deadline(&self) -> Mono {
+        self.deadline
+    }
+
+    fn bytes(&self) -> u64 {
+        value_bytes(&self.request)
+    }
 }
 
 /// What an operation waits for.
@@ -68,8 +76,9 @@ impl Causal {
             // A backup should not start a keyspace that nobody uses.
             CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
                 let page = CausalPage { records: Vec::new(), next: Cursor::at(PARTITIONS) };
-                return origin.answer(
+                return answer(
                     env.out,
+                    origin,
                     LogPosition::START,
                     Ok(Reply::Causal(CausalReply::Page(page))),
                 );
@@ -80,7 +89,7 @@ impl Causal {
         };
         let partition = match partition {
             Ok(partition) => partition,
-            Err(error) => return origin.fail(env.out, error),
+            Err(error) => return fail(env.out, origin, error),
         };
         if env.layout.causal.shards.is_empty() && self.operations.is_empty() {
             self.proposals.push(ShardingChange::EndGeneration(Generation(0)));
@@ -94,38 +103,39 @@ impl Causal {
 
     /// Tries again with the operations that wait on this node.
     pub(super) fn resume<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let is_local = |operation: &Operation| !matches!(operation.awaits, Awaited::Answer(_));
-        for operation in self.extract(&is_local) {
+        let mut is_local =
+            |operation: &mut Operation| !matches!(operation.awaits, Awaited::Answer(_));
+        for operation in self.operations.extract(&mut is_local) {
             self.route(env, operation);
         }
     }
 
     fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, mut operation: Operation) {
         let Operation { origin, partition, .. } = operation;
-        let correlation = self.new_correlation();
+        let correlation = self.operations.new_correlation();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == self.me);
         let replica = if self.ready && self.state.serving.contains(partition) {
             match self.serve(env, &operation.request, partition) {
-                Ok(Some((reply, after))) => return origin.answer(env.out, after, Ok(reply)),
+                Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {
                     self.peers(env, partition).into_iter().find(|peer| self.is_far_behind(*peer))
                 }
-                Err(error) => return origin.fail(env.out, error),
+                Err(error) => return fail(env.out, origin, error),
             }
         } else {
             self.choose_replica(env, partition, is_replica)
         };
         operation.awaits = match (origin, replica) {
-            _ if !self.has_room(&operation) => return origin.fail(env.out, RequestError::Busy),
+            _ if !self.has_room(&operation) => return fail(env.out, origin, RequestError::Busy),
             _ if sharding.shards.is_empty() => Awaited::Shards,
             (Origin::Client(_), Some(replica)) => operation.forward(env, replica, correlation),
             _ if is_replica => Awaited::Writes,
-            (Origin::Client(_), None) => {
-                return origin.fail(env.out, Unavailable::ShardDown.into());
+            (Origin::Client(_) | Origin::Batch { .. } | Origin::Nobody, _) => {
+                return fail(env.out, origin, Unavailable::ShardDown.into());
             }
-            (Origin::Member(node, correlation), _) => {
+            (Origin::Peer(node, correlation), _) => {
                 let answer = CausalMessage::Answer { correlation, result: None };
                 return send(env.out, node, LogPosition::START, answer);
             }
@@ -136,10 +146,9 @@ impl Causal {
 
     /// Whether another operation may wait. Those that can be served at once need no room.
     fn has_room(&self, operation: &Operation) -> bool {
-        let bytes = |operation: &Operation| value_bytes(&operation.request);
-        let is_small = bytes(operation) <= BYTES_MAX / OPERATIONS_MAX as u64;
+        let is_small = operation.bytes() <= BYTES_MAX / OPERATIONS_MAX as u64;
         self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
-            && (is_small || self.operations.values().map(bytes).sum::<u64>() < BYTES_MAX)
+            && (is_small || self.operations.bytes() < BYTES_MAX)
     }
 
     /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
@@ -170,25 +179,27 @@ impl Causal {
         };
         operation.awaits = Awaited::Shards;
         if let Some(result) = result {
-            operation.origin.answer(env.out, LogPosition::START, *result);
+            answer(env.out, operation.origin, LogPosition::START, *result);
             self.operations.remove(&correlation);
         }
     }
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
-        for operation in self.extract(&|operation| operation.awaits == Awaited::Answer(peer)) {
+        for operation in
+            self.operations.extract(&mut |operation| operation.awaits == Awaited::Answer(peer))
+        {
             self.retry(env, operation);
         }
     }
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
     pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let is_over = |operation: &Operation| {
+        let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
                 || matches!(operation.awaits, Awaited::Answer(node) if !env.reachable.contains(&node))
         };
-        for operation in self.extract(&is_over) {
+        for operation in self.operations.extract(&mut is_over) {
             self.retry(env, operation);
         }
     }
@@ -199,11 +210,6 @@ impl Causal {
         } else {
             self.route(env, operation);
         }
-    }
-
-    fn extract(&mut self, chosen: &dyn Fn(&Operation) -> bool) -> Vec<Operation> {
-        let operations = self.operations.extract(|_, operation| chosen(operation));
-        operations.into_iter().map(|(_, operation)| operation).collect()
     }
 }
 
@@ -234,7 +240,7 @@ impl Operation {
             Awaited::Answer(_) if self.is_write() => Unknown::ReplicaTimeout.into(),
             Awaited::Answer(_) => Unavailable::ShardDown.into(),
         };
-        self.origin.fail(out, error);
+        fail(out, self.origin, error);
     }
 
     fn is_write(&self) -> bool {
@@ -242,24 +248,24 @@ impl Operation {
     }
 }
 
-impl Origin {
-    fn answer(self, out: &mut Outbox, after: LogPosition, result: Result<Reply, RequestError>) {
-        match self {
-            Self::Client(id) => out.reply(id, after, result),
-            Self::Member(node, correlation) => {
-                send(
-                    out,
-                    node,
-                    after,
-                    CausalMessage::Answer { correlation, result: Some(Box::new(result)) },
-                );
-            }
+fn answer(
+    out: &mut Outbox,
+    origin: Origin,
+    after: LogPosition,
+    result: Result<Reply, RequestError>,
+) {
+    match origin {
+        Origin::Client(id) => out.reply(id, after, result),
+        Origin::Peer(node, correlation) => {
+            let result = Some(Box::new(result));
+            send(out, node, after, CausalMessage::Answer { correlation, result });
         }
+        Origin::Batch { .. } | Origin::Nobody => {}
     }
+}
 
-    fn fail(self, out: &mut Outbox, error: RequestError) {
-        self.answer(out, LogPosition::START, Err(error));
-    }
+fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {
+    answer(out, origin, LogPosition::START, Err(error));
 }
 
 fn value_bytes(request: &CausalRequest) -> u64 {

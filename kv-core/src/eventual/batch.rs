@@ -11,12 +11,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Intent, Origin, Phase};
+use super::operation::{Intent, Phase};
 use super::{Env, Eventual};
 use crate::model::error::{Invalid, RequestError};
 use crate::model::message::CorrelationId;
 use crate::model::request::check_sizes;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
 
 /// The maximum number of keys in a batch.
@@ -63,6 +64,7 @@ impl Eventual {
                 env,
                 Origin::Batch { correlation, write },
                 EventualRequest::Get { key, options },
+                None,
             );
         }
     }

@@ -11,13 +11,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::Origin;
 use super::{Env, Eventual};
 use crate::model::id::PartitionId;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::Context;
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
 
 /// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
@@ -53,7 +53,12 @@ impl Eventual {
             if let Ok(Some((object, _))) = Self::load(env, *partition, key) {
                 let basis = Basis::Context(Context::of(key, object.clock().clone()));
                 let (key, options) = (key.clone(), QuorumOptions::default());
-                self.start(env, Origin::Nobody, EventualRequest::Delete { key, basis, options });
+                self.start(
+                    env,
+                    Origin::Nobody,
+                    EventualRequest::Delete { key, basis, options },
+                    None,
+                );
             }
         }
         // If the first one could not be deleted, for example because the disk is full, the others wait, too.

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Origin, deliver};
+use super::operation::deliver;
 use super::{Env, Eventual};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
@@ -21,6 +21,7 @@ use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
+use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
@@ -46,7 +47,7 @@ pub(super) struct Feed {
     /// The keys of the changes right before `end`.
     keys: VecDeque<Bytes>,
     is_recording: bool,
-    watches: Vec<Watch>,
+    watches: Requests<Watch>,
     /// When to look at the watches again.
     due: Option<Mono>,
 }
@@ -57,8 +58,18 @@ struct Watch {
     origin: Origin,
     request: WatchRequest,
     deadline: Mono,
-    /// The correlation id with which the request was forwarded, if it is for another member.
-    forwarded: Option<CorrelationId>,
+    /// Whether it follows the feed of another member, which sends the answer.
+    is_forwarded: bool,
+}
+
+impl OpenRequest for Watch {
+    fn origin(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
+
+    fn deadline(&self) -> Mono {
+        self.deadline
+    }
 }
 
 impl Eventual {
@@ -73,20 +84,23 @@ impl Eventual {
             return self.refuse(env, origin, RequestError::Busy);
         }
         let (member, wait) = (request.member, request.wait.min(WAIT_MAX));
-        let mut watch = Watch { origin, request, deadline: env.now.mono + wait, forwarded: None };
-        if member == self.me {
+        let (deadline, is_forwarded) = (env.now.mono + wait, member != self.me);
+        let mut watch = Watch { origin, request, deadline, is_forwarded };
+        let correlation = self.operations.new_correlation();
+        if !is_forwarded {
             self.feed.is_recording = true;
         } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
-            let (correlation, epoch) = (self.new_correlation(), env.layout.epoch);
+            let epoch = env.layout.epoch;
             let request = Box::new(EventualRequest::Watch(watch.request.clone()));
             let message = EventualMessage::Forward { correlation, epoch, request, timeout: wait };
             env.out.send(member, None, LogPosition::START, message);
             watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
-            watch.forwarded = Some(correlation);
         } else {
             return self.refuse(env, origin, unreachable_member());
         }
-        self.feed.answer_or_keep(env, watch);
+        if !self.feed.try_answer(env, &mut watch) {
+            self.feed.watches.insert(correlation, watch);
+        }
     }
 }
 
@@ -94,7 +108,13 @@ impl Feed {
     /// The feed of a node that has just been opened.
     pub(super) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
         let end = FeedPosition { feed: hash::of_value(&(incarnation, boot)), changes: 0 };
-        Self { end, keys: VecDeque::new(), is_recording: false, watches: Vec::new(), due: None }
+        Self {
+            end,
+            keys: VecDeque::new(),
+            is_recording: false,
+            watches: Requests::default(),
+            due: None,
+        }
     }
 
     /// Records that the values of a key have changed.
@@ -124,9 +144,9 @@ impl Feed {
     /// Answers the watches that have changes to report, or have waited long enough.
     pub(super) fn answer_watches<D>(&mut self, env: &mut Env<'_, D>) {
         if self.due.take_if(|due| *due <= env.now.mono).is_some() {
-            for watch in core::mem::take(&mut self.watches) {
-                self.answer_or_keep(env, watch);
-            }
+            let mut watches = core::mem::take(&mut self.watches);
+            watches.extract(&mut |watch| self.try_answer(env, watch));
+            self.watches = watches;
         }
     }
 
@@ -137,43 +157,45 @@ impl Feed {
         correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
-        if let Some(index) =
-            self.watches.iter().position(|watch| watch.forwarded == Some(correlation))
+        if self.watches.get(&correlation).is_some_and(|watch| watch.is_forwarded)
+            && let Some(watch) = self.watches.remove(&correlation)
         {
-            deliver(env, self.watches.swap_remove(index).origin, None, LogPosition::START, result);
+            deliver(env, watch.origin, None, LogPosition::START, result);
         }
     }
 
     /// Forgets a watch that nobody waits for any more.
     pub(super) fn cancel(&mut self, id: RequestId) {
-        self.watches
-            .retain(|watch| !matches!(watch.origin, Origin::Client(client) if client == id));
+        self.watches.cancel(id);
     }
 
     /// Ends all watches, because this node is no longer a member.
     pub(super) fn end_watches(&mut self, out: &mut Outbox) {
         self.due = None;
-        for watch in self.watches.drain(..) {
+        for watch in self.watches.take_all() {
             if let Origin::Client(id) = watch.origin {
                 out.reply(id, LogPosition::START, Err(unreachable_member()));
             }
         }
     }
 
-    fn answer_or_keep<D>(&mut self, env: &mut Env<'_, D>, mut watch: Watch) {
+    /// Returns whether the watch was answered. Otherwise, sets the timer for its deadline.
+    fn try_answer<D>(&mut self, env: &mut Env<'_, D>, watch: &mut Watch) -> bool {
         let has_expired = watch.deadline <= env.now.mono;
-        if watch.forwarded.is_none() {
+        if !watch.is_forwarded {
             let page = self.page(&watch.request);
             if has_expired || page.gap || !page.keys.is_empty() || watch.request.after.is_none() {
                 let after = env.store.end();
-                return deliver(env, watch.origin, None, after, Ok(EventualReply::Changed(page)));
+                deliver(env, watch.origin, None, after, Ok(EventualReply::Changed(page)));
+                return true;
             }
             watch.request.after = Some(page.upto);
         } else if has_expired {
-            return deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
+            deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
+            return true;
         }
         self.due = earliest(self.due, Some(watch.deadline));
-        self.watches.push(watch);
+        false
     }
 
     /// The next keys for a request. After a gap, they begin with the oldest change that the feed still has.

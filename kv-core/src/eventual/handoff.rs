@@ -132,7 +132,7 @@ impl Eventual {
                 handoff.next_send_at = env.now.mono + wait;
             } else {
                 if handoff.awaited.is_empty() {
-                    handoff.correlation = self.new_correlation();
+                    handoff.correlation = self.operations.new_correlation();
                     handoff.read_failed = false;
                     handoff.bytes = 0;
                     match handoff.cursor.take() {

@@ -237,7 +237,7 @@ impl Eventual {
 
     /// Asks all owners of the current delivery what they lack.
     fn ask_what_is_missing<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let correlation = self.new_correlation();
+        let correlation = self.operations.new_correlation();
         let Some(delivery) = &mut self.hints.delivery else { return };
         delivery.correlation = correlation;
         delivery.attempts += 1;

@@ -11,8 +11,7 @@ use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable, Unknown};
-use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
-use crate::model::message::CorrelationId;
+use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{
     Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, Receipt,
@@ -21,6 +20,7 @@ use crate::model::request::{Reply, check_sizes};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Context, Dot, Object};
+use crate::requests::{OpenRequest, Origin};
 
 /// An operation that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]
@@ -130,17 +130,18 @@ impl ReadRepair {
     }
 }
 
-/// Who waits for the answer.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Origin {
-    /// A client of this node.
-    Client(RequestId),
-    /// A member that has forwarded the request, and how long its client waits.
-    Peer { node: NodeId, correlation: CorrelationId, timeout: Micros },
-    /// A batch on this node, which needs the context for one of its writes.
-    Batch { correlation: CorrelationId, write: usize },
-    /// Nobody, or nobody any more.
-    Nobody,
+impl OpenRequest for Box<Operation> {
+    fn origin(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
+
+    fn deadline(&self) -> Mono {
+        self.deadline
+    }
+
+    fn bytes(&self) -> u64 {
+        self.intent.bytes()
+    }
 }
 
 /// What the operation is for.
@@ -285,6 +286,7 @@ impl Operation {
         me: NodeId,
         origin: Origin,
         request: &EventualRequest,
+        time_left: Option<Micros>,
     ) -> Result<Self, RequestError> {
         let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
@@ -311,7 +313,7 @@ impl Operation {
             origin,
             partition: env.layout.ring.partition_of(key),
             key: key.clone(),
-            deadline: env.now.mono + timeout(env, origin, options.timeout),
+            deadline: env.now.mono + timeout(env, time_left.or(options.timeout)),
             intent,
             quorums: Quorums::new(options, settings, env.layout.replicas)?,
             repair: match origin {
@@ -441,14 +443,9 @@ pub(super) fn check_nodes(
 }
 
 /// How long an operation may take, if its client asks for this timeout.
-pub(super) fn timeout<D>(env: &Env<'_, D>, origin: Origin, asked: Option<Micros>) -> Micros {
+pub(super) fn timeout<D>(env: &Env<'_, D>, asked: Option<Micros>) -> Micros {
     let default = env.settings.span(Setting::RequestTimeoutMs);
-    match origin {
-        Origin::Peer { timeout, .. } => timeout.min(TIMEOUT_MAX),
-        Origin::Client(_) | Origin::Batch { .. } | Origin::Nobody => {
-            asked.unwrap_or(default).min(TIMEOUT_MAX)
-        }
-    }
+    asked.unwrap_or(default).min(TIMEOUT_MAX)
 }
 
 /// The maximum timeout, whatever a client asks for.
@@ -464,7 +461,7 @@ pub(super) fn deliver<D>(
 ) {
     match origin {
         Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
-        Origin::Peer { node, correlation, .. } => {
+        Origin::Peer(node, correlation) => {
             let message = EventualMessage::Forwarded { correlation, result: result.map(Box::new) };
             env.out.send(node, partition, after, message);
         }

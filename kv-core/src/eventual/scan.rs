@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Origin, check_nodes, timeout};
+use super::operation::{check_nodes, deliver, timeout};
 use super::read::{Copy, merge_all, values_of};
 use super::replica::refuses_epoch;
 use super::{Env, Eventual, object_key, parse_object_key, report_unreadable};
@@ -24,12 +24,12 @@ use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::Reply;
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Mono, Wall};
 use crate::model::version::{Clock, Object};
+use crate::requests::{OpenRequest, Origin};
 use crate::storage::Unreadable;
 use crate::storage::disk::Disk;
 
@@ -53,7 +53,7 @@ const FIRST_PARTITIONS: u16 = 4;
 /// A page that this node is collecting for a client.
 #[derive(Clone, Debug)]
 pub(super) struct Scan {
-    id: RequestId,
+    origin: Origin,
     request: ScanRequest,
     /// R and W, pinned when the scan began.
     quorums: (u64, u64),
@@ -68,6 +68,16 @@ pub(super) struct Scan {
     after: LogPosition,
     /// When to begin the next round. `None` while answers are awaited.
     next_round: Option<Mono>,
+}
+
+impl OpenRequest for Scan {
+    fn origin(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
+
+    fn deadline(&self) -> Mono {
+        self.deadline
+    }
 }
 
 impl Scan {
@@ -159,9 +169,9 @@ impl Eventual {
             salvages: false,
         };
         let scan = Scan {
-            id,
+            origin: Origin::Client(id),
             quorums: (read_quorum, env.settings.get(Setting::WriteQuorum)),
-            deadline: env.now.mono + timeout(env, Origin::Client(id), request.timeout),
+            deadline: env.now.mono + timeout(env, request.timeout),
             request,
             range,
             answers: Map::new(),
@@ -208,7 +218,7 @@ impl Eventual {
             nodes.extend(readers);
         }
         // Answers to earlier rounds must not count, so each round has a correlation id of its own.
-        let correlation = self.new_correlation();
+        let correlation = self.operations.new_correlation();
         let asks_me = nodes.remove(&self.me);
         for node in nodes {
             ask(env, node, correlation, &scan.range);
@@ -329,9 +339,9 @@ impl Eventual {
         let next = scan.merge(env.layout, self.me, env.now.wall);
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
-            let (id, after, records) = (scan.id, scan.after, scan.records);
+            let (origin, after, records) = (scan.origin, scan.after, scan.records);
             let page = EventualReply::Page { records, next: None };
-            return env.out.reply(id, after, Ok(Reply::Eventual(page)));
+            return deliver(env, origin, None, after, Ok(page));
         }
         if scan.is_full() {
             return end_page(env, scan);
@@ -348,15 +358,12 @@ impl Eventual {
 
     /// When a scan continues or ends.
     pub(super) fn next_scan_deadline(&self) -> Option<Mono> {
-        self.scans.values().map(Scan::next_deadline).min()
+        self.scans.iter().map(|(_, scan)| scan.next_deadline()).min()
     }
 
     /// Ends the scans that have timed out, and begins the next rounds.
     pub(super) fn continue_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let is_due = |(_, scan): &(&CorrelationId, &Scan)| scan.next_deadline() <= env.now.mono;
-        let due: Vec<CorrelationId> =
-            self.scans.iter().filter(is_due).map(|(correlation, _)| *correlation).collect();
-        for correlation in due {
+        for correlation in self.scans.select(|scan| scan.next_deadline() <= env.now.mono) {
             let Some(scan) = self.scans.remove(&correlation) else { continue };
             if scan.deadline > env.now.mono {
                 self.begin_round(env, scan);
@@ -368,30 +375,27 @@ impl Eventual {
 
     /// Starts the current round of each scan again, because the layout has changed.
     pub(super) fn follow_layout_in_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        for scan in core::mem::take(&mut self.scans).into_iter().map(|(_, scan)| scan) {
+        for scan in self.scans.take_all() {
             self.begin_round(env, scan);
         }
     }
 
     /// Repeats to a node the requests that may have been lost with its previous link.
     pub(super) fn repeat_scans<D: Disk>(&mut self, env: &mut Env<'_, D>, node: NodeId) {
-        for (correlation, scan) in &self.scans {
+        for (correlation, scan) in self.scans.iter() {
             if scan.next_round.is_none() && !scan.request.local && !scan.answers.contains_key(&node)
             {
-                ask(env, node, *correlation, &scan.range);
+                ask(env, node, correlation, &scan.range);
             }
         }
     }
 
-    /// Forgets a scan that nobody waits for any more.
-    pub(super) fn cancel_scan(&mut self, id: RequestId) {
-        self.scans.retain(|_, scan| scan.id != id);
-    }
-
     /// Ends all scans, because this node is no longer a member.
     pub(super) fn end_scans(&mut self, out: &mut crate::outbox::Outbox) {
-        for (_, scan) in core::mem::take(&mut self.scans) {
-            out.reply(scan.id, scan.after, Err(Unavailable::Removed.into()));
+        for scan in self.scans.take_all() {
+            if let Origin::Client(id) = scan.origin {
+                out.reply(id, scan.after, Err(Unavailable::Removed.into()));
+            }
         }
     }
 }
@@ -406,13 +410,13 @@ fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range:
 fn end_page<D>(env: &mut Env<'_, D>, scan: Scan) {
     let next = scan.records.last().map(|record| record.key.clone());
     let reply = EventualReply::Page { records: scan.records, next };
-    env.out.reply(scan.id, scan.after, Ok(Reply::Eventual(reply)));
+    deliver(env, scan.origin, None, scan.after, Ok(reply));
 }
 
 /// Answers a scan that cannot continue: with an incomplete page, or with an error if that would be empty.
 fn end_early<D>(env: &mut Env<'_, D>, scan: Scan, error: RequestError) {
     if scan.records.is_empty() {
-        env.out.reply(scan.id, scan.after, Err(error));
+        deliver(env, scan.origin, None, scan.after, Err(error));
     } else {
         end_page(env, scan);
     }

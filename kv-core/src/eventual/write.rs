@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::merkle::Summary;
-use super::operation::{Group, Operation, Origin, PendingWrite, Phase, Quorums, StandIns};
+use super::operation::{Group, Operation, PendingWrite, Phase, Quorums, StandIns};
 use super::replica::Changes;
 use super::{Env, Eventual, UNSYNCED_MAX, report_unreadable};
 use crate::collections::Set;
@@ -25,6 +25,7 @@ use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, Key
 use crate::model::settings::Setting;
 use crate::model::time::Wall;
 use crate::model::version::{Context, Dot, Object, Sibling};
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::{StoreError, Unreadable};
 

@@ -7,7 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::operation::{self, Need, Operation, Origin, Phase, unknown_outcome};
+use super::operation::{self, Need, Operation, Phase, unknown_outcome};
 use super::shard::ShardReplica;
 use super::{BYTES_MAX, Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
 use crate::injected_bugs::{Bug, is_injected};
@@ -19,6 +19,7 @@ use crate::model::request::Reply;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
 use crate::outbox::Outbox;
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
 
 /// The first pause between two attempts. It doubles after each failed attempt, up to four times.
@@ -59,13 +60,7 @@ impl Strong {
                 return;
             }
         };
-        self.last_correlation += 1;
-        let correlation = self.last_correlation;
-        if let Origin::Client(id) = origin {
-            self.clients.insert(id, correlation);
-        }
-        self.deadlines.insert((operation.deadline, correlation));
-        self.bytes += operation.bytes;
+        let correlation = self.operations.new_correlation();
         self.watches += usize::from(operation.is_watch());
         self.operations.insert(correlation, Box::new(operation));
         self.route(env, correlation);
@@ -79,8 +74,7 @@ impl Strong {
             let reserved = if limit == 0 { WATCHES_MAX / 8 } else { 0 };
             return self.watches < WATCHES_MAX - reserved;
         }
-        let fits = self.bytes == 0 || self.bytes + operation.bytes <= BYTES_MAX;
-        self.operations() < OPERATIONS_MAX && fits
+        self.operations() < OPERATIONS_MAX && self.operations.fits(operation.bytes, BYTES_MAX)
     }
 
     /// Carries out an operation here, asks another node, or waits.
@@ -97,7 +91,7 @@ impl Strong {
             {
                 operation.phase = Phase::Here;
                 replica.to_propose.push_back(correlation);
-                self.gathered.insert(operation.shard);
+                self.shards.gathered.insert(operation.shard);
                 self.has_turn_timer = true;
             }
             // A replica that refuses entries cannot catch up.
@@ -109,7 +103,7 @@ impl Strong {
             {
                 operation.phase = Phase::Here;
                 replica.to_read.push(correlation);
-                self.gathered.insert(operation.shard);
+                self.shards.gathered.insert(operation.shard);
                 self.has_turn_timer = true;
             }
             (Need::Follower, Some(ShardReplica { leader: Some(leader), .. })) => {
@@ -160,15 +154,13 @@ impl Strong {
     }
 
     pub(super) fn forward<D>(&mut self, env: &Env<'_, D>, correlation: CorrelationId, to: NodeId) {
+        // Each attempt has its own id, because the receiver drops a request whose id it has seen before.
+        let attempt = self.operations.new_correlation();
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let left = operation.deadline - env.now.mono;
         let wait = Micros(left.0 / 4).min(ANSWER_WAIT);
         let may_retry = operation.is_repeatable() && !operation.is_watch();
         let retry_at = may_retry.then_some(env.now.mono + wait);
-        // Each attempt has its own correlation id. A node drops a correlation id that it has seen before as
-        // a repeated request.
-        self.last_correlation += 1;
-        let attempt = self.last_correlation;
         operation.phase = Phase::Forwarded(to, attempt, retry_at);
         self.attempts.insert(attempt, correlation);
         if let Some(at) = retry_at {
@@ -210,10 +202,10 @@ impl Strong {
 
     /// Retries the operations that wait for a leader of this shard.
     pub(super) fn retry_waiting<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
-        let waiting = self.operations.iter().filter(|(_, operation)| {
+        let waiting = self.operations.select(|operation| {
             operation.shard == shard && matches!(operation.phase, Phase::Waiting(_))
         });
-        for correlation in waiting.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+        for correlation in waiting {
             self.route(env, correlation);
         }
     }
@@ -302,10 +294,10 @@ impl Strong {
     /// Fails all requests to the lost nodes, with an unknown outcome.
     fn fail_attempts<D: Disk>(&mut self, env: &mut Env<'_, D>, is_lost: impl Fn(NodeId) -> bool) {
         self.now = env.now.mono;
-        let attempts = self.operations.iter().filter(
-            |(_, operation)| matches!(operation.phase, Phase::Forwarded(to, ..) if is_lost(to)),
-        );
-        for correlation in attempts.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+        let attempts = self
+            .operations
+            .select(|operation| matches!(operation.phase, Phase::Forwarded(to, ..) if is_lost(to)));
+        for correlation in attempts {
             self.on_failed_attempt(env, correlation, true, None);
         }
     }
@@ -342,17 +334,12 @@ impl Strong {
 
     pub(super) fn forget(&mut self, correlation: CorrelationId) {
         let Some(operation) = self.operations.remove(&correlation) else { return };
-        self.deadlines.remove(&(operation.deadline, correlation));
-        self.bytes -= operation.bytes;
         self.watches -= usize::from(operation.is_watch());
         if let Phase::Forwarded(_, attempt, _) = operation.phase {
             self.attempts.remove(&attempt);
         }
         if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
             self.retries.remove(&(at, correlation));
-        }
-        if let Origin::Client(id) = operation.origin {
-            self.clients.remove(&id);
         }
     }
 
@@ -363,7 +350,7 @@ impl Strong {
         result: Result<StrongReply, StrongRefusal>,
     ) {
         match origin {
-            Origin::Nobody => {}
+            Origin::Batch { .. } | Origin::Nobody => {}
             Origin::Client(id) => {
                 let result = result.map(Reply::Strong).map_err(|refusal| match refusal {
                     StrongRefusal::Error(error) => error,

@@ -55,14 +55,14 @@ impl Strong {
     fn transfer_leadership_once<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
         let now = env.now.mono;
-        if let Some(at) = self.transferred.get(&shard)
+        if let Some(at) = self.shards.transferred.get(&shard)
             && now < *at + timeout + RETURN_WINDOW
         {
             return now < *at + timeout;
         }
         let has_successor = self.transfer_leadership(env, shard);
         if has_successor {
-            self.transferred.insert(shard, now);
+            self.shards.transferred.insert(shard, now);
         }
         has_successor
     }

@@ -4,7 +4,7 @@ use super::Env;
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
-use crate::model::id::{NodeId, RequestId, ShardId};
+use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::request::KEY_BYTES;
 use crate::model::request::strong::{
@@ -12,6 +12,8 @@ use crate::model::request::strong::{
 };
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::requests::{OpenRequest, Origin};
+use alloc::boxed::Box;
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -33,15 +35,18 @@ pub(super) struct Operation {
     pub(super) tried_replicas: Set<NodeId>,
 }
 
-/// Who gets the answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
-    /// A client of this node.
-    Client(RequestId),
-    /// Another node, which uses this correlation id for the request.
-    Peer(NodeId, CorrelationId),
-    /// Nobody. The client no longer waits.
-    Nobody,
+impl OpenRequest for Box<Operation> {
+    fn origin(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
+
+    fn deadline(&self) -> Mono {
+        self.deadline
+    }
+
+    fn bytes(&self) -> u64 {
+        self.bytes
+    }
 }
 
 /// What an operation waits for.

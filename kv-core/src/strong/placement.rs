@@ -88,7 +88,7 @@ impl Strong {
                 self.replicas.insert(shard, replica);
                 if !is_installing {
                     group.request_snapshot();
-                    self.damaged.insert(shard);
+                    self.shards.damaged.insert(shard);
                 }
             }
             env.groups.insert(group);
@@ -168,7 +168,7 @@ impl Strong {
             let has_no_vote = |group: &Group| !group.membership().is_voter(group.me());
             !is_assigned
                 && settled
-                && (self.dismissed.contains(shard)
+                && (self.shards.dismissed.contains(shard)
                     || env.groups.get(shard.group()).is_some_and(has_no_vote))
         });
         for shard in to_leave.collect::<Vec<_>>() {
@@ -194,16 +194,7 @@ impl Strong {
         batch.remove(stream_key(shard));
         env.groups.remove(shard.group());
         Self::remove(shard, batch);
-        for shards in [
-            &mut self.gathered,
-            &mut self.expiring,
-            &mut self.transferring,
-            &mut self.dismissed,
-            &mut self.damaged,
-        ] {
-            shards.remove(&shard);
-        }
-        self.unreadable.remove(&shard);
+        self.shards.remove(shard);
         self.save_watch_positions(shard);
         if let Some(mut replica) = self.replicas.remove(&shard) {
             replica.transfer.release(env.store);
@@ -270,7 +261,7 @@ impl Strong {
             self.review_due = true;
         }
         if event == RaftEvent::Removed {
-            self.dismissed.insert(shard);
+            self.shards.dismissed.insert(shard);
         }
     }
 
@@ -285,7 +276,7 @@ impl Strong {
     ) -> Result<(), Unreadable> {
         let replica = ShardReplica::open(shard, stream, store, disk, self.now)?;
         if replica.state.next_expiry().is_some() {
-            self.expiring.insert(shard);
+            self.shards.expiring.insert(shard);
         }
         self.replicas.insert(shard, replica);
         Ok(())

@@ -73,7 +73,7 @@ impl Strong {
                 env.out.event(kind);
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
-                    self.unreadable.insert(shard, fault);
+                    self.shards.unreadable.insert(shard, fault);
                     self.on_failed_attempt(env, correlation, false, None);
                     return;
                 }

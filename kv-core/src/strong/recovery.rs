@@ -27,7 +27,7 @@ impl Strong {
         for shard in self.replicas.keys() {
             let (start, end) = Self::range(*shard);
             if is_damaged(&start, &end) {
-                self.damaged.insert(*shard);
+                self.shards.damaged.insert(*shard);
             }
         }
     }
@@ -36,18 +36,18 @@ impl Strong {
     /// later.
     pub(super) fn mark_if_corrupt(&mut self, shard: ShardId, fault: &Unreadable) {
         if fault.error.is_none() {
-            self.damaged.insert(shard);
+            self.shards.damaged.insert(shard);
         }
     }
 
     /// Requests a snapshot for each damaged shard, or transfers its leadership if this node leads it.
     pub(super) fn recover_damaged<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        while let Some((shard, fault)) = self.unreadable.pop_first() {
+        while let Some((shard, fault)) = self.shards.unreadable.pop_first() {
             self.mark_if_corrupt(shard, &fault);
         }
-        for shard in self.damaged.clone() {
+        for shard in self.shards.damaged.clone() {
             let Some(group) = env.groups.get(shard.group()) else {
-                self.damaged.remove(&shard);
+                self.shards.damaged.remove(&shard);
                 continue;
             };
             let is_waiting =
@@ -71,8 +71,8 @@ impl Strong {
         replica.transfer.release(env.store);
         replica.transfer = Transfer::default();
         let waiting = replica.take_waiting();
-        self.transferring.remove(&shard);
-        self.gathered.remove(&shard);
+        self.shards.transferring.remove(&shard);
+        self.shards.gathered.remove(&shard);
         for (correlation, in_doubt) in waiting {
             self.on_failed_attempt(env, correlation, in_doubt, None);
         }

@@ -207,7 +207,7 @@ impl Strong {
     /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
     pub fn process_results<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         self.now = env.now.mono;
-        let mut active = self.transferring.clone();
+        let mut active = self.shards.transferring.clone();
         active.extend(env.groups.take_active().into_iter().filter_map(ShardId::of_group));
         for shard in active {
             let leader = env.groups.get(shard.group()).and_then(Group::leader);
@@ -272,7 +272,7 @@ impl Strong {
             return proposals;
         }
         let mut bytes = 0;
-        for shard in &self.gathered {
+        for shard in &self.shards.gathered {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let stamp = replica.stamp(now);
             while bytes < TURN_BYTES
@@ -323,7 +323,7 @@ impl Strong {
         if !self.turn_ended {
             return;
         }
-        for shard in core::mem::take(&mut self.gathered) {
+        for shard in core::mem::take(&mut self.shards.gathered) {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             if let Some(correlations) = replica.next_round() {
                 self.last_round += 1;
@@ -335,7 +335,7 @@ impl Strong {
             // The next turn takes the writes that did not fit into this one.
             self.has_turn_timer |= !replica.to_propose.is_empty();
             if !replica.to_read.is_empty() || !replica.to_propose.is_empty() {
-                self.gathered.insert(shard);
+                self.shards.gathered.insert(shard);
             }
         }
     }
@@ -352,7 +352,7 @@ impl Strong {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         let Some(correlations) = replica.rounds.remove(&round) else { return };
         if !replica.to_read.is_empty() {
-            self.gathered.insert(shard);
+            self.shards.gathered.insert(shard);
             self.has_turn_timer = true;
         }
         match result {
@@ -409,9 +409,9 @@ impl Strong {
         replica.feed.push(applied.changes, FEEDS_BYTES_MAX / shards);
         replica.has_tick_in_log = false;
         if expires {
-            self.expiring.insert(shard);
+            self.shards.expiring.insert(shard);
         } else {
-            self.expiring.remove(&shard);
+            self.shards.expiring.remove(&shard);
         }
         let proposal = replica.proposed.remove(&entry.id.index);
         let answerable = replica.take_answerable();
@@ -466,7 +466,7 @@ impl Strong {
     /// When the next entry that only moves a clock is due. Only a leader needs one, and only if something
     /// in its shard expires.
     fn next_tick(&self, now: Now) -> Option<Mono> {
-        let expiring = self.expiring.iter().filter_map(|shard| self.replicas.get(shard));
+        let expiring = self.shards.expiring.iter().filter_map(|shard| self.replicas.get(shard));
         let led =
             expiring.filter(|replica| replica.leader == Some(self.me) && !replica.has_tick_in_log);
         let waits = led.filter_map(|replica| Some(replica.next_tick()? - replica.stamp(now)));
@@ -476,7 +476,7 @@ impl Strong {
     /// Returns the entries that move the clocks of shards in which something expires.
     fn ticks(&self, now: Now) -> Vec<(ShardId, Bytes)> {
         let mut ticks = Vec::new();
-        for shard in &self.expiring {
+        for shard in &self.shards.expiring {
             let Some(replica) = self.replicas.get(shard) else { continue };
             let stamp = replica.stamp(now);
             let is_due = replica.next_tick().is_some_and(|at| at <= stamp);

@@ -142,7 +142,7 @@ impl Strong {
                 return;
             }
         }
-        self.damaged.remove(&shard);
+        self.shards.damaged.remove(&shard);
         self.on_installed(env, shard, last);
         if let Some(group) = env.groups.touch(shard.group()) {
             group.installed();
@@ -162,7 +162,7 @@ impl Strong {
         if let Some(replica) = self.replicas.get_mut(&shard) {
             replica.state = State::empty(shard, stream);
             replica.awaits_snapshot = true;
-            self.expiring.remove(&shard);
+            self.shards.expiring.remove(&shard);
         }
         true
     }
@@ -173,7 +173,7 @@ impl Strong {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         replica.state.skip_to(upto);
         if replica.state.next_expiry().is_some() {
-            self.expiring.insert(shard);
+            self.shards.expiring.insert(shard);
         }
         let later = replica.proposed.split_off(&upto.next());
         let covered = core::mem::replace(&mut replica.proposed, later);
@@ -231,7 +231,7 @@ impl Strong {
             // The group may be ahead, because its latest entries still wait to be applied.
             if group.applied() == applied {
                 replica.transfer.begin(shard, applied, env.store);
-                self.transferring.insert(shard);
+                self.shards.transferring.insert(shard);
             } else {
                 group.repeat_snapshot_request();
             }
@@ -264,13 +264,13 @@ impl Strong {
 
     /// When the next step of any shard is due.
     pub(super) fn next_step(&self) -> Option<Mono> {
-        let replicas = self.transferring.iter().filter_map(|shard| self.replicas.get(shard));
+        let replicas = self.shards.transferring.iter().filter_map(|shard| self.replicas.get(shard));
         replicas.map(|replica| replica.transfer.next_step_at.max(self.now)).min()
     }
 
     /// Hashes one more chunk of each snapshot that is being made.
     pub(super) fn make_snapshots(&mut self, store: &mut Store, disk: &impl Disk) {
-        for shard in self.transferring.iter().copied().collect::<Vec<_>>() {
+        for shard in self.shards.transferring.iter().copied().collect::<Vec<_>>() {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             if self.now < replica.transfer.next_step_at {
                 continue;
@@ -283,7 +283,7 @@ impl Strong {
                     Err(fault) => {
                         // The error may be temporary, so the same chunk is tried again.
                         replica.transfer.next_step_at = self.now + PAUSE;
-                        self.unreadable.insert(shard, fault);
+                        self.shards.unreadable.insert(shard, fault);
                         continue;
                     }
                 };
@@ -295,7 +295,7 @@ impl Strong {
             {
                 let finished = FinishedSnapshot { id: None, last, snapshot, first_keys, hashes };
                 replica.transfer.finished = Some(finished);
-                self.transferring.remove(&shard);
+                self.shards.transferring.remove(&shard);
             }
         }
     }
@@ -335,11 +335,11 @@ impl Strong {
             .map_err(NotApplied::Refused)?;
         replica.transfer.installed += 1;
         let Some(last) = last else {
-            self.transferring.insert(shard);
+            self.shards.transferring.insert(shard);
             return Ok(());
         };
         replica.transfer.installed = 0;
-        self.transferring.remove(&shard);
+        self.shards.transferring.remove(&shard);
         replica.load_installed(shard, last, store, &*disk, self.now)?;
         // The received chunks can be removed once the state is in tables.
         store.flush();

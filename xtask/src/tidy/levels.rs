@@ -40,7 +40,7 @@ const CORE: [Level; 8] = [
         "request",
         "message",
     ]),
-    Ordered(&["timers", "replay_window"]),
+    Ordered(&["timers", "requests"]),
     Ordered(&["storage"]),
     Ordered(&["io", "outbox"]),
     Ordered(&["raft"]),

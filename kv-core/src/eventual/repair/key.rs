@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::codec;
-use crate::eventual::operation::{Intent, Operation, Origin, Phase};
+use crate::eventual::operation::{Intent, Operation, Phase};
 use crate::eventual::partition_clock::PartitionClocks;
 use crate::eventual::replica::Changes;
 use crate::eventual::{Env, Eventual, object_key};
@@ -25,6 +25,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::Refusal;
 use crate::model::request::eventual::{EventualRequest, QuorumOptions};
 use crate::model::version::Object;
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
 
 /// A key that is being restored.
@@ -49,14 +50,13 @@ impl Eventual {
             return;
         }
         let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok(mut operation) = Operation::new(env, self.me, Origin::Nobody, &request) else {
+        let Ok(mut operation) = Operation::new(env, self.me, Origin::Nobody, &request, None) else {
             return;
         };
         operation.intent = Intent::Restore;
         self.trees.rebuild(operation.partition);
-        let correlation = self.new_correlation();
+        let correlation = self.operations.new_correlation();
         self.restoring.insert(key.clone(), Restoring { correlation, waiting: Vec::new() });
-        self.deadlines.insert((operation.deadline, correlation));
         self.operations.insert(correlation, Box::new(operation));
         self.begin_read(env, correlation);
     }
@@ -146,8 +146,7 @@ impl Eventual {
                 && operation.nodes_asked().any(|node| node == self.me)
                 && !operation.answers.contains(self.me)
         };
-        let lacking = self.operations.iter().filter(|(_, operation)| lacks_own_copy(operation));
-        for correlation in lacking.map(|(correlation, _)| *correlation).collect::<Vec<_>>() {
+        for correlation in self.operations.select(|operation| lacks_own_copy(operation)) {
             let Some(operation) = self.operations.get(&correlation) else { continue };
             let Ok(found) = Self::load(env, operation.partition, key) else { return };
             self.answer_from_own_copy(correlation, found);

@@ -126,7 +126,7 @@ impl Eventual {
         if !has_copies || !are_reachable {
             return;
         }
-        recovery.correlation = self.new_correlation();
+        recovery.correlation = self.operations.new_correlation();
         recovery.expires = env.now.mono + PATIENCE;
         let range = ScanRange {
             start: Position { partition, key: recovery.start.clone() },

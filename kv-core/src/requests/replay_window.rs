@@ -19,12 +19,12 @@ const WINDOW: usize = 1_024;
 
 /// The correlation ids of the latest requests, by the member that forwarded them.
 #[derive(Clone, Debug, Default)]
-pub struct ReplayWindow(Map<NodeId, (Incarnation, Set<CorrelationId>)>);
+pub(super) struct ReplayWindow(Map<NodeId, (Incarnation, Set<CorrelationId>)>);
 
 impl ReplayWindow {
     /// Records a request from a member with this data folder. Returns whether it is new.
     #[must_use]
-    pub fn note(
+    pub(super) fn note(
         &mut self,
         from: NodeId,
         incarnation: Incarnation,

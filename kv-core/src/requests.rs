@@ -1,0 +1,266 @@
+//! The open requests of a keyspace: who waits for each, when it times out, and how much room they take.
+//!
+//! A request is found by its correlation id, by its client or by its deadline without looking at the others.
+//!
+//! Left out: how requests are carried out and answered. That differs between the keyspaces.
+
+mod replay_window;
+
+use alloc::vec::Vec;
+use core::mem;
+
+use self::replay_window::ReplayWindow;
+use crate::collections::{Map, Set};
+use crate::model::id::{BootCount, NodeId, RequestId};
+use crate::model::message::CorrelationId;
+use crate::model::ring::layout::Layout;
+use crate::model::time::Mono;
+
+/// Open requests, in the order of their correlation ids.
+#[derive(Clone, Debug)]
+pub(crate) struct Requests<T> {
+    open: Map<CorrelationId, T>,
+    clients: Map<RequestId, CorrelationId>,
+    deadlines: Set<(Mono, CorrelationId)>,
+    /// The length of `open`, which a map has to count.
+    len: usize,
+    bytes: u64,
+    last_correlation: CorrelationId,
+    replay_window: ReplayWindow,
+}
+
+/// Who waits for the answer to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client of this node.
+    Client(RequestId),
+    /// A member that has forwarded the request under this correlation id.
+    Peer(NodeId, CorrelationId),
+    /// A batch on this node, which needs the answer for one of its writes.
+    Batch { correlation: CorrelationId, write: usize },
+    /// Nobody, or nobody any more.
+    Nobody,
+}
+
+/// What [`Requests`] must know of a request. Nobody else may change these values while it is open.
+pub(crate) trait OpenRequest {
+    /// Who waits for the answer. [`Requests::detach`] changes it.
+    fn origin(&mut self) -> &mut Origin;
+
+    /// When the request times out.
+    fn deadline(&self) -> Mono;
+
+    /// The size of what the request writes, in bytes.
+    fn bytes(&self) -> u64 {
+        0
+    }
+}
+
+impl<T: OpenRequest> Requests<T> {
+    /// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
+    pub(crate) fn new(boot: BootCount) -> Self {
+        Self { last_correlation: boot.0 << 40, ..Self::default() }
+    }
+
+    /// Returns an id that is greater than all earlier ones.
+    pub(crate) fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
+    }
+
+    /// The origin of a forwarded request. `None` if the request must be dropped, because it has arrived
+    /// before or its sender is not a member.
+    pub(crate) fn accept_forwarded(
+        &mut self,
+        layout: &Layout,
+        from: NodeId,
+        correlation: CorrelationId,
+    ) -> Option<Origin> {
+        let incarnation = layout.members.get(&from)?.incarnation;
+        let is_new = self.replay_window.note(from, incarnation, correlation);
+        is_new.then_some(Origin::Peer(from, correlation))
+    }
+
+    /// Whether this many more bytes stay within a limit for all requests. A single write always does.
+    pub(crate) fn fits(&self, bytes: u64, bytes_max: u64) -> bool {
+        self.bytes == 0 || self.bytes + bytes <= bytes_max
+    }
+
+    /// Adds a request under an id that no open request has.
+    pub(crate) fn insert(&mut self, correlation: CorrelationId, mut request: T) {
+        if let Origin::Client(id) = *request.origin() {
+            self.clients.insert(id, correlation);
+        }
+        self.deadlines.insert((request.deadline(), correlation));
+        self.len += 1;
+        self.bytes += request.bytes();
+        let replaced = self.open.insert(correlation, request);
+        debug_assert!(replaced.is_none(), "correlation ids are unique");
+    }
+
+    pub(crate) fn get(&self, correlation: &CorrelationId) -> Option<&T> {
+        self.open.get(correlation)
+    }
+
+    pub(crate) fn get_mut(&mut self, correlation: &CorrelationId) -> Option<&mut T> {
+        self.open.get_mut(correlation)
+    }
+
+    pub(crate) fn remove(&mut self, correlation: &CorrelationId) -> Option<T> {
+        let request = self.open.remove(correlation)?;
+        Some(self.release(*correlation, request))
+    }
+
+    /// Lets a client's request continue without the client, whose id may then be used again.
+    pub(crate) fn detach(&mut self, id: RequestId) -> Option<CorrelationId> {
+        let correlation = self.clients.remove(&id)?;
+        *self.open.get_mut(&correlation)?.origin() = Origin::Nobody;
+        Some(correlation)
+    }
+
+    /// Removes the request of a client, if it has one here.
+    pub(crate) fn cancel(&mut self, id: RequestId) {
+        if let Some(&correlation) = self.clients.get(&id) {
+            self.remove(&correlation);
+        }
+    }
+
+    /// When the next request times out.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Returns each request that has timed out once. It stays open until it is removed.
+    pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<CorrelationId> {
+        self.next_deadline().filter(|deadline| *deadline <= now)?;
+        self.deadlines.pop_first().map(|(_, correlation)| correlation)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (CorrelationId, &T)> {
+        self.open.iter().map(|(correlation, request)| (*correlation, request))
+    }
+
+    /// The ids of the matching requests. It looks at all, for events that may concern all, such as a lost link.
+    pub(crate) fn select(&self, matches: impl Fn(&T) -> bool) -> Vec<CorrelationId> {
+        self.iter().filter(|(_, request)| matches(request)).map(|(id, _)| id).collect()
+    }
+
+    /// Removes the matching requests, and returns them.
+    pub(crate) fn extract(&mut self, matches: &mut dyn FnMut(&mut T) -> bool) -> Vec<T> {
+        let extracted = self.open.extract(|_, request| matches(request));
+        extracted.into_iter().map(|(id, request)| self.release(id, request)).collect()
+    }
+
+    /// Removes all requests, and returns them. Their ids are not used again.
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
+        self.clients.clear();
+        self.deadlines.clear();
+        (self.len, self.bytes) = (0, 0);
+        mem::take(&mut self.open).into_values()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// How many clients of this node wait for an answer.
+    pub(crate) fn clients(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// The size of what all requests write, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Updates the indexes and the totals for a request that has left `open`.
+    fn release(&mut self, correlation: CorrelationId, mut request: T) -> T {
+        if let Origin::Client(id) = *request.origin() {
+            self.clients.remove(&id);
+        }
+        self.deadlines.remove(&(request.deadline(), correlation));
+        self.len -= 1;
+        self.bytes -= request.bytes();
+        request
+    }
+}
+
+/// For a further table of a keyspace, which takes its correlation ids from the first one.
+impl<T> Default for Requests<T> {
+    fn default() -> Self {
+        Self {
+            open: Map::new(),
+            clients: Map::new(),
+            deadlines: Set::new(),
+            len: 0,
+            bytes: 0,
+            last_correlation: 0,
+            replay_window: ReplayWindow::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Write(Origin, Mono);
+
+    impl OpenRequest for Write {
+        fn origin(&mut self) -> &mut Origin {
+            &mut self.0
+        }
+
+        fn deadline(&self) -> Mono {
+            self.1
+        }
+
+        fn bytes(&self) -> u64 {
+            10
+        }
+    }
+
+    fn add(requests: &mut Requests<Write>, client: u64, deadline: u64) -> CorrelationId {
+        let correlation = requests.new_correlation();
+        requests.insert(correlation, Write(Origin::Client(RequestId(client)), Mono(deadline)));
+        correlation
+    }
+
+    #[test]
+    fn every_way_of_removing_a_request_frees_its_room() {
+        let state = |it: &Requests<Write>| (it.len(), it.clients(), it.bytes(), it.next_deadline());
+        let mut requests = Requests::new(BootCount(1));
+        let ids = [1, 2, 3, 4].map(|number| add(&mut requests, number, number));
+        assert!(requests.fits(10, 50) && !requests.fits(10, 49));
+        requests.remove(&ids[0]);
+        requests.cancel(RequestId(2));
+        assert_eq!(requests.extract(&mut |write| write.1 == Mono(3)).len(), 1);
+        assert_eq!(state(&requests), (1, 1, 10, Some(Mono(4))));
+        assert_eq!(requests.take_all().count(), 1);
+        assert_eq!(state(&requests), (0, 0, 0, None));
+        assert!(requests.fits(10, 1), "a single write always fits");
+        assert!(ids[3] < requests.new_correlation());
+    }
+
+    #[test]
+    fn a_detached_request_does_not_disturb_the_next_one_of_its_client() {
+        let mut requests = Requests::new(BootCount(1));
+        let first = add(&mut requests, 7, 1);
+        assert_eq!(requests.detach(RequestId(7)), Some(first));
+        let second = add(&mut requests, 7, 2);
+        assert_eq!(requests.remove(&first).unwrap().0, Origin::Nobody);
+        assert_eq!(requests.detach(RequestId(7)), Some(second));
+    }
+
+    #[test]
+    fn requests_expire_once_and_in_the_order_of_their_deadlines() {
+        let mut requests = Requests::new(BootCount(1));
+        let ids = [6, 5, 4].map(|number| add(&mut requests, number, number));
+        let expired = [(); 3].map(|()| requests.pop_expired(Mono(5)));
+        assert_eq!(expired, [Some(ids[2]), Some(ids[1]), None]);
+    }
+}
