@@ -31,6 +31,7 @@ mod feed;
 mod handoff;
 mod hints;
 mod merkle;
+mod objects;
 mod operation;
 mod partition_clock;
 mod read;

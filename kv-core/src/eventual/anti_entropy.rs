@@ -20,10 +20,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::merkle::{self, bucket_of};
+use super::objects::{Objects, OnDamage};
 use super::partition_clock::PartitionClocks;
 use super::read::UNAWAITED;
 use super::replica::Changes;
-use super::{Env, Eventual, object_key, parse_object_key};
+use super::{Env, Eventual, object_key};
 use crate::codec;
 use crate::collections::{Map, Set};
 use crate::hash;
@@ -35,7 +36,6 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, 
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Stamp};
 use crate::model::version::{Clock, Dot, Object};
-use crate::storage::Item;
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
@@ -455,10 +455,10 @@ impl Eventual {
     ) -> Option<(Map<Bytes, Object>, Option<Bytes>)> {
         let mut objects = Map::new();
         let (prefix, start) = (object_key(partition, b""), object_key(partition, &covered.start));
-        let mut scan = env.store.scan_prefix(&prefix, &start);
+        let mut scan = Objects::new(env.store.scan_prefix(&prefix, &start), OnDamage::Fail);
         let mut examined = 0;
-        while let Some(Item { key, value, .. }) = scan.next(&*env.disk).ok()? {
-            let Some((_, key)) = parse_object_key(key) else { continue };
+        while let Some(stored) = scan.next(&*env.disk).ok()? {
+            let key = stored.key;
             if covered.end.as_ref().is_some_and(|end| end.as_ref() <= key) {
                 break;
             }
@@ -468,7 +468,7 @@ impl Eventual {
             examined += 1;
             let bucket = bucket_of(key, self.trees.partitions(), covered.buckets as usize) as u32;
             if covered.numbers.binary_search(&bucket).is_ok() {
-                objects.insert(Bytes::copy_from_slice(key), codec::decode(value).ok()?);
+                objects.insert(Bytes::copy_from_slice(key), stored.decode().ok()??);
             }
         }
         Some((objects, None))

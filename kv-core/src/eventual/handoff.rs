@@ -19,11 +19,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::merkle::Summary;
+use super::objects::{Damage, Objects, OnDamage};
 use super::partition_clock::PartitionClocks;
 use super::replica::Changes;
 use super::throttle::Throttle;
-use super::{Env, Eventual, OBJECTS, parse_object_key, report_unreadable};
-use crate::codec;
+use super::{Env, Eventual, OBJECTS, object_key};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
@@ -36,7 +36,6 @@ use crate::model::ring::layout::{Layout, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
-use crate::storage::Item;
 use crate::storage::disk::Disk;
 
 /// The size at which a batch is full, in bytes.
@@ -79,6 +78,9 @@ impl HandOff {
         self.cursor.is_none() && self.clocks.is_empty() && self.awaited.is_empty()
     }
 }
+
+/// The objects to send to each new owner, with their keys.
+type Batches = Map<NodeId, Vec<(Bytes, Object)>>;
 
 impl Eventual {
     /// The stage that this node has done its part of, named by the epoch in which it began.
@@ -243,46 +245,52 @@ impl Eventual {
 
     /// Collects objects from the cursor on, for the new owners that may lack them.
     fn next_objects<D: Disk>(&self, env: &mut Env<'_, D>, handoff: &mut HandOff, cursor: Vec<u8>) {
-        let mut batches: Map<NodeId, Vec<(Bytes, Object)>> = Map::new();
-        let (mut bytes, mut examined) = (0, 0);
-        let mut scan = env.store.scan_prefix(OBJECTS, &cursor);
-        loop {
-            let (store_key, value, at) = match scan.next(&*env.disk) {
-                Ok(Some(Item { key, value, at })) => (key, value, at),
-                Ok(None) => break,
-                Err(fault) => {
-                    // Objects may be missing from here on. The hand-off continues when they can be read
-                    // again.
-                    report_unreadable(env.out, &fault);
-                    handoff.cursor = Some(cursor);
-                    handoff.read_failed = true;
-                    return;
-                }
-            };
-            if bytes >= BATCH_BYTES || examined >= BATCH_OBJECTS {
-                handoff.cursor = Some(store_key.to_vec());
-                break;
+        let (batches, bytes) = match self.read_batches(env, handoff, &cursor) {
+            Ok(read) => read,
+            Err(damage) => {
+                // Objects may be missing from here on. The hand-off continues when they can be read again.
+                damage.report(env.out);
+                handoff.cursor = Some(cursor);
+                handoff.read_failed = true;
+                return;
             }
-            examined += 1;
-            let Some((partition, key)) = parse_object_key(store_key) else { continue };
-            let receivers = self.receivers(env.layout, partition);
-            if receivers.is_empty() {
-                continue;
-            }
-            let Ok(object) = codec::decode::<Object>(value) else { continue };
-            handoff.after = handoff.after.max(at);
-            for owner in receivers {
-                bytes += value.len() as u64;
-                let entry = (Bytes::copy_from_slice(key), object.clone());
-                batches.entry(owner).or_default().push(entry);
-            }
-        }
+        };
         handoff.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
         handoff.bytes = bytes;
         let (correlation, epoch) = (handoff.correlation, handoff.since);
         for (owner, objects) in batches {
             handoff.awaited.insert(owner, EventualMessage::HandOff { correlation, epoch, objects });
         }
+    }
+
+    /// Reads the next objects, and moves the cursor past them. Also returns their size in bytes.
+    fn read_batches<D: Disk>(
+        &self,
+        env: &Env<'_, D>,
+        handoff: &mut HandOff,
+        cursor: &[u8],
+    ) -> Result<(Batches, u64), Damage> {
+        let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
+        let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
+        while let Some(stored) = objects.next(&*env.disk)? {
+            if bytes >= BATCH_BYTES || examined >= BATCH_OBJECTS {
+                handoff.cursor = Some(object_key(stored.partition, stored.key));
+                break;
+            }
+            examined += 1;
+            let receivers = self.receivers(env.layout, stored.partition);
+            if receivers.is_empty() {
+                continue;
+            }
+            let Some(object) = stored.decode()? else { continue };
+            handoff.after = handoff.after.max(stored.at);
+            for owner in receivers {
+                bytes += stored.encoded.len() as u64;
+                let entry = (Bytes::copy_from_slice(stored.key), object.clone());
+                batches.entry(owner).or_default().push(entry);
+            }
+        }
+        Ok((batches, bytes))
     }
 
     /// Lists the next keys of a partition whose clock the new owners need.

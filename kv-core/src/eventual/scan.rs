@@ -13,11 +13,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::objects::{Damage, Objects, OnDamage};
 use super::operation::{check_nodes, deliver, timeout};
 use super::read::{Copy, merge_all, values_of};
 use super::replica::refuses_epoch;
-use super::{Env, Eventual, object_key, parse_object_key, report_unreadable};
-use crate::codec;
+use super::{Env, Eventual, object_key};
 use crate::collections::{Map, Set};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
@@ -30,7 +30,6 @@ use crate::model::settings::Setting;
 use crate::model::time::{Mono, Wall};
 use crate::model::version::{Clock, Object};
 use crate::requests::{OpenRequest, Origin};
-use crate::storage::Unreadable;
 use crate::storage::disk::Disk;
 
 /// The maximum number of scans at a time.
@@ -224,16 +223,16 @@ impl Eventual {
             ask(env, node, correlation, &scan.range);
         }
         if asks_me {
-            match self.part(env, &scan.range, scan.request.local, false) {
+            match self.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
                 Ok((part, at)) => {
                     scan.after = scan.after.max(at);
                     scan.answers.insert(self.me, part);
                 }
-                Err(fault) if scan.request.local => {
-                    report_unreadable(env.out, &fault);
-                    return end_early(env, scan, fault.into());
+                Err(damage) if scan.request.local => {
+                    damage.report(env.out);
+                    return end_early(env, scan, damage.into());
                 }
-                Err(fault) => report_unreadable(env.out, &fault),
+                Err(damage) => damage.report(env.out),
             }
         }
         self.scans.insert(correlation, scan);
@@ -251,9 +250,10 @@ impl Eventual {
             Scanning::Scan { correlation, epoch, range } => {
                 let part = match refuses_epoch(env, from, epoch) {
                     true => Err(Refusal::StaleEpoch),
-                    false => self.part(env, &range, false, false).or_else(|fault| {
-                        report_unreadable(env.out, &fault);
-                        let salvaged = range.salvages.then(|| self.part(env, &range, false, true));
+                    false => self.part(env, &range, false, OnDamage::Fail).or_else(|damage| {
+                        damage.report(env.out);
+                        let salvaged =
+                            range.salvages.then(|| self.part(env, &range, false, OnDamage::Skip));
                         salvaged.and_then(Result::ok).ok_or(Refusal::Unreadable)
                     }),
                 };
@@ -282,8 +282,8 @@ impl Eventual {
         env: &Env<'_, D>,
         range: &ScanRange,
         local: bool,
-        skips_damage: bool,
-    ) -> Result<(ScanPart, LogPosition), Unreadable> {
+        on_damage: OnDamage,
+    ) -> Result<(ScanPart, LogPosition), Damage> {
         let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
         let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
         for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
@@ -294,7 +294,7 @@ impl Eventual {
             }
             let (seen, seen_at) = self.learned(partition);
             // With damaged objects left out, this node cannot tell which writes were replaced.
-            if !seen.is_empty() && !skips_damage {
+            if !seen.is_empty() && on_damage == OnDamage::Fail {
                 part.seen.push((partition, seen));
                 after = after.max(seen_at);
             }
@@ -304,21 +304,17 @@ impl Eventual {
             };
             let (prefix, start) =
                 (object_key(partition, &range.prefix), object_key(partition, &start));
-            let mut scan = env.store.scan_prefix(&prefix, &start);
-            if skips_damage {
-                scan = scan.skipping_damage();
-            }
-            while let Some(item) = scan.next(&*env.disk)? {
-                let Some((_, key)) = parse_object_key(item.key) else { continue };
-                let position = Position { partition, key: Bytes::copy_from_slice(key) };
+            let mut objects = Objects::new(env.store.scan_prefix(&prefix, &start), on_damage);
+            while let Some(stored) = objects.next(&*env.disk)? {
+                let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
                 if part.objects.len() >= limit || bytes >= PART_BYTES {
                     part.next = Some(position);
                     return Ok((part, after));
                 }
-                let Ok(object) = codec::decode::<Object>(item.value) else { continue };
+                let Some(object) = stored.decode()? else { continue };
                 let object = if range.values { object } else { object.with_empty_values() };
-                bytes += item.value.len();
-                after = after.max(item.at);
+                bytes += stored.encoded.len();
+                after = after.max(stored.at);
                 part.objects.push((position, object));
             }
         }

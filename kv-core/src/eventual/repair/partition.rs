@@ -13,10 +13,11 @@ use bytes::Bytes;
 
 use crate::codec;
 use crate::collections::{Map, Set};
+use crate::eventual::objects::{Damage, Objects, OnDamage};
 use crate::eventual::partition_clock::PartitionClocks;
 use crate::eventual::read::{Copy, merge_all};
 use crate::eventual::replica::Changes;
-use crate::eventual::{Env, Eventual, object_key, parse_object_key};
+use crate::eventual::{Env, Eventual, object_key};
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
@@ -25,7 +26,7 @@ use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scann
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Store, Unreadable};
+use crate::storage::{Direction, Store};
 
 /// How long the other owners may take to answer.
 const PATIENCE: Micros = Micros::from_millis(5_000);
@@ -182,9 +183,9 @@ impl Eventual {
             theirs.merge(seen);
         }
         let range = range_of(partition, &recovery.start, next.as_deref());
-        let mine = match read(env, &range, false) {
+        let mine = match read(env, &range, OnDamage::Fail) {
             Ok(objects) => (objects, recovery.mine.clone()),
-            Err(_) => match read(env, &range, true) {
+            Err(_) => match read(env, &range, OnDamage::Skip) {
                 Ok(objects) => (objects, Clock::default()),
                 // The node lacks the resources to read its disk. It tries again later.
                 Err(_) => return,
@@ -256,18 +257,13 @@ fn range_of(partition: PartitionId, start: &[u8], end: Option<&[u8]>) -> (Vec<u8
 fn read<D: Disk>(
     env: &Env<'_, D>,
     (start, end): &(Vec<u8>, Vec<u8>),
-    skips_damage: bool,
-) -> Result<Map<Bytes, Object>, Unreadable> {
+    on_damage: OnDamage,
+) -> Result<Map<Bytes, Object>, Damage> {
     let mut objects = Map::new();
-    let mut scan = env.store.scan(start, Some(end), Direction::Forward);
-    if skips_damage {
-        scan = scan.skipping_damage();
-    }
-    while let Some(item) = scan.next(&*env.disk)? {
-        if let (Some((_, key)), Ok(object)) =
-            (parse_object_key(item.key), codec::decode(item.value))
-        {
-            objects.insert(Bytes::copy_from_slice(key), object);
+    let mut scan = Objects::new(env.store.scan(start, Some(end), Direction::Forward), on_damage);
+    while let Some(stored) = scan.next(&*env.disk)? {
+        if let Some(object) = stored.decode()? {
+            objects.insert(Bytes::copy_from_slice(stored.key), object);
         }
     }
     Ok(objects)

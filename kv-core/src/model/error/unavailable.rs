@@ -100,6 +100,8 @@ pub enum Unavailable {
     Stopped,
     #[error("{node} is down; nothing was changed. Ask another node")]
     Down { node: Box<str> },
+    #[error("this node cannot decode a stored value; nothing was changed. Use another node")]
+    Undecodable,
 }
 
 impl Unavailable {
@@ -119,7 +121,9 @@ impl Unavailable {
             Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
             Self::MemberUnreachable | Self::PeerUnreachable => Code::NodeUnreachable,
-            Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) => Code::DataUnreadable,
+            Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) | Self::Undecodable => {
+                Code::DataUnreadable
+            }
             Self::NotMember | Self::Joining { .. } | Self::Merging | Self::Removed => {
                 Code::NotMember
             }

@@ -1,0 +1,120 @@
+//! Iterates over the objects that this node stores, for scans, hand-offs, comparisons and repairs.
+//!
+//! An object that is left out looks deleted, and other owners may then drop their copies. So a block that
+//! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
+
+use super::{parse_object_key, report_unreadable};
+use crate::codec;
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::id::{LogPosition, PartitionId};
+use crate::model::version::Object;
+use crate::outbox::Outbox;
+use crate::storage::disk::Disk;
+use crate::storage::{Item, Scan, Unreadable};
+
+/// The objects in a range of the store, ordered by partition and then by key.
+pub(super) struct Objects<'a> {
+    scan: Scan<'a>,
+    on_damage: OnDamage,
+}
+
+/// What to do about objects that cannot be read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnDamage {
+    Fail,
+    /// Leave them out. The caller must not claim to have seen the whole range.
+    Skip,
+}
+
+/// An object that has not been decoded yet, because callers pass over many by their keys.
+pub(super) struct StoredObject<'a> {
+    pub(super) partition: PartitionId,
+    /// The client's key, without the partition.
+    pub(super) key: &'a [u8],
+    pub(super) encoded: &'a [u8],
+    /// The log must be durable up to here before the object leaves the node.
+    pub(super) at: LogPosition,
+    on_damage: OnDamage,
+}
+
+/// Why objects may be missing.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Damage {
+    Unreadable(Unreadable),
+    /// The checksum is right, but the bytes are not an object.
+    Undecodable,
+}
+
+impl<'a> Objects<'a> {
+    /// The scan must cover only keys of objects.
+    pub(super) fn new(scan: Scan<'a>, on_damage: OnDamage) -> Self {
+        let scan = if on_damage == OnDamage::Skip { scan.skipping_damage() } else { scan };
+        Self { scan, on_damage }
+    }
+
+    pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Option<StoredObject<'_>>, Damage> {
+        let item = self.scan.next(disk).map_err(Damage::Unreadable)?;
+        let Some(Item { key, value, at }) = item else { return Ok(None) };
+        let (partition, key) = parse_object_key(key).ok_or(Damage::Undecodable)?;
+        Ok(Some(StoredObject { partition, key, encoded: value, at, on_damage: self.on_damage }))
+    }
+}
+
+impl StoredObject<'_> {
+    /// Returns `None` for a damaged object that is skipped.
+    pub(super) fn decode(&self) -> Result<Option<Object>, Damage> {
+        match (codec::decode(self.encoded), self.on_damage) {
+            (Ok(object), _) => Ok(Some(object)),
+            (Err(_), OnDamage::Skip) => Ok(None),
+            (Err(_), OnDamage::Fail) => Err(Damage::Undecodable),
+        }
+    }
+}
+
+impl Damage {
+    /// Records an event with the damaged file, if there is one.
+    pub(super) fn report(&self, out: &mut Outbox) {
+        if let Self::Unreadable(fault) = self {
+            report_unreadable(out, fault);
+        }
+    }
+}
+
+impl From<Damage> for RequestError {
+    fn from(damage: Damage) -> Self {
+        match damage {
+            Damage::Unreadable(fault) => fault.into(),
+            Damage::Undecodable => Unavailable::Undecodable.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::eventual::{OBJECTS, object_key};
+    use crate::storage::disk::memory::MemoryDisk;
+    use crate::storage::{Batch, Store, StoreOptions};
+
+    #[test]
+    fn an_object_that_cannot_be_decoded_is_left_out_only_on_request() {
+        let mut disk = MemoryDisk::default();
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let mut batch = Batch::default();
+        batch.put(object_key(PartitionId(1), b"a"), b"\xff");
+        batch.put(object_key(PartitionId(2), b"b"), codec::encode(&Object::default()));
+        store.apply(&batch, &mut disk).unwrap();
+        let read = |on_damage| {
+            let mut objects = Objects::new(store.scan_prefix(OBJECTS, &[]), on_damage);
+            let mut found = Vec::new();
+            while let Some(stored) = objects.next(&disk)? {
+                found.extend(stored.decode()?.map(|_| (stored.partition, stored.key.to_vec())));
+            }
+            Ok(found)
+        };
+        assert_eq!(read(OnDamage::Fail), Err(Damage::Undecodable));
+        assert_eq!(read(OnDamage::Skip).unwrap(), [(PartitionId(2), b"b".to_vec())]);
+    }
+}
