@@ -1,8 +1,5 @@
 //! A node: the state machines of all protocols, the store and the outbox, wired together.
 //!
-//! A shell opens a [`Node`] on a disk. For each input it calls [`Node::handle`], then [`Node::poll`]
-//! until nothing is left, and it waits no longer than until [`Node::next_deadline`].
-//!
 //! The protocols do not know each other. The node passes each of them what it needs to know from the
 //! others, writes down what must be durable, and requests a sync whenever the log has grown. Everything
 //! that is appended during one sync is covered by the next (group commit).
@@ -17,6 +14,7 @@ mod adoption;
 pub mod describe;
 mod dispatch;
 mod groups;
+mod inspect;
 pub mod metadata;
 mod opening;
 mod queues;
@@ -33,13 +31,12 @@ pub use view::{NodeView, PeerView};
 
 use crate::causal::{self, Causal};
 use crate::cluster::Cluster;
-use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
 use crate::io::{Boot, Input, Output};
 use crate::model::error::Unavailable;
 use crate::model::event::{Cause, DropReason, EventKind};
-use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId, ShardId};
+use crate::model::id::{Epoch, JobId, LogPosition, NodeId, RequestId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
@@ -49,8 +46,8 @@ use crate::model::request::Request;
 use crate::model::request::eventual::EventualRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
+use crate::model::status::NodeStatus;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
-use crate::model::version::{Dot, Object};
 use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
 use crate::rng::Rng;
@@ -83,7 +80,11 @@ const REVIEW: Micros = Micros::from_millis(300);
 /// The slot of the timer for [`REVIEW`].
 const REVIEW_TIMER: usize = 3;
 
-/// One node. A clone continues independently of the original.
+/// One node of a cluster, as a state machine. A clone continues independently of the original.
+///
+/// The code around it is its *shell*. After [`Self::open`] and after each call of [`Self::handle`], the shell
+/// calls [`Self::poll`] until nothing is left, and carries out each [`Output`]. Then it waits for the next
+/// [`Input`], but no longer than until [`Self::next_deadline`].
 #[derive(Clone, Debug)]
 pub struct Node {
     store: Store,
@@ -182,69 +183,10 @@ impl Node {
         self.cluster.layout().map_or(Epoch(0), |layout| layout.epoch)
     }
 
-    /// What this node itself stores under a key of the eventual keyspace.
+    /// What the node knows of itself and its cluster. It contains no secrets.
     #[must_use]
-    pub fn object(&self, key: &[u8], disk: &impl Disk) -> Option<Object> {
-        let partition = self.cluster.layout()?.ring.partition_of(key);
-        Eventual::peek(&self.store, disk, partition, key)
-    }
-
-    /// The revision and the value that this node itself has applied under a key of the strong keyspace.
-    #[must_use]
-    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Index, Vec<u8>)> {
-        Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
-    }
-
-    /// Whether this node is an owner of a key of the eventual keyspace.
-    #[must_use]
-    pub fn owns(&self, key: &[u8]) -> bool {
-        let me = self.cluster.hello().node;
-        let layout = self.cluster.membership();
-        layout.is_some_and(|layout| layout.writers(layout.ring.partition_of(key)).contains(&me))
-    }
-
-    /// Whether this node stores a write, or knows that it was replaced.
-    #[must_use]
-    pub fn has_seen(&self, key: &[u8], dot: Dot, disk: &impl Disk) -> bool {
-        self.cluster.layout().is_some_and(|layout| {
-            let place = (layout.ring.partition_of(key), key);
-            Eventual::has_seen(&self.store, disk, place, dot)
-        })
-    }
-
-    /// Whether this node cannot tell what it stores under a key, because its disk is damaged there.
-    #[must_use]
-    pub fn is_lost(&self, key: &[u8], disk: &impl Disk) -> bool {
-        let Some(layout) = self.cluster.layout() else { return false };
-        let place = crate::eventual::object_key(layout.ring.partition_of(key), key);
-        self.store.peek(&place, disk).is_err()
-    }
-
-    /// The shards that this node holds, each with its last applied entry and a digest of its state. It
-    /// reads all of that state, so it is for checkers only.
-    #[must_use]
-    pub fn shards(&self, disk: &impl Disk) -> Vec<(ShardId, Index, u64)> {
-        let digest = |shard| Strong::digest(shard, &self.store, disk).ok();
-        let shard = |shard| Some((shard, self.strong.applied(shard)?, digest(shard)?));
-        self.strong.shards().filter_map(shard).collect()
-    }
-
-    /// The shards whose local state is damaged, until a snapshot replaces it.
-    #[must_use]
-    pub fn damaged_shards(&self) -> &Set<ShardId> {
-        self.strong.damaged()
-    }
-
-    /// The settings in force on this node.
-    #[must_use]
-    pub fn settings(&self) -> &Settings {
-        &self.settings
-    }
-
-    /// The number of outputs waiting for a sync.
-    #[must_use]
-    pub fn outputs_held(&self) -> u64 {
-        self.out.held()
+    pub fn status(&self, now: Mono) -> NodeStatus {
+        self.view(now).status()
     }
 
     /// Why the node has halted, if it has. The shell should then end the process.

@@ -49,6 +49,7 @@ mod cache;
 mod compaction;
 pub mod disk;
 mod filter;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod inspect;
 mod job;
 mod log;
@@ -66,9 +67,11 @@ mod varint;
 mod verify;
 
 pub use batch::{Batch, Change};
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use compaction::Compaction;
 pub use job::{Job, JobResult};
 pub use log::StoreError;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use memtable::Memtable;
 pub use merge::Direction;
 pub use options::{StoreOptions, TableForm};
@@ -79,5 +82,7 @@ pub use store::{
     TableView,
 };
 pub use table::reader::Unreadable;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use table::{Properties, TableMeta};
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use verify::verify_segment;

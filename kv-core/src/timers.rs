@@ -8,7 +8,7 @@ use crate::model::time::Mono;
 
 /// A table of `N` timers, all of them stopped at first.
 #[derive(Clone, Debug)]
-pub struct TimerTable<const N: usize>([Option<Mono>; N]);
+pub(crate) struct TimerTable<const N: usize>([Option<Mono>; N]);
 
 impl<const N: usize> Default for TimerTable<N> {
     fn default() -> Self {
@@ -18,21 +18,21 @@ impl<const N: usize> Default for TimerTable<N> {
 
 impl<const N: usize> TimerTable<N> {
     /// Sets the deadline of a timer. A slot that does not exist is ignored.
-    pub fn set(&mut self, slot: usize, deadline: Mono) {
+    pub(crate) fn set(&mut self, slot: usize, deadline: Mono) {
         if let Some(timer) = self.0.get_mut(slot) {
             *timer = Some(deadline);
         }
     }
 
     /// Sets the deadline of a timer, unless it already has an earlier one.
-    pub fn set_by(&mut self, slot: usize, deadline: Mono) {
+    pub(crate) fn set_by(&mut self, slot: usize, deadline: Mono) {
         if let Some(timer) = self.0.get_mut(slot) {
             *timer = earliest(*timer, Some(deadline));
         }
     }
 
     /// Stops a timer.
-    pub fn stop(&mut self, slot: usize) {
+    pub(crate) fn stop(&mut self, slot: usize) {
         if let Some(timer) = self.0.get_mut(slot) {
             *timer = None;
         }
@@ -40,12 +40,12 @@ impl<const N: usize> TimerTable<N> {
 
     /// Whether the timer is running, due or not.
     #[must_use]
-    pub fn is_set(&self, slot: usize) -> bool {
+    pub(crate) fn is_set(&self, slot: usize) -> bool {
         self.0.get(slot).is_some_and(Option::is_some)
     }
 
     /// Stops the timer if it is due. Returns whether it was.
-    pub fn take_due(&mut self, slot: usize, now: Mono) -> bool {
+    pub(crate) fn take_due(&mut self, slot: usize, now: Mono) -> bool {
         let is_due = self.0.get(slot).copied().flatten().is_some_and(|deadline| deadline <= now);
         if is_due {
             self.stop(slot);
@@ -55,14 +55,14 @@ impl<const N: usize> TimerTable<N> {
 
     /// The earliest deadline of all running timers.
     #[must_use]
-    pub fn next(&self) -> Option<Mono> {
+    pub(crate) fn next(&self) -> Option<Mono> {
         self.0.iter().copied().fold(None, earliest)
     }
 }
 
 /// The earlier of two deadlines, or the only one.
 #[must_use]
-pub fn earliest(one: Option<Mono>, other: Option<Mono>) -> Option<Mono> {
+pub(crate) fn earliest(one: Option<Mono>, other: Option<Mono>) -> Option<Mono> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.min(other)),
         (deadline, None) | (None, deadline) => deadline,

@@ -17,7 +17,7 @@ pub(crate) fn run() -> Result<()> {
     shell::step("build the API docs", "every link in a comment must work", || {
         let arguments = ["doc", "--workspace", "--no-deps", "--document-private-items"];
         // Readers have the sources, so the docs of public items may link to private ones.
-        let flags = "--deny warnings --allow rustdoc::private-intra-doc-links";
+        let flags = "--cfg internals --deny warnings --allow rustdoc::private-intra-doc-links";
         shell::run(workspace::cargo().args(arguments).env("RUSTDOCFLAGS", flags))
     })?;
     shell::step("check the fuzz targets", "no test compiles them", || {

@@ -1,30 +1,77 @@
-//! Deterministic simulation of a whole cluster, with virtual time and simulated networks, disks and clients.
+//! Checkers for the histories of a key-value store, and a deterministic simulation of kv clusters.
 //!
-//! A [`World`] is determined by its configuration and the actions done to it, on every platform. A rolling
-//! hash over all inputs and outputs of all nodes verifies that. To go back in time, keep a clone of the
-//! world. The simulator drives nodes only through the interface that every shell uses.
+//! A [`checker`] decides whether the answers that clients got keep a guarantee, such as linearizability. It
+//! works for any store; `examples/check_history.rs` shows how.
+//!
+//! A [`trial`] runs nodes of `kv-core` with virtual time and simulated networks, disks and clients. It injects
+//! faults, and then applies the checkers. A seed determines the whole run, on every platform:
+//!
+//! ```
+//! use kv_sim::trial::{self, Plan};
+//!
+//! let plan = Plan { nodes: Some(3), rounds: 10, ..Plan::default() };
+//! let report = trial::of_seed(7, &plan)?;
+//! assert!(report.operations > 0);
+//! assert_eq!(report.violation, None);
+//! assert_eq!(report.run, trial::of_seed(7, &plan)?.run);
+//! # Ok::<(), kv_sim::ActionRefused>(())
+//! ```
+//!
+//! The API is what this documentation shows. All else may change in any release.
 
 #![no_std]
 #![forbid(unsafe_code)]
 
 extern crate alloc;
 
-pub mod action;
 pub mod checker;
-pub mod clock;
-pub mod config;
-pub mod fault;
-pub mod journal;
-pub mod lesson;
-pub mod nemesis;
-pub mod scenario;
-pub mod share_link;
-pub mod shrink;
-pub mod timeline;
-pub mod transcript;
 pub mod trial;
+
+#[doc(inline)]
+pub use self::{config::ActionRefused, fault::Faults};
+
+// Not part of the API: only for kv's own commands, page and tests.
+// These may change in any release, and are documented only with `--cfg internals`.
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod action;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod clock;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod config;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod fault;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod journal;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod lesson;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod nemesis;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod scenario;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod share_link;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod shrink;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod timeline;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod transcript;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod twin;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod why;
+
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub use self::{
+    action::{Action, CausalOperation, ClientOperation, StrongOperation, TimedAction},
+    clients::{OperationRecord, Outcome},
+    config::{LinkConfig, NetworkConfig, Run, SimConfig, Workload},
+    history::History,
+    network::InFlight,
+    perform::ACTIONS_MAX,
+    verdicts::Verdicts,
+    world::{TraceEntry, World},
+};
 
 mod causal;
 mod clients;
@@ -39,15 +86,6 @@ mod recent_log;
 mod scheduled;
 mod verdicts;
 mod world;
-
-pub use action::{Action, CausalOperation, ClientOperation, StrongOperation, TimedAction};
-pub use clients::{OperationRecord, Outcome};
-pub use config::{ActionRefused, LinkConfig, NetworkConfig, Run, SimConfig, Workload};
-pub use history::History;
-pub use network::InFlight;
-pub use perform::ACTIONS_MAX;
-pub use verdicts::Verdicts;
-pub use world::{TraceEntry, World};
 
 /// A stamp of the sources of the simulator and of the core. Recordings and share links carry it, because
 /// only the same sources repeat a run exactly.

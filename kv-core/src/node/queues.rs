@@ -20,6 +20,7 @@ pub struct Queue {
 /// No more outputs than this wait for one sync. Nothing enforces it: each operation has only a few.
 const HELD_MAX: usize = 10_000;
 
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 impl Node {
     /// The number of Raft log entries that the node has in memory.
     #[must_use]

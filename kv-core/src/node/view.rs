@@ -73,6 +73,7 @@ pub struct PeerView {
     pub silent: Option<Micros>,
 }
 
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 impl Node {
     /// Returns the current state of the node.
     #[must_use]

@@ -1,0 +1,80 @@
+//! Looks inside a node, for the simulator, the checkers and kv's own shells. Not part of the API.
+
+use alloc::vec::Vec;
+
+use super::Node;
+use crate::collections::Set;
+use crate::eventual::Eventual;
+use crate::model::id::{Index, ShardId};
+use crate::model::settings::Settings;
+use crate::model::version::{Dot, Object};
+use crate::storage::disk::Disk;
+use crate::strong::Strong;
+
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+impl Node {
+    /// What this node itself stores under a key of the eventual keyspace.
+    #[must_use]
+    pub fn object(&self, key: &[u8], disk: &impl Disk) -> Option<Object> {
+        let partition = self.cluster.layout()?.ring.partition_of(key);
+        Eventual::peek(&self.store, disk, partition, key)
+    }
+
+    /// The revision and the value that this node itself has applied under a key of the strong keyspace.
+    #[must_use]
+    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Index, Vec<u8>)> {
+        Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
+    }
+
+    /// Whether this node is an owner of a key of the eventual keyspace.
+    #[must_use]
+    pub fn owns(&self, key: &[u8]) -> bool {
+        let me = self.cluster.hello().node;
+        let layout = self.cluster.membership();
+        layout.is_some_and(|layout| layout.writers(layout.ring.partition_of(key)).contains(&me))
+    }
+
+    /// Whether this node stores a write, or knows that it was replaced.
+    #[must_use]
+    pub fn has_seen(&self, key: &[u8], dot: Dot, disk: &impl Disk) -> bool {
+        self.cluster.layout().is_some_and(|layout| {
+            let place = (layout.ring.partition_of(key), key);
+            Eventual::has_seen(&self.store, disk, place, dot)
+        })
+    }
+
+    /// Whether this node cannot tell what it stores under a key, because its disk is damaged there.
+    #[must_use]
+    pub fn is_lost(&self, key: &[u8], disk: &impl Disk) -> bool {
+        let Some(layout) = self.cluster.layout() else { return false };
+        let place = crate::eventual::object_key(layout.ring.partition_of(key), key);
+        self.store.peek(&place, disk).is_err()
+    }
+
+    /// The shards that this node holds, each with its last applied entry and a digest of its state. It
+    /// reads all of that state, so it is for checkers only.
+    #[must_use]
+    pub fn shards(&self, disk: &impl Disk) -> Vec<(ShardId, Index, u64)> {
+        let digest = |shard| Strong::digest(shard, &self.store, disk).ok();
+        let shard = |shard| Some((shard, self.strong.applied(shard)?, digest(shard)?));
+        self.strong.shards().filter_map(shard).collect()
+    }
+
+    /// The shards whose local state is damaged, until a snapshot replaces it.
+    #[must_use]
+    pub fn damaged_shards(&self) -> &Set<ShardId> {
+        self.strong.damaged()
+    }
+
+    /// The settings in force on this node.
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// The number of outputs waiting for a sync.
+    #[must_use]
+    pub fn outputs_held(&self) -> u64 {
+        self.out.held()
+    }
+}
