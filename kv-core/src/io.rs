@@ -122,7 +122,7 @@ pub enum Output {
     Reply {
         /// The client's request.
         id: RequestId,
-        /// The answer.
+        /// The reply, or an error that tells whether anything may have changed.
         result: Result<Reply, RequestError>,
     },
     /// Make the log durable up to a position, then report [`Input::Synced`]. At most one sync is

@@ -22,7 +22,7 @@ const KEYS_SHOWN: usize = 8;
 pub struct ComparisonObject {
     /// The name of the other owner.
     pub peer: String,
-    /// The partition.
+    /// The partition whose copies were compared.
     pub partition: u16,
     /// The number of buckets in each tree.
     pub buckets: u32,

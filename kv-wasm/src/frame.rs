@@ -123,9 +123,9 @@ pub struct MessageColumn {
     pub sent: u64,
     /// When it arrives, in microseconds.
     pub arrives: u64,
-    /// The sender.
+    /// The index of the sending node.
     pub from: u16,
-    /// The receiver.
+    /// The index of the receiving node.
     pub to: u16,
     /// The number of the message's kind.
     pub kind: u8,

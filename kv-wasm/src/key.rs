@@ -14,7 +14,7 @@ use crate::owners::{self, CopyState, OwnerObject};
 /// A key with its keyspace.
 #[derive(Clone, Debug, Serialize, Deserialize, Tsify)]
 pub struct Key {
-    /// The keyspace.
+    /// The same name stands for a different key in each keyspace.
     pub keyspace: Keyspace,
     /// The key as text.
     pub name: String,
@@ -35,7 +35,7 @@ pub enum Keyspace {
 /// A key on all nodes of the cluster.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct KeyObject {
-    /// The key.
+    /// The key that was looked up on every node.
     pub key: Key,
     /// The partition of the key, if it is on the ring.
     pub partition: Option<u16>,

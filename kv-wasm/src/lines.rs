@@ -129,7 +129,7 @@ pub struct Trace {
     pub lines: Vec<TraceLine>,
 }
 
-/// An action.
+/// Something that was done to the cluster, as the page lists it.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct ActionLine {
     /// The simulated time of the action, in microseconds.

@@ -49,16 +49,16 @@ pub enum Action {
     },
     /// Messages from one node to another are lost from now on. The opposite direction is not affected.
     Cut {
-        /// The sender.
+        /// The index of the sending node, counted from 0.
         from: u16,
-        /// The receiver.
+        /// The index of the receiving node, counted from 0.
         to: u16,
     },
     /// Ends a cut: messages from one node to another arrive again.
     Reconnect {
-        /// The sender.
+        /// The index of the sending node, counted from 0.
         from: u16,
-        /// The receiver.
+        /// The index of the receiving node, counted from 0.
         to: u16,
     },
     /// Splits the network into groups. Only nodes of the same group can reach each other.
@@ -72,9 +72,9 @@ pub enum Action {
     Network(NetworkConfig),
     /// Gives one direction of a link its own settings, or removes them.
     Link {
-        /// The sender.
+        /// The index of the sending node, counted from 0.
         from: u16,
-        /// The receiver.
+        /// The index of the receiving node, counted from 0.
         to: u16,
         /// The new settings; `None` returns to those of the network.
         own: Option<LinkConfig>,

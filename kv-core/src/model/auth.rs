@@ -63,7 +63,7 @@ impl<T> fmt::Debug for Hidden<T> {
 /// What a role allows for a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The keyspace.
+    /// Where the grant applies. The same keys in other keyspaces are not covered.
     pub keyspace: Keyspace,
     /// The range of keys.
     pub keys: KeyRange,

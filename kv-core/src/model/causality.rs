@@ -74,7 +74,7 @@ pub struct CausalDot {
 /// One replica of one shard, during one generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Actor {
-    /// The generation.
+    /// The generation in which it writes. In the next one, the replica is another actor.
     pub generation: Generation,
     /// The partitions of the shard.
     pub span: Span,

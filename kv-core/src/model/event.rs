@@ -41,7 +41,7 @@ pub enum Cause {
     Timer,
     /// Another node sent a message.
     Message {
-        /// The sender.
+        /// The node whose message was being handled.
         from: NodeId,
         /// The sender's number for the message.
         id: MessageId,
@@ -123,7 +123,7 @@ pub enum EventKind {
     LinkDown(NodeId),
     /// A member is suspected: it has been silent for too long.
     Suspected {
-        /// The member.
+        /// The silent member. It may be running, but cut off.
         node: NodeId,
         /// How long it has been silent.
         silent: Micros,
@@ -166,7 +166,7 @@ pub enum EventKind {
     Differs {
         /// The other owner.
         from: NodeId,
-        /// The partition.
+        /// The partition whose Merkle trees differ.
         partition: PartitionId,
         /// The number of buckets in which their Merkle trees differ.
         buckets: u64,
@@ -180,28 +180,28 @@ pub enum EventKind {
     },
     /// An owner has received the writes that it had missed.
     HintsDelivered {
-        /// The owner.
+        /// The owner that the hints were kept for.
         to: NodeId,
         /// The number of objects.
         objects: u64,
     },
     /// This node removed objects of a partition that it does not own. All owners have them.
     UnownedRemoved {
-        /// The partition.
+        /// The partition that the removed objects belonged to.
         partition: PartitionId,
         /// The number of objects.
         objects: u64,
     },
     /// Damaged objects of a partition were replaced by those of the other owners.
     Recovered {
-        /// The partition.
+        /// The partition that was damaged. A large one has an event for each page.
         partition: PartitionId,
         /// The number of objects that were written.
         objects: u64,
     },
     /// A setting changed.
     SettingChanged {
-        /// The setting.
+        /// The setting that has a new value on this node.
         setting: Setting,
         /// The new value.
         value: u64,
@@ -254,7 +254,7 @@ pub enum EventKind {
     },
     /// A message was dropped. Nothing changed.
     Dropped {
-        /// The sender.
+        /// Who the message claimed to be from.
         from: NodeId,
         /// Why it was dropped.
         reason: DropReason,
@@ -270,7 +270,7 @@ pub enum EventKind {
     },
     /// Tables were merged into a level.
     Compacted {
-        /// The level.
+        /// The level that received the merged tables.
         level: u64,
         /// How many bytes were read.
         read: u64,
@@ -286,7 +286,7 @@ pub enum EventKind {
     },
     /// A file was read completely, and every checksum matched.
     FileVerified {
-        /// The file.
+        /// The file that is intact.
         file: FileId,
         /// The number of records or blocks in it.
         records: u64,
@@ -294,7 +294,7 @@ pub enum EventKind {
     /// A file was read completely, and it is damaged. If it is a segment of the log, memory still holds its
     /// contents. Do not restart the node before other nodes have a copy.
     FileDamaged {
-        /// The file.
+        /// The file that failed the check.
         file: FileId,
         /// Where the damage begins. `None` if the file could not be read at all.
         offset: Option<u64>,

@@ -86,7 +86,7 @@ impl Index {
 /// another replica: it has forgotten its votes and its log, and must not pass for the one that had them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Replica {
-    /// The node.
+    /// Derived from the node's name, so it stays the same when the disk is replaced.
     pub node: NodeId,
     /// Its data folder.
     pub incarnation: Incarnation,

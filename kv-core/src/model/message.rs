@@ -27,7 +27,7 @@ use strong::StrongMessage;
 /// The first message of each side of a link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The sender.
+    /// Derived from the node's name, so it stays the same when the disk is replaced.
     pub node: NodeId,
     /// The sender's name, from which its id is derived.
     pub name: String,
@@ -50,11 +50,11 @@ pub struct Envelope {
     pub id: MessageId,
     /// The sender's cluster, if any.
     pub cluster: Option<ClusterId>,
-    /// The sender.
+    /// The node that created the message, and gets any answer.
     pub from: NodeId,
     /// The sender's incarnation. The message is dropped if the member by that name has another one.
     pub incarnation: Incarnation,
-    /// The receiver.
+    /// The node on whose link the shell sends the message.
     pub to: NodeId,
     /// The message itself.
     pub message: Message,

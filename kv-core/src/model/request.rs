@@ -29,14 +29,14 @@ pub enum Request {
     Eventual(EventualRequest),
     /// A request for the strong keyspace.
     Strong {
-        /// The request.
+        /// What to do. Any member accepts it, and forwards it if necessary.
         request: StrongRequest,
         /// How long to wait. `None` takes the timeout from the settings.
         timeout: Option<Micros>,
     },
     /// A request for the causal keyspace.
     Causal {
-        /// The request.
+        /// What to do. Any member accepts it, and forwards it if necessary.
         request: CausalRequest,
         /// How long to wait. `None` takes the timeout from the settings.
         timeout: Option<Micros>,

@@ -22,9 +22,9 @@ use crate::storage::disk::Disk;
 /// The current state of a node.
 #[derive(Clone, Debug)]
 pub struct NodeView {
-    /// Its id.
+    /// Derived from the node's name, so it stays the same when the disk is replaced.
     pub node: NodeId,
-    /// Its name.
+    /// The name that the node was started with, unique in its cluster.
     pub name: String,
     /// The address at which other nodes reach it.
     pub address: String,

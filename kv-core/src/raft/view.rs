@@ -17,7 +17,7 @@ pub struct GroupView {
     pub group: GroupId,
     /// The replica itself.
     pub me: Replica,
-    /// Its role.
+    /// What this replica believes itself to be. A leader that is cut off may already have a successor.
     pub role: RaftRole,
     /// Its current term.
     pub term: Term,

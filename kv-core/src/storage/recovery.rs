@@ -67,7 +67,7 @@ pub enum OpenError {
     RootDamaged,
     /// A file has a format that this release does not know. Nothing on the disk was changed.
     Format {
-        /// The file.
+        /// The first file that was found in this format.
         file: FileId,
         /// The version of its format.
         found: u32,

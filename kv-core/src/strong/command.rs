@@ -38,7 +38,7 @@ pub(super) enum Change {
 /// Identifies a write in its shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WriteId {
-    /// The session.
+    /// The index of the entry that opened the session.
     pub(super) session: Index,
     /// The number of the write in the session.
     pub(super) seq: u64,

@@ -44,7 +44,7 @@ pub struct RepairView {
 pub struct ComparisonView {
     /// The other owner.
     pub peer: NodeId,
-    /// The partition.
+    /// The partition whose copies were compared.
     pub partition: PartitionId,
     /// The number of buckets in each of the two Merkle trees.
     pub buckets: u32,

@@ -22,7 +22,7 @@ pub const BYTES_MAX: usize = 512 << 10;
 pub enum AuthChange {
     /// Creates a user, or changes the given properties of one.
     User {
-        /// The name.
+        /// The name with which the user logs in. Its length is limited by [`NAME_BYTES`].
         name: String,
         /// The hash of the new password. `None` keeps the current one.
         password: Option<Hidden<String>>,
@@ -38,7 +38,7 @@ pub enum AuthChange {
     RemoveUser(String),
     /// Creates, replaces or removes a role.
     Role {
-        /// The name.
+        /// The name by which users refer to the role. Its length is limited by [`NAME_BYTES`].
         name: String,
         /// What it allows. `None` removes the role, also from its users.
         grants: Option<Vec<Grant>>,

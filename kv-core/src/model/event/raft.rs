@@ -28,7 +28,7 @@ pub enum RaftEvent {
     },
     /// This replica began to follow a leader.
     Follows {
-        /// The leader.
+        /// The replica from which it now accepts entries.
         leader: Replica,
         /// The term of the leader.
         term: Term,
@@ -56,7 +56,7 @@ pub enum RaftEvent {
     Removed,
     /// A message was dropped. Nothing changed.
     Dropped {
-        /// The sender.
+        /// Who the message claimed to be from.
         from: Replica,
         /// Why it was dropped.
         reason: DropReason,

@@ -30,7 +30,7 @@ pub enum CausalMessage {
     Forward {
         /// Returned in the answer.
         correlation: CorrelationId,
-        /// The request.
+        /// The client's request, which the receiver checks again.
         request: Box<CausalRequest>,
         /// How long it may wait.
         timeout: Micros,
@@ -77,9 +77,9 @@ pub enum CausalMessage {
 /// A write with its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// The key.
+    /// The key as the client gave it, without the prefix that it has in the store.
     pub key: Bytes,
-    /// The write.
+    /// The write to apply under the key.
     pub version: Version,
 }
 

@@ -28,7 +28,7 @@ use crate::model::ring::sharding::ShardingChange;
 pub enum ClusterMessage {
     /// Newcomer to a member: take me in. Repeated until the newcomer is a member.
     Join {
-        /// The newcomer.
+        /// How the newcomer introduces itself.
         who: Hello,
         /// What the newcomer's own cluster would bring or lose.
         size: ClusterSize,
@@ -64,7 +64,7 @@ pub enum ClusterMessage {
         /// The sender's epoch. The leader drops the proposal if its layout is later. A delayed proposal
         /// could otherwise undo a newer change.
         epoch: Epoch,
-        /// The change.
+        /// The change to append to the log of the metadata group.
         command: ClusterCommand,
     },
     /// To a node with an older layout: this is the current one.
@@ -101,7 +101,7 @@ pub enum ClusterCommand {
     },
     /// Change what a member has stated at its start.
     UpdateMember {
-        /// The member.
+        /// The member whose entry in the layout changes.
         node: NodeId,
         /// The address at which other nodes reach it now.
         address: String,
@@ -110,7 +110,7 @@ pub enum ClusterCommand {
     },
     /// Remove a member.
     RemoveMember {
-        /// The member.
+        /// The member that should leave the cluster.
         node: NodeId,
         /// Whether to remove it at once and lose what only it holds. Otherwise it hands over its data
         /// first.
@@ -118,7 +118,7 @@ pub enum ClusterCommand {
     },
     /// Finish the removal of a member that no longer holds anything the cluster needs.
     MemberDrained {
-        /// The member.
+        /// The leaving member, which can now be dropped from the layout.
         node: NodeId,
     },
     /// Change N, the number of replicas of each key.
@@ -127,14 +127,14 @@ pub enum ClusterCommand {
     ChangeAuth(AuthChange),
     /// Report that a member has done its part in the current stage of a move.
     MoveDone {
-        /// The member.
+        /// The member that the stage no longer has to wait for.
         node: NodeId,
         /// The epoch in which the stage began.
         since: Epoch,
     },
     /// Report that a shard's voters are exactly the members that the layout assigns it to.
     ShardSettled {
-        /// The shard.
+        /// The shard whose Raft group has finished changing its voters.
         shard: ShardId,
         /// The epoch in which the shard was assigned to them.
         since: Epoch,

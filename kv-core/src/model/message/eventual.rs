@@ -34,7 +34,7 @@ pub enum EventualMessage {
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
-        /// The key.
+        /// The key as the client gave it, without the prefix that it has in the store.
         key: Bytes,
         /// The whole object.
         object: Object,
@@ -61,7 +61,7 @@ pub enum EventualMessage {
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
-        /// The key.
+        /// The key as the client gave it, without the prefix that it has in the store.
         key: Bytes,
     },
     /// Replica to coordinator: the object under the key. Everything in it is durable.

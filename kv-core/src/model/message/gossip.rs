@@ -40,7 +40,7 @@ pub enum GossipMessage {
 /// A member's sign of life. Of two, the one with the higher `boot` is newer, then the higher `version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// The member.
+    /// The member that was alive. Others pass its heartbeats on.
     pub node: NodeId,
     /// The incarnation of its data folder.
     pub incarnation: Incarnation,

@@ -250,7 +250,7 @@ impl Payload {
 /// commits need a majority of `voters` and one of `outgoing` (dissertation, 4.3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The voters.
+    /// The replicas that count in elections and commits.
     pub voters: Set<Replica>,
     /// The voters before the change. Empty if no change is in progress.
     pub outgoing: Set<Replica>,

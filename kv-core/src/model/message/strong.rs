@@ -23,7 +23,7 @@ pub enum StrongMessage {
     Forward {
         /// Returned in the answer.
         correlation: CorrelationId,
-        /// The request.
+        /// The client's request, which the receiver checks again.
         request: Box<StrongRequest>,
         /// How much longer the client waits.
         timeout: Micros,
@@ -32,7 +32,7 @@ pub enum StrongMessage {
     Answer {
         /// The correlation id of the request.
         correlation: CorrelationId,
-        /// The result.
+        /// The reply for the client, or why the sender has none.
         result: Result<Box<StrongReply>, StrongRefusal>,
     },
 }

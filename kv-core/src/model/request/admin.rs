@@ -24,7 +24,7 @@ pub enum AdminRequest {
     /// Removes a member. Unless forced, the request completes once every key has all its replicas on other
     /// members.
     RemoveMember {
-        /// The member.
+        /// The member that should leave the cluster.
         node: NodeId,
         /// Whether to remove it at once and lose what only it holds. Meant for a dead machine.
         force: bool,

@@ -15,7 +15,7 @@ use crate::model::ring::sharding::ShardingChange;
 pub enum CausalRequest {
     /// Reads or writes a key, on a replica that has everything in the context.
     Key {
-        /// The key.
+        /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
         /// What to do with it.
         access: Access,
@@ -57,7 +57,7 @@ pub struct CausalScan {
 /// A position among the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
-    /// The partition.
+    /// Scans go through the partitions in ascending order, so this counts before the key.
     pub partition: u16,
     /// The first key in it that counts.
     pub key: Bytes,

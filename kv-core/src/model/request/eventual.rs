@@ -18,14 +18,14 @@ use watch::{ChangedKeys, WatchRequest};
 pub enum EventualRequest {
     /// Reads a key.
     Get {
-        /// The key.
+        /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
         /// Quorums and timeout.
         options: QuorumOptions,
     },
     /// Writes a key.
     Put {
-        /// The key.
+        /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
         /// The new value.
         value: Bytes,
@@ -36,7 +36,7 @@ pub enum EventualRequest {
     },
     /// Deletes a key.
     Delete {
-        /// The key.
+        /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
         /// The earlier writes that this delete replaces.
         basis: Basis,
@@ -59,7 +59,7 @@ pub enum EventualRequest {
 /// A put or a delete in the `eventual` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyWrite {
-    /// The key.
+    /// 1 to 1,024 arbitrary bytes. All keys of a batch must belong to one partition.
     pub key: Bytes,
     /// The new value, or `None` for a delete.
     pub value: Option<Bytes>,
@@ -159,7 +159,7 @@ pub enum EventualReply {
 /// A key with its values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The key.
+    /// The whole key, including the prefix of the scan.
     pub key: Bytes,
     /// The values that no other write has replaced, newest first. There is at least one.
     pub values: Vec<ReadValue>,

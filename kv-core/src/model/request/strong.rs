@@ -35,7 +35,7 @@ pub const TTL_MAX: Micros = Micros::from_millis(100 * 365 * 24 * 3_600 * 1_000);
 pub enum StrongRequest {
     /// Reads a key. Answered with [`StrongReply::Value`].
     Get {
-        /// The key.
+        /// 1 to 1,024 arbitrary bytes. The key decides the shard.
         key: Bytes,
         /// Whether the answer may be stale.
         freshness: Freshness,
@@ -51,9 +51,9 @@ pub enum StrongRequest {
     /// Reads the records of one shard whose keys have a prefix, in the order of the keys. Answered with
     /// [`StrongReply::Page`].
     Scan {
-        /// The shard.
+        /// The shard to read. A scan of the whole keyspace needs one request for each.
         shard: ShardId,
-        /// The prefix.
+        /// Only keys that begin with these bytes are read. An empty prefix matches all.
         prefix: Bytes,
         /// Only keys after this one are read.
         after: Option<Bytes>,
@@ -66,7 +66,7 @@ pub enum StrongRequest {
     /// Waits for changes in a shard. Answered with [`StrongReply::Changes`] as soon as there is a change,
     /// or when the time is up.
     Watch {
-        /// The shard.
+        /// The shard to watch. Revisions of different shards cannot be compared.
         shard: ShardId,
         /// Only keys with this prefix are watched.
         prefix: Bytes,
@@ -79,12 +79,12 @@ pub enum StrongRequest {
     },
     /// Opens a session in a shard. Answered with [`StrongReply::Session`].
     OpenSession {
-        /// The shard.
+        /// The only shard in which the session will be valid.
         shard: ShardId,
     },
     /// Asks one of the shard's replicas which node leads. Answered with [`StrongReply::Leader`].
     Leader {
-        /// The shard.
+        /// The number of the shard, counted from 0.
         shard: ShardId,
     },
 }
@@ -102,7 +102,7 @@ pub enum Freshness {
 /// One operation of a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOperation {
-    /// The key.
+    /// 1 to 1,024 arbitrary bytes. All keys of a write must belong to one shard.
     pub key: Bytes,
     /// What the key must hold. If it does not, no operation of the write is carried out.
     pub condition: Condition,
@@ -175,7 +175,7 @@ pub struct Record {
 pub struct KeyChange {
     /// The revision that changed it.
     pub revision: Index,
-    /// The key.
+    /// The whole key, including the prefix of the watch.
     pub key: Bytes,
     /// The new record. `None` if the key was deleted or has expired.
     pub record: Option<Record>,

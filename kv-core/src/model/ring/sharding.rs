@@ -71,7 +71,7 @@ pub enum ShardingChange {
     AddReplica {
         /// The number of the shard.
         shard: u32,
-        /// The member.
+        /// The member that becomes a replica of the shard.
         node: NodeId,
     },
     /// Adds an address to the view, or deletes it.

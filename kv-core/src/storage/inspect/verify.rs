@@ -17,7 +17,7 @@ use crate::storage::disk::{Disk, DiskError};
 /// The result of verifying one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileReport {
-    /// The file.
+    /// The file that was read and checked.
     pub file: FileId,
     /// The length of the file, or 0 if it is missing.
     pub bytes: u64,

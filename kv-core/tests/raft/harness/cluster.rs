@@ -48,7 +48,7 @@ const RETRY: u64 = 20_000;
 /// The maximum number of steps at one moment. More indicate an endless loop.
 const STEPS_AT_ONCE_MAX: u64 = 10_000;
 
-/// A cluster.
+/// All hosts of a test, with the network and the time that they share.
 pub(crate) struct Cluster {
     /// The current time in microseconds. The clocks of hosts drift from it.
     pub(crate) now: u64,

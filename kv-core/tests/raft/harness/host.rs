@@ -11,7 +11,7 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use super::cluster::Config;
 use super::process::{Process, ProcessError, STORE};
 
-/// A host.
+/// A machine, which keeps its disk when its process crashes.
 pub(crate) struct Host {
     /// Its number, from 1.
     pub(crate) number: u64,

@@ -84,7 +84,7 @@ pub(crate) struct Member {
     snapshots: BTreeMap<u64, Vec<Bytes>>,
 }
 
-/// A process.
+/// What a host has in memory, and loses in a crash.
 pub(crate) struct Process {
     pub(crate) me: Replica,
     pub(crate) store: Store,

@@ -146,7 +146,7 @@ impl ScriptRunner {
     }
 }
 
-/// The commands.
+/// Each of these methods carries out a command of a script.
 impl ScriptRunner {
     fn new_cluster(&mut self, command: &ParsedCommand<'_>) -> CommandResult {
         let pairs = &command.named;

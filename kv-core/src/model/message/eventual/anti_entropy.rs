@@ -25,7 +25,7 @@ pub enum AntiEntropy {
     Roots(Vec<Root>),
     /// Our trees of this partition differ. These are the hashes of my buckets.
     Buckets {
-        /// The partition.
+        /// The partition whose Merkle trees differ.
         partition: PartitionId,
         /// The hash of each bucket. Their number is a power of two.
         hashes: Vec<u64>,
@@ -46,7 +46,7 @@ pub enum AntiEntropy {
 /// The root of a Merkle tree.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Root {
-    /// The partition.
+    /// The partition that the Merkle tree covers.
     pub partition: PartitionId,
     /// The hash of all live values in it.
     pub hash: u64,

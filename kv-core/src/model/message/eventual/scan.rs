@@ -34,7 +34,7 @@ pub enum Scanning {
 /// A place in the keyspace. Keys are ordered by partition, and then by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
-    /// The partition.
+    /// Scans go through the partitions in ascending order, so this counts before the key.
     pub partition: PartitionId,
     /// The key. Empty at the start of the partition.
     pub key: Bytes,
