@@ -4,7 +4,7 @@
 //! made up a third of the module that browsers load. Here, sorted entries are stored in *chunks* of limited
 //! length, and the chunks in a list. A lookup is one binary search in the list and one in the chunk.
 //! Inserting and removing move entries within a chunk, and rarely the chunks after it. This is fast up to
-//! some hundred thousand entries, and a small map is a single allocation. Methods, order and encoding are
+//! some hundred thousand entries, and a small map needs two allocations. Methods, order and encoding are
 //! the same as those of the standard library's trees.
 //!
 //! Left out: merging chunks that have become short. Apart from one that an empty map may keep, chunks are
