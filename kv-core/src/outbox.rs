@@ -264,7 +264,7 @@ mod tests {
         for (id, offset) in [(1, 30), (2, 10), (3, 20), (4, 10), (5, 0)] {
             outbox.reply(RequestId(id), at(offset), Ok(Reply::Done));
         }
-        assert_eq!(poll_replies(&mut outbox), []);
+        assert!(poll_replies(&mut outbox).is_empty());
         outbox.release(at(20));
         assert_eq!(poll_replies(&mut outbox), [5, 2, 4, 3]);
         outbox.release(at(30));

@@ -207,7 +207,7 @@ pub(super) fn no_server(placement: &Placement) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderMap;
+    use axum::http::{HeaderMap, StatusCode};
 
     use super::*;
 

@@ -417,7 +417,7 @@ mod tests {
             let mut disk = disk.clone();
             disk.crash(&mut Rng::new(seed));
             let now = read_all(&disk, file);
-            assert_eq!(disk.used(), disk.files.values().map(|file| file.now().len()).sum());
+            assert_eq!(disk.used(), disk.files.values().map(|file| file.now().len()).sum::<u64>());
             disk.crash(&mut Rng::new(seed + 1));
             assert_eq!(read_all(&disk, file), now);
             *left.entry(now).or_insert(0) += 1;
