@@ -223,7 +223,7 @@ fn an_operation_without_duration_precedes_longer_ones() {
 fn simultaneous_operations_are_ordered_by_their_lines() {
     let writes = ["\"a\"", "\"b\""].map(|value| line(1, "write", value, (5, 5), "ok"));
     let reads = line(2, "read", "\"a\"", (6, 7), "ok") + &line(2, "read", "\"b\"", (8, 9), "ok");
-    for (order, code) in [([0, 1], 0), ([1, 0], 1)] {
+    for (order, code) in [([0, 1], 0), ([1, 0], 11)] {
         let history = order.map(|place| writes[place].clone()).concat() + &reads;
         assert_eq!(check(&["--model", "session"], &history).0, Some(code));
     }
@@ -263,13 +263,13 @@ fn the_causal_model_follows_dependencies_across_keys_and_clients() {
         ("1w:x=a 2w:y=b 3r:x=a 3r:y= 4r:y=b 4r:x=", 0, ""),
         ("1w:x=a 2d:x= 1r:x=", 0, ""),
         ("1u:x=a 1w:y=b 2r:y=b 2r:x= 2r:x=a", 0, ""),
-        ("1w:x=a 1r:x=", 1, "read your writes"),
-        ("1d:x= 1w:x=a 1r:x=", 1, "read your writes"),
-        ("1w:x=a 1w:x=b 2r:x=b 2r:x=a", 1, "monotonic reads"),
-        ("1w:x=a 1w:y=b 2r:y=b 2r:x=", 1, "monotonic writes"),
-        ("1w:x=a 2r:x=a 2w:y=b 3r:y=b 3w:z=c 4r:z=c 4r:x=", 1, "writes follow reads"),
-        ("1w:x=a 2w:x=b 1r:x=b 2r:x=a", 1, "convergence"),
-        ("1f:x=a 2r:x=a", 1, "failed writes have no effect"),
+        ("1w:x=a 1r:x=", 11, "read your writes"),
+        ("1d:x= 1w:x=a 1r:x=", 11, "read your writes"),
+        ("1w:x=a 1w:x=b 2r:x=b 2r:x=a", 11, "monotonic reads"),
+        ("1w:x=a 1w:y=b 2r:y=b 2r:x=", 11, "monotonic writes"),
+        ("1w:x=a 2r:x=a 2w:y=b 3r:y=b 3w:z=c 4r:z=c 4r:x=", 11, "writes follow reads"),
+        ("1w:x=a 2w:x=b 1r:x=b 2r:x=a", 11, "convergence"),
+        ("1f:x=a 2r:x=a", 11, "failed writes have no effect"),
         ("1w:x=a 2w:x=a", 3, "twice"),
     ] {
         let (found, _, message) = check(&["--model", "causal"], &steps(history));

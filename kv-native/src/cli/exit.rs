@@ -159,6 +159,11 @@ impl Exit {
         }
     }
 
+    /// Adds a sentence that says what to do.
+    pub(crate) fn advise(self, sentence: &str) -> Self {
+        Self { message: format!("{}. {sentence}", self.message), ..self }
+    }
+
     /// Begins the message with what was being done.
     pub(crate) fn during(self, what: &str) -> Self {
         Self { message: format!("while {what}: {}", self.message), ..self }

@@ -145,3 +145,21 @@ fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
     assert_eq!(watch.wait().unwrap().code(), Some(8));
     assert!(lines.next().is_none());
 }
+
+#[test]
+fn a_watch_reports_missed_changes_after_it_has_asked_every_node() {
+    let mut cluster = Cluster::start_separately(1);
+    let node = &mut cluster.nodes[0];
+    let begin = Events::open(node, "/v1/eventual/watch", &[]).next().unwrap().id;
+    kv(&node.address, "put k v").done();
+    node.kill();
+    node.start().wait_healthy();
+    let second = Relay::start(&node.address, "/watch");
+    let addresses = format!("{},{}", node.address, second.address);
+    kv(&addresses, &format!("watch --keyspace eventual --after={begin}")).failed(
+        12,
+        "compacted",
+        "unchanged",
+    );
+    assert_eq!(second.lost(), 1);
+}

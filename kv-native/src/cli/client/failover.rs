@@ -1,7 +1,8 @@
 //! Failover between the nodes of `--addr`.
 //!
 //! A request goes to the next node only after a failure of the kind [`Kind::Unavailable`]. A write fails that way
-//! only if it was not sent, or if the node has said that nothing was changed.
+//! only if it was not sent, or if the node has said that nothing was changed. A watch also moves on
+//! after [`Kind::Missed`], because another node may still have the changes.
 //!
 //! A frozen node still accepts connections, and a write to it would have an unknown outcome. So while there is
 //! another node to try, a node must pass a health check before it gets its first request.
@@ -50,7 +51,7 @@ impl Client {
     ) -> Result<(), Exit> {
         Self::session(args, command).map_err(|exit| match exit.kind() {
             Kind::Unavailable => {
-                exit.also("check that the nodes are running, or choose others with --addr")
+                exit.advise("Check that the nodes are running, or choose others with --addr")
             }
             _ => exit,
         })
@@ -145,17 +146,13 @@ impl Client {
             };
             (index, is_healthy) = (index + 1, false);
             self.prefer(index, false);
-            if !is_skipped && exit.kind() != Kind::Unavailable {
+            if !is_skipped && !matches!(exit.kind(), Kind::Unavailable | Kind::Missed) {
                 return Err(exit);
             }
             if is_last {
-                failures.dedup();
-                failures.retain(|earlier| earlier != exit.message());
-                return Err(failures
-                    .iter()
-                    .fold(exit, |exit, earlier: &String| exit.also(earlier)));
+                return Err(failures.into_iter().rev().fold(exit, combine));
             }
-            failures.push(exit.message().to_owned());
+            failures.push(exit);
         }
     }
 
@@ -171,4 +168,10 @@ impl Client {
 
 fn check_health(node: &Node) -> Result<(), Exit> {
     node.call(&Request::get("/health").wait(HEALTH_WAIT)).map(drop)
+}
+
+/// One failure for two nodes. Missed changes matter more than a node that is down.
+fn combine(one: Exit, other: Exit) -> Exit {
+    let (main, rest) = if other.kind() == Kind::Missed { (other, one) } else { (one, other) };
+    if main.message() == rest.message() { main } else { main.also(rest.message()) }
 }

@@ -59,6 +59,8 @@ pub(super) fn until_complete(
     mut response: Response,
 ) -> Result<Response, Exit> {
     let (node, mut reported) = (client.current(), None);
+    // From now on, a lost response leaves no doubt about the change.
+    let request = &request.clone().read_only();
     while response.status == StatusCode::ACCEPTED {
         // The change continues even if its progress cannot be read.
         if let Ok(list) = list(client) {

@@ -26,8 +26,8 @@ pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
         (Kind::NotFound | Kind::Conflict, Some(key)) => Exit::failed(format!(
             "there is no key {key:?}; nothing was changed (kv mgmt -r client -c write creates a key)"
         )).with("code", Code::KeyNotFound),
-        (Kind::Unavailable | Kind::Unknown, _) => exit.also(
-            "this node and a majority of the nodes must be running (kv mgmt -r server -c list shows all nodes, -c restart starts one again)",
+        (Kind::Unavailable | Kind::Unknown, _) => exit.advise(
+            "A majority of the nodes must be running, including this one (kv mgmt -r server -c list shows which nodes are running, -c restart starts one again)",
         ),
         _ => exit,
     })
