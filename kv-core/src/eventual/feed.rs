@@ -1,7 +1,7 @@
 //! The feed of a node: the latest keys whose values have changed in its store, and the watches that wait for more.
 //!
-//! [`crate::model::request::watch`] explains how a watch combines the feeds of all members. A node records nothing
-//! until the first watch arrives.
+//! [`crate::model::request::eventual::watch`] explains how a watch combines the feeds of all members. A
+//! node records nothing until the first watch arrives.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
