@@ -9,8 +9,9 @@ use bytes::Bytes;
 use utoipa::OpenApi;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 
+use super::http::app::App;
 use super::http::openapi::{BEARER, Routes};
-use super::{App, compat, v1};
+use super::{compat, v1};
 
 #[derive(OpenApi)]
 #[openapi(
