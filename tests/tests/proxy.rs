@@ -13,6 +13,8 @@ use kv_tests::http::{Answer, call, call_within};
 use kv_tests::process::{NodeProcess, command, eventually, free_port};
 use serde_json::{Value, json};
 
+use crate::test_or_soak;
+
 fn string(data: &str) -> Value {
     json!({ "encoding": "string", "data": data })
 }
@@ -207,10 +209,10 @@ fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
 }
 
 #[test]
-fn a_hundred_thousand_keys_fit_into_one_request() {
+fn a_long_list_of_keys_fits_into_one_request() {
     let cluster = Cluster::start_separately(3);
     let proxy = proxy(&cluster, &[0, 1, 2]);
-    let keys = keys(100_000);
+    let keys = keys(test_or_soak(10_000, 100_000));
     let send = |method: &str, path: &str, list: Value| {
         let limit = Duration::from_secs(120);
         let body = list.to_string();
@@ -219,9 +221,9 @@ fn a_hundred_thousand_keys_fit_into_one_request() {
     };
     let pairs = keys.iter().map(|key| json!({ "key": string(key), "value": string(key) }));
     let added = send("PUT", "/set", pairs.collect());
-    assert_eq!(added, json!([{ "keys_added": 100_000, "keys_failed": [] }]));
+    assert_eq!(added, json!([{ "keys_added": keys.len(), "keys_failed": [] }]));
     let read = values(&send("POST", "/fetch", keys.iter().map(|key| string(key)).collect()));
-    assert_eq!(read.len(), 100_000);
+    assert_eq!(read.len(), keys.len());
     assert!(read.iter().all(|(key, value)| value == key));
     let memory = proxy.memory();
     assert!(memory < 256 << 20, "the proxy uses {} MiB", memory >> 20);

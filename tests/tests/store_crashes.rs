@@ -12,7 +12,7 @@ use kv_core::storage::disk::Disk as _;
 use kv_native::server::disk::FileDisk;
 use kv_tests::batches::{self, Contents, OPTIONS};
 
-const KILLS: u64 = 200;
+use crate::test_or_soak;
 
 /// Runs a writer and kills it after this number of acknowledgements. Returns the last acknowledged batch.
 fn write_until_killed(folder: &Path, acknowledgements: u64) -> Option<u64> {
@@ -43,12 +43,12 @@ fn write_until_killed(folder: &Path, acknowledgements: u64) -> Option<u64> {
 }
 
 #[test]
-fn acknowledged_batches_survive_two_hundred_kills() {
+fn acknowledged_batches_survive_many_kills() {
     let folder = tempfile::tempdir().expect("a temporary folder can be created");
     let mut rng = Rng::new(1);
     let mut expected = Contents::new();
     let (mut count, mut tables, mut unacknowledged) = (0, None, 0);
-    for kill in 0..KILLS {
+    for kill in 0..test_or_soak(60, 200) {
         let acknowledged = write_until_killed(folder.path(), rng.below(12)).unwrap_or(count);
         let mut disk =
             FileDisk::open(folder.path()).expect("the killed writer has released its lock");

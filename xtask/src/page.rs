@@ -14,7 +14,7 @@ use crate::{shell, workspace};
 pub(crate) enum Profile {
     /// Fast to build. Used for tests.
     Debug,
-    /// Almost as fast as a release, but builds sooner. Used for `cargo xtask play`.
+    /// Optimized a little, so that it builds soon. Used for `cargo xtask play`.
     Play,
     /// Fast to run. Used for benchmarks and long searches.
     Release,

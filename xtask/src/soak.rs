@@ -1,12 +1,12 @@
-//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, and then
-//! the fuzzer.
+//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, then the
+//! fuzzer, and then builds the published crates from their archives.
 
 use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::test::{Area, Selection};
-use crate::{setup, shell, workspace};
+use crate::{dist, setup, shell, workspace};
 
 /// The area that only this command has.
 const FUZZ: &str = "fuzz";
@@ -29,7 +29,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let filter = options.filter.as_deref();
     let test = |areas: &[Area]| Selection { areas, filter, is_soak: true }.run();
     match options.area.as_deref() {
-        None => test(Area::value_variants()).and_then(|()| fuzz(None, options.fuzz_seconds)),
+        None => {
+            test(Area::value_variants())?;
+            fuzz(None, options.fuzz_seconds)?;
+            dist::package(false)
+        }
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
         Some(name) => test(&[Area::from_str(name, false).map_err(anyhow::Error::msg)?]),
     }

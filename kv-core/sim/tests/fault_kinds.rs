@@ -67,7 +67,8 @@ fn there_is_no_violation_with_a_single_kind_of_fault() {
 fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
     let faults: Faults = "wipe,drift".parse().unwrap();
     let mut injected = 0;
-    for seed in 0..20 {
+    let seeds = test_or_soak(6, 20);
+    for seed in 0..seeds {
         let report = trial::of_seed(seed, &Plan { faults, ..Plan::default() }).unwrap();
         let kinds: Vec<_> =
             report.schedule.actions.iter().filter_map(|timed| Fault::of(&timed.action)).collect();
@@ -75,7 +76,7 @@ fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
         assert_eq!(report.violation, None, "seed {seed}");
         injected += kinds.len();
     }
-    assert!(injected > 100, "only {injected} faults were injected");
+    assert!(injected as u64 > 5 * seeds, "only {injected} faults were injected");
 }
 
 /// Checks the run of each seed, and reports all that failed. Returns how often each kind of fault occurred.
@@ -153,7 +154,7 @@ fn quorums_that_do_not_overlap_cause_violations_that_shrink_to_a_few_actions() {
         let best = best.expect("no run has a violation");
         assert!(best.schedule.actions.len() <= 6, "{:?}", best.schedule.actions);
         assert_eq!(best.run.actions, best.schedule.actions, "the run contains further actions");
-        for seed in 0..20 {
+        for seed in 0..test_or_soak(4, 20) {
             let report = trial::of_seed(seed, &quorums(2, 2, property)).unwrap();
             assert_eq!(report.violation, None, "seed {seed}");
         }

@@ -12,6 +12,8 @@ use kv_sim::World;
 use kv_sim::journal::{End, JournalError, Recorder, RecordingDisk, Replayed, is_journal, replay};
 use kv_sim::nemesis::Nemesis;
 
+use crate::test_or_soak;
+
 /// A recorded run under attack.
 fn attacked(seed: u64, rounds: u32) -> World {
     let mut nemesis = Nemesis::new(seed);
@@ -31,7 +33,8 @@ fn journals(world: &World) -> impl Iterator<Item = &Recorder> {
 #[test]
 fn every_journal_is_replayed_to_the_same_hash() {
     let (mut openings, mut inputs) = (0, 0);
-    for seed in 0..60 {
+    let scale = test_or_soak(1, 4);
+    for seed in 0..15 * scale {
         let world = attacked(seed, 60);
         for recorder in journals(&world) {
             let replayed = replay(&recorder.ended())
@@ -45,7 +48,10 @@ fn every_journal_is_replayed_to_the_same_hash() {
             inputs += replayed.inputs;
         }
     }
-    assert!(openings > 500 && inputs > 50_000, "{openings} openings, {inputs} inputs");
+    assert!(
+        openings > 125 * scale && inputs > 12_500 * scale,
+        "{openings} openings, {inputs} inputs"
+    );
 }
 
 #[test]

@@ -10,6 +10,8 @@ use kv_core::model::time::Micros;
 use kv_sim::lesson::{Lesson, LessonError, Player, Tape, draft};
 use kv_sim::{Action, SimConfig, World};
 
+use crate::test_or_soak;
+
 const SMALL: &str = "title Test
 cluster
 show cart
@@ -37,7 +39,8 @@ fn the_right_answers_of_all_lessons_are_what_the_core_does() {
 
 #[test]
 fn lessons_do_not_depend_on_a_lucky_seed() {
-    let seeds = std::env::var("LESSON_SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("LESSON_SEEDS")
+        .map_or_else(|_| test_or_soak(2, 3), |seeds| seeds.parse().unwrap());
     let mut failures = Vec::new();
     // An attack chooses its own seeds.
     for (name, text) in lessons().iter().filter(|(_, text)| !text.contains("\nattack")) {

@@ -9,6 +9,8 @@ use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::timeline::{BRANCHES_MAX, Timeline};
 use kv_sim::{Action, ClientOperation, Run, SimConfig, Verdicts, Workload, World};
 
+use crate::test_or_soak;
+
 const SECOND: Micros = Micros(1_000_000);
 
 fn busy(seed: u64) -> SimConfig {
@@ -33,7 +35,7 @@ fn put(node: u16, value: &str) -> Action {
 
 #[test]
 fn every_moment_of_a_run_under_attack_can_be_visited_again() {
-    for seed in 0..10 {
+    for seed in 0..test_or_soak(3, 10) {
         let run = nemesis::run(seed, 25).unwrap().run();
         let mut timeline = Timeline::of_run(&run).unwrap();
         assert!(timeline.is_seeking());

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{
     VIEW, addresses, after, ask, curl, error, grow, node, retrieved, start, wait_for_view,
 };
+use crate::test_or_soak;
 
 fn get(node: &NodeProcess, path: &str) -> (u16, Value) {
     ask(node, "GET", &format!("/key-value-store-shard/{path}"), "")
@@ -69,11 +70,12 @@ fn check(cluster: &Cluster, through: &[usize], written: &[Value], shards: usize)
 }
 
 #[test]
-fn a_thousand_keys_survive_a_new_node_resharding_and_two_dead_nodes() {
+fn keys_survive_a_new_node_resharding_and_two_dead_nodes() {
     let mut cluster = start(6, &[("SHARD_COUNT", "2")]);
     let mut written = Vec::new();
     assert_eq!(get(&cluster.nodes[0], "shard-ids"), retrieved("Shard IDs", "shard-ids", "0,1"));
-    write(&cluster, &[0, 1, 2, 3, 4, 5], &mut written, 1_000);
+    let keys = test_or_soak(300, 1_000);
+    write(&cluster, &[0, 1, 2, 3, 4, 5], &mut written, keys);
 
     grow(&mut cluster, 1, &[]);
     let (all, new) = ([6, 5, 4, 3, 2, 1, 0], &cluster.nodes[6]);
@@ -87,7 +89,7 @@ fn a_thousand_keys_survive_a_new_node_resharding_and_two_dead_nodes() {
     );
     check(&cluster, &[6], &written, 2);
 
-    for (shards, total) in [(3, 1_100), (2, 1_200)] {
+    for (shards, total) in [(3, keys + 100), (2, keys + 200)] {
         thread::scope(|scope| {
             scope.spawn(|| write(&cluster, &all, &mut written, total));
             reshard(&cluster.nodes[shards], shards as u64);
