@@ -23,7 +23,7 @@ run: build
 	scripts/cluster-start.sh 3 9001 && $(proxy)
 
 check:
-	cargo xtask ci
+	cargo xtask lint && cargo xtask test
 
 stop:
 	scripts/cluster-stop.sh
