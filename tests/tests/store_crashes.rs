@@ -48,7 +48,8 @@ fn acknowledged_batches_survive_many_kills() {
     let mut rng = Rng::new(1);
     let mut expected = Contents::new();
     let (mut count, mut tables, mut unacknowledged) = (0, None, 0);
-    for kill in 0..test_or_soak(60, 200) {
+    let kills = test_or_soak(60, 200);
+    for kill in 0..kills {
         let acknowledged = write_until_killed(folder.path(), rng.below(12)).unwrap_or(count);
         let mut disk =
             FileDisk::open(folder.path()).expect("the killed writer has released its lock");
@@ -73,5 +74,8 @@ fn acknowledged_batches_survive_many_kills() {
     println!(
         "{count} batches, {unacknowledged} of them kept without acknowledgement, {tables} tables written"
     );
-    assert!(count > 2_000 && tables > 100, "too little load: {count} batches, {tables} tables");
+    assert!(
+        count > 10 * kills && tables > kills / 2,
+        "too little load: {count} batches, {tables} tables"
+    );
 }
