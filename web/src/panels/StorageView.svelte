@@ -10,7 +10,9 @@
   let selected = $state<number | null>(null);
 
   const deepest = $derived(storage.levels.findLastIndex(({ tables }) => tables.length > 0));
-  const rows = $derived(storage.levels.slice(0, deepest + 1).map((level, depth) => ({ ...level, name: `Level ${depth}` })));
+  const rows = $derived(
+    storage.levels.slice(0, deepest + 1).map((level, depth) => ({ ...level, name: `Level ${depth}` })),
+  );
   const log = $derived(storage.log_bytes);
   const memtable = $derived(storage.memtable);
   const memory = $derived(memtable.bytes + memtable.waiting_bytes);
