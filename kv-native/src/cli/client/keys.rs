@@ -6,6 +6,7 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read};
+use std::path::Path;
 
 use serde::Serialize;
 use serde_json::Value;
@@ -114,6 +115,20 @@ fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
         .header(CONTEXT, context.transpose()?.as_deref().map(str::trim)))
 }
 
+/// Replaces the file of a context in one step. An interrupted write would leave it empty, and the next command
+/// would then depend on nothing.
+fn store_context(path: &Path, context: &[u8]) -> io::Result<()> {
+    // A link or a device must stay what it is.
+    if fs::symlink_metadata(path).is_ok_and(|file| !file.is_file()) {
+        return fs::write(path, context);
+    }
+    let new = path.with_added_extension(format!("{}.new", std::process::id()));
+    fs::write(&new, context).and_then(|()| fs::rename(&new, path)).inspect_err(|_| {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&new);
+    })
+}
+
 /// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.
 fn call(
     args: &KeyArgs,
@@ -124,7 +139,7 @@ fn call(
         // A read that finds no value has a context and a receipt, too.
         let response = client.exchange(request)?;
         if let (Some(path), Some(context)) = (&args.context, response.header(CONTEXT)) {
-            fs::write(path, context).map_err(unusable_context)?;
+            store_context(path, context.as_ref()).map_err(unusable_context)?;
         }
         let receipt = response.headers.get(RECEIPT).map(|text| parse::<Value>(text.as_bytes()));
         let receipt = receipt.transpose()?;

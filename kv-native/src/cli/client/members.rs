@@ -45,6 +45,10 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
             "{old} cannot replace itself; nothing was changed. Give the new node another name"
         ))),
         Some(MembersCommand::Replace { old, new }) => {
+            if !list(client)?.members.iter().any(|member| member.name == *old) {
+                let message = format!("{old} is not a member; nothing was changed. See kv members");
+                return Err(Exit::new(Kind::NotFound, message));
+            }
             await_member(client, new)?;
             remove(client, old, false)
         }

@@ -36,9 +36,8 @@ fn follow(client: &Client, args: &WatchArgs, id: &mut Option<String>) -> Exit {
     let mut failures = 0;
     loop {
         let opened = client.stream(&first.clone().option("after", id.as_ref().map(encoded)));
+        let was_open = opened.is_ok();
         let exit = match opened {
-            // Waiting would hide that changes are being missed, because there is no position to return to.
-            Err(exit) if id.is_none() => return exit,
             Err(exit) => exit,
             Ok(stream) => {
                 let (since, before) = (Instant::now(), id.clone());
@@ -51,9 +50,13 @@ fn follow(client: &Client, args: &WatchArgs, id: &mut Option<String>) -> Exit {
         };
         failures += 1;
         match failures {
+            // Continuing would hide that changes were missed, because there is no position to return to.
+            _ if id.is_none() => return exit,
+            ROUNDS => return exit,
+            // Another node may still have the changes.
+            _ if was_open && exit.kind() == Kind::Missed => {}
             _ if exit.kind() != Kind::Unavailable => return exit,
             1 => tell(&format!("reconnecting: {}", exit.message())),
-            ROUNDS => return exit,
             _ => {}
         }
         thread::sleep(PAUSE);
