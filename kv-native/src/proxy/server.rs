@@ -176,7 +176,7 @@ impl Answer {
     /// The failure that an unexpected answer stands for.
     pub(super) fn failure(&self, server: &Server) -> Failure {
         if let Ok(body) = serde_json::from_slice::<ErrorBody>(&self.body) {
-            return body.into();
+            return Failure::relayed(self.status, body);
         }
         let message = format!(
             "{} does not appear to be a kv node ({}); check its address",

@@ -15,7 +15,7 @@ use crate::service::Error;
 ///
 /// Its response carries it as an extension, so that the router can rewrite it for another dialect.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure(Box<ErrorBody>);
+pub(crate) struct Failure(Box<ErrorBody>, StatusCode);
 
 /// The body of every error of `/v1`, and the data of the event that ends a watch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -61,6 +61,11 @@ impl Failure {
         ErrorBody { error: message.into(), code, outcome, found, operation, oldest, limit }.into()
     }
 
+    /// The failure that a node has reported. It keeps its status, because this version may not know its code.
+    pub(crate) fn relayed(status: StatusCode, body: ErrorBody) -> Self {
+        Self(Box::new(body), status)
+    }
+
     /// The same failure, but the request may have taken effect.
     pub(crate) fn unknown(mut self) -> Self {
         self.0.outcome = Outcome::Unknown;
@@ -87,7 +92,7 @@ impl Failure {
 
     /// The status of the response.
     pub(crate) fn status(&self) -> StatusCode {
-        status_of(self.0.code)
+        self.1
     }
 
     /// What went wrong, for people.
@@ -117,7 +122,7 @@ pub(crate) fn respond(status: StatusCode, body: impl Serialize) -> Response {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let Self(mut body) = Self::new(error.code(), error.to_string());
+        let Self(mut body, status) = Self::new(error.code(), error.to_string());
         match error {
             Error::ConditionNotMet { found, .. } => body.found = found.map(|revision| revision.0),
             Error::ValueTooLarge { limit }
@@ -132,7 +137,7 @@ impl From<Error> for Failure {
             }
             _ => {}
         }
-        Self(body)
+        Self(body, status)
     }
 }
 
@@ -144,7 +149,8 @@ impl From<RequestError> for Failure {
 
 impl From<ErrorBody> for Failure {
     fn from(body: ErrorBody) -> Self {
-        Self(Box::new(body))
+        let status = status_of(body.code);
+        Self(Box::new(body), status)
     }
 }
 
@@ -260,10 +266,12 @@ mod tests {
     }
 
     #[test]
-    fn a_code_of_a_later_version_keeps_its_outcome() {
+    fn a_code_of_a_later_version_keeps_its_outcome_and_status() {
         let body = json!({ "error": "", "code": "new", "outcome": "unknown", "more": 1 });
         let body: ErrorBody = serde_json::from_value(body).unwrap();
         assert_eq!((body.code, body.outcome), (Code::Other, Outcome::Unknown));
+        let relayed = Failure::relayed(StatusCode::GONE, body);
+        assert_eq!(relayed.into_response().status(), StatusCode::GONE);
     }
 
     #[test]
