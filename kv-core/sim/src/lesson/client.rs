@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use kv_core::collections;
 use kv_core::model::Keyspace;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
@@ -275,12 +275,7 @@ impl Stage {
             Err(RequestError::Unknown(_)) => {
                 format!("{client} got no confirmation. Its request may or may not have worked.")
             }
-            Err(error) => {
-                let error = format!("{error}");
-                let reason =
-                    error.split(';').next().unwrap_or_default().replace("replicas", "copies");
-                format!("{client} got an error: {reason}.")
-            }
+            Err(error) => format!("{client} got an error: {}.", cause(error)),
             Ok(_) if word.tone == Tone::Old => {
                 format!("{client} got “{told}” from {source}, although a newer value was saved.")
             }
@@ -346,5 +341,35 @@ pub(super) fn outcome_word(outcome: &Outcome) -> Word {
         Ok(_) => Tone::New.word("saved"),
         Err(RequestError::Unknown(_)) => Tone::Failed.word("not sure"),
         Err(_) => Tone::Failed.word("error"),
+    }
+}
+
+/// Why a request failed, in the words of the lessons and without the advice for operators.
+fn cause(error: &RequestError) -> String {
+    let too_few = |what: &str, reachable: u32, copies: u32, needed: u32| {
+        format!("only {reachable} of {copies} copies can be reached, but the {what} needs {needed}")
+    };
+    let RequestError::Unavailable(cause) = error else { return format!("{error}") };
+    match *cause {
+        Unavailable::ReadQuorum { reachable, replicas, needed } => {
+            too_few("read", reachable, replicas, needed)
+        }
+        Unavailable::WriteQuorum { reachable, replicas, needed } => {
+            too_few("write", reachable, replicas, needed)
+        }
+        Unavailable::ReadTimeout { answered, needed } => {
+            format!("only {answered} of {needed} required copies answered in time")
+        }
+        Unavailable::TooFewAnswers | Unavailable::RepairTimeout { .. } => {
+            "too few copies answered in time".into()
+        }
+        Unavailable::NoOwner | Unavailable::ShardDown => "no copy can be reached".into(),
+        Unavailable::NoMajority { .. } => {
+            "no majority of the copies could be reached in time".into()
+        }
+        Unavailable::DependenciesMissing => {
+            "writes that the request depends on have not reached this copy".into()
+        }
+        _ => format!("{error}"),
     }
 }
