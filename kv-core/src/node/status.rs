@@ -41,7 +41,7 @@ impl NodeView {
                 digest: format!("{:016x}", self.choices.digest()),
             },
             peers: self.peers.iter().map(|peer| self.peer(peer)).collect(),
-            groups: self.groups.iter().map(|group| self.group(group)).collect(),
+            groups: self.group_statuses(),
             causal: self.layout.as_ref().map(|layout| self.causal(layout)),
             repairs: repairs(&self.repairs),
             storage: storage(&self.storage),
@@ -49,6 +49,12 @@ impl NodeView {
             outputs_held: self.outputs_held,
             events: self.counters.iter().map(|(kind, count)| ((*kind).into(), *count)).collect(),
         }
+    }
+
+    /// The Raft groups of [`Self::status`] alone.
+    #[must_use]
+    pub fn group_statuses(&self) -> Vec<GroupStatus> {
+        self.groups.iter().map(|group| self.group(group)).collect()
     }
 
     fn peer(&self, peer: &PeerView) -> PeerStatus {

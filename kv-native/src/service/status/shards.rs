@@ -44,7 +44,7 @@ impl ShardList {
         let shards = (0..).map(ShardId).take(layout.shards.len());
         let leaders = stream::iter(shards.clone()).map(leader_of).buffered(SHARDS_AT_ONCE);
         let leaders: Vec<Option<NodeId>> = leaders.collect().await;
-        let groups = view.status().groups;
+        let groups = view.group_statuses();
         let shards = shards.zip(leaders).map(|(shard, leader)| ShardStatus {
             shard: shard.0,
             group: shard.group().0,
