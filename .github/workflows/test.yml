@@ -1,10 +1,12 @@
-# Runs the checks and tests on every change.
+# Runs the checks and tests on every change, and `cargo xtask soak` once a week.
 name: test
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
   # The release workflow begins with this one.
   workflow_call:
 
@@ -22,7 +24,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, macos-15]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
@@ -41,6 +43,8 @@ jobs:
         if: runner.os == 'macOS'
         run: echo "KV_CHROMIUM=/Applications/Google Chrome.app/Contents/MacOS/Google Chrome" >>"$GITHUB_ENV"
       - run: .ci/run
+      - run: cargo xtask soak
+        if: github.event_name == 'schedule' && runner.os == 'Linux'
 
   # kv does not run on Windows, but xtask must compile there to point to WSL.
   windows:

@@ -1,6 +1,6 @@
 /** Damaged and forged share links: the page says what is wrong and what to do. */
 import { crc32 } from 'node:zlib';
-import { expect, set, test, variants } from './playground.js';
+import { expect, set, test } from './playground.js';
 
 const DAMAGED = [
   ['incomplete', (url) => url.slice(0, -9)],
@@ -9,7 +9,7 @@ const DAMAGED = [
   ['empty', (url) => url.replace(/#run=.*/, '#run=')],
 ];
 
-for (const [what, damage] of variants(DAMAGED)) {
+for (const [what, damage] of DAMAGED) {
   test(`a link that is ${what} is reported, and a new run starts`, async ({ playground, context, watch }) => {
     const { url } = await playground.share();
     const other = await watch(await context.newPage()).open(damage(url));

@@ -103,13 +103,17 @@ impl Selection<'_> {
     }
 
     fn test(&self, area: Area, artifacts: &Artifacts<'_>) -> Result<()> {
+        ensure!(
+            self.filter.is_none() || !matches!(area, Area::Wasm | Area::Page),
+            "this area always runs as a whole; leave out the name of the test"
+        );
         match area {
             Area::Unit => native::units(self, artifacts),
             Area::Core => native::core(self, artifacts),
             Area::Sim => native::simulator(self, artifacts),
             Area::Nodes => native::nodes(self, artifacts),
             Area::Wasm => web::wasm(self, artifacts),
-            Area::Page => web::page(self, artifacts),
+            Area::Page => web::page(artifacts),
             Area::Browser => web::browser(self, artifacts),
         }
     }

@@ -1,11 +1,12 @@
 //! Damaged tables in the `eventual` keyspace, and the other replicas that still have the data.
 
+use kv_core::eventual::object_key;
 use kv_core::model::id::FileKind;
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::eventual::Basis;
-use kv_core::storage::Suspect;
 use kv_core::storage::disk::Disk;
+use kv_core::storage::{Batch, Store, StoreOptions, Suspect};
 
 use super::net::{Net, get, id, is_written, put, put_with, values};
 use super::quorum::with_quorums;
@@ -111,4 +112,21 @@ fn a_damaged_node_recovers_without_any_read() {
         |suspect: &Suspect| suspect.end > b"o\0\0"[..] && suspect.start < b"o\0\x08"[..];
     let suspects = net.view(2).storage.suspects;
     assert!(!suspects.iter().any(in_partitions), "{suspects:?}");
+}
+
+#[test]
+fn an_object_that_cannot_be_decoded_is_recovered_from_other_replicas() {
+    let mut net = filled();
+    let partition = net.layout(0).unwrap().ring.partition_of(b"k0");
+    net.crash(2);
+    let disk = net.disk(2);
+    let (mut store, _) = Store::open(StoreOptions::SIMULATED, disk).unwrap();
+    let mut batch = Batch::default();
+    batch.put(object_key(partition, b"k0"), b"\xff");
+    store.apply(&batch, disk).unwrap();
+    net.start(2);
+    net.link_all();
+    net.run(60_000);
+    assert!(net.view(2).status().events.contains_key("recovered"));
+    assert_eq!(net.object(2, b"k0"), net.object(0, b"k0"));
 }

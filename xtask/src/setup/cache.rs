@@ -21,11 +21,7 @@ pub(crate) fn entry(name: &str) -> Result<PathBuf> {
 }
 
 /// Like [`ensure`], with another cache folder.
-pub(crate) fn ensure_in(
-    cache: &Path,
-    name: &str,
-    make: impl FnOnce(&Path) -> Result<()>,
-) -> Result<PathBuf> {
+fn ensure_in(cache: &Path, name: &str, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     let entry = cache.join(name);
     if entry.is_dir() {
         return Ok(entry);

@@ -1,4 +1,4 @@
-//! A Python environment in the build folder, with the packages that `tests/python` needs.
+//! A Python environment in the cache folder, with the packages that `tests/python` needs.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,7 +16,7 @@ const PACKAGES: &str = "tests/python/requirements.txt";
 pub(crate) fn ensure() -> Result<PathBuf> {
     let packages = workspace::root().join(PACKAGES);
     let list = fs::read_to_string(&packages)?;
-    let entry = cache::ensure_in(&workspace::target_folder()?, &name(&list), |folder| {
+    let entry = cache::ensure(&name(&list), |folder| {
         let why = "they test the gRPC API, the OpenAPI document and the manifest for Kubernetes";
         shell::step("install packages for Python", why, || {
             environment(folder)?;

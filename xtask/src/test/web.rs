@@ -22,7 +22,7 @@ pub(super) fn wasm(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
     shell::step("run the WASM tests", "the core behaves the same in Chromium", || {
         let mut command = wasm.command("wasm-pack")?;
         command.args(["test", "--headless", "--chrome", "--chromedriver"]).arg(&browser.driver);
-        command.args(["--mode", "no-install", "kv-wasm"]).args(selection.filter);
+        command.args(["--mode", "no-install", "kv-wasm"]);
         // The default of 20 s is too short while other areas use the processor.
         command.env("WASM_BINDGEN_TEST_TIMEOUT", "900");
         shell::run(command.envs(selection.size()))
@@ -30,11 +30,10 @@ pub(super) fn wasm(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
 }
 
 /// Checks the sources of the page.
-pub(super) fn page(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+pub(super) fn page(artifacts: &Artifacts<'_>) -> Result<()> {
     artifacts.page()?;
     shell::step("check the page", "its formatting, types and unit tests", || {
-        let name = selection.filter.map(|filter| format!("--testNamePattern={filter}"));
-        shell::run(workspace::npm("web").args(["test", "--"]).args(name))?;
+        shell::run(workspace::npm("web").arg("test"))?;
         shell::run(&mut shell::in_background(workspace::npm("web").args(["run", "check"])))
     })
 }
