@@ -33,5 +33,8 @@ fn check(folder: &str, arguments: &[&str]) -> Result<()> {
     let mut cargo = shell::command("cargo", &workspace::root().join(folder));
     // In the same build folder and with the same profile, many dependencies have been checked already.
     cargo.args(["check", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
-    shell::run(cargo.args(arguments).env("CARGO_PROFILE_DEV_DEBUG", "false"))
+    for setting in ["debug=false", "lto='off'", "build-override.debug-assertions=false"] {
+        cargo.arg(format!("--config=profile.dev.{setting}"));
+    }
+    shell::run(cargo.args(arguments))
 }

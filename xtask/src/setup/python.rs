@@ -22,6 +22,8 @@ pub(crate) fn ensure() -> Result<PathBuf> {
             environment(folder)?;
             let mut pip = Command::new(interpreter(folder));
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+            // The tests import few of the modules, so compiling all of them would waste time.
+            pip.arg("--no-compile");
             // Only prebuilt packages are used. Building them would need more than a compiler.
             pip.args(["--only-binary", ":all:", "--requirement"]).arg(&packages);
             shell::run(&mut pip).context(
