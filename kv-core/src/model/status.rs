@@ -127,8 +127,9 @@ pub struct MoveStatus {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
 pub struct SettingsStatus {
-    /// The time stamp of the latest change; 0 if there was none.
-    pub version: u64,
+    /// The time stamp of the latest change; 0 if there was none. It is a decimal number as text, because
+    /// it is too large for the numbers of JavaScript.
+    pub version: String,
     /// A hash that is equal on nodes that know the same changes.
     pub digest: String,
 }

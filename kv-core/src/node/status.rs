@@ -37,7 +37,7 @@ impl NodeView {
             waits_for: self.waits_for.clone(),
             halted: self.halted.clone(),
             settings: SettingsStatus {
-                version: self.choices.latest().0,
+                version: self.choices.latest().0.to_string(),
                 digest: format!("{:016x}", self.choices.digest()),
             },
             peers: self.peers.iter().map(|peer| self.peer(peer)).collect(),
