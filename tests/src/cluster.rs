@@ -79,14 +79,9 @@ impl Cluster {
     /// Waits until all running nodes report `members` members and no data is moving.
     pub fn wait_settled(&mut self, members: usize) {
         for node in &mut self.nodes {
-            if !node.is_running() {
-                continue;
+            if node.is_running() {
+                node.wait_settled(members);
             }
-            eventually(&format!("{} reports {members} members", node.name), || {
-                let cluster = node.get("/v1/status").is(200)?.json()["cluster"].clone();
-                let settled = cluster["members"] == members && cluster["moving"].is_null();
-                if settled { Ok(()) } else { Err(cluster.to_string()) }
-            });
         }
     }
 

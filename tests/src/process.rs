@@ -282,6 +282,17 @@ impl NodeProcess {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
+    /// Waits until the node reports this many members, and that nothing is moving.
+    pub fn wait_settled(&self, members: usize) {
+        eventually(&format!("{} reports {members} members", self.name), || {
+            let cluster = self.get("/v1/status").is(200)?.json()["cluster"].clone();
+            let settled = cluster["members"] == members
+                && cluster["moving"].is_null()
+                && cluster["moving_shards"] == 0;
+            if settled { Ok(()) } else { Err(cluster.to_string()) }
+        });
+    }
+
     /// The process's resident memory in bytes.
     ///
     /// # Panics

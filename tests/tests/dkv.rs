@@ -38,7 +38,7 @@ fn link_program(folder: &Path) -> PathBuf {
 }
 
 impl Dkv {
-    /// Starts the nodes, and waits until they accept writes.
+    /// Starts the nodes, and waits until all of them vote and accept writes.
     fn start() -> Self {
         let folder = tempfile::Builder::new().prefix("kv-test-").tempdir().unwrap();
         let program = link_program(folder.path());
@@ -63,6 +63,7 @@ impl Dkv {
         }
         let dkv = Self { nodes, folder };
         for node in &dkv.nodes {
+            node.process.wait_settled(3);
             eventually(&format!("{} accepts writes", node.process.name), || {
                 node.grpc.put(b"first", b"").map_err(|status| status.to_string())
             });
