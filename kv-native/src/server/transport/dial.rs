@@ -151,6 +151,9 @@ impl Transport {
             Err(tungstenite::Error::Io(error)) if tls_error(&error).is_some() => {
                 Err(authentication_error(address, &error))
             }
+            Err(tungstenite::Error::Io(error)) => {
+                Err(DialError::Unreachable(format!("{address} closed the connection: {error}")))
+            }
             Err(tungstenite::Error::Http(answer)) if answer.status() == StatusCode::FORBIDDEN => {
                 Err(DialError::Refused(format!(
                     "{address} refuses links without the cluster secret; start both nodes with the same --secret-file"
