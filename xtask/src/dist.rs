@@ -56,7 +56,8 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         cargo.args([if publish { "publish" } else { "package" }, "--allow-dirty"]);
         shell::run(cargo.args(["-p", "kv-core", "-p", "kv-sim", "-p", "kv-native"]))
     });
-    packed.and(remove(&copy))
+    let removed = remove(&copy);
+    packed.and(removed)
 }
 
 fn remove(folder: &Path) -> Result<()> {

@@ -58,7 +58,7 @@ pub(crate) struct Selection<'a> {
 
 /// Runs the tests at their small size.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let areas = options.area.as_ref().map_or(Area::value_variants(), std::slice::from_ref);
+    let areas = options.area.as_ref().map_or_else(Area::value_variants, std::slice::from_ref);
     Selection { areas, filter: options.filter.as_deref(), is_soak: false }.run()
 }
 

@@ -110,7 +110,8 @@ fn injected_bugs_are_found() {
             Some((seed, violation)) => {
                 let first = violation.lines().next().unwrap_or_default();
                 println!("{bug:?}: seed {seed}: {}", first.get(..150).unwrap_or(first));
-                let profile = profile.map_or("any".into(), |profile| format!("{profile:?}"));
+                let profile =
+                    profile.map_or_else(|| "any".into(), |profile| format!("{profile:?}"));
                 row += &format!(" {seed} | {} | {} |\n", profile.to_lowercase(), cell(first));
                 rows += &row;
             }

@@ -116,7 +116,7 @@ impl Strong<'_> {
             .layout
             .as_ref()
             .and_then(|layout| layout.shard_of(key))
-            .ok_or(Unavailable::NotMember.into())
+            .ok_or_else(|| Unavailable::NotMember.into())
     }
 }
 

@@ -68,7 +68,7 @@ fn change_of(uri: &Uri) -> Result<MemberChange, Failure> {
         })?;
     match (query.text("add"), query.text("remove")) {
         (Some(address), None) if members::is_address(&address) => {
-            let weight = weight.unwrap_or(Placement::default().weight);
+            let weight = weight.unwrap_or_else(|| Placement::default().weight);
             let placement = Placement { weight, zone: query.text("zone").unwrap_or_default() };
             Ok(MemberChange::Add { address, placement })
         }

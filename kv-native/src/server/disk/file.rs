@@ -324,11 +324,10 @@ pub(super) fn wait_for_device(file: &File, sync: fn(&File) -> io::Result<()>) ->
     sync(file)
 }
 
+// Other systems lack the devices that this test uses.
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
-    // Other systems lack the devices that this test uses.
-    #![cfg(target_os = "linux")]
-
     use super::*;
 
     #[test]
