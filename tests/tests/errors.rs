@@ -33,8 +33,26 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
     ("DELETE /v1/auth/users/%FF", "", "", "invalid_request"),
     ("DELETE /v1/auth/users/nobody", "", "", "user_not_found"),
     ("DELETE /v1/auth/roles/none", "", "", "role_not_found"),
+    ("PUT /v1/auth/users/u", "", r#"{"roles":["none"]}"#, "role_not_found"),
     ("PUT /set", "", "{", "invalid_body"),
 ];
+
+#[test]
+fn no_change_goes_ahead_with_an_unknown_option() {
+    let cluster = Cluster::start_separately(1);
+    let node = &cluster.nodes[0];
+    let mut refused = 0;
+    for (path, operations) in node.get("/openapi.json").json()["paths"].as_object().unwrap() {
+        let is_change = |method: &&String| path.starts_with("/v1/") && *method != "get";
+        for method in operations.as_object().unwrap().keys().filter(is_change) {
+            let path = path.replace(['{', '}'], "");
+            let request = format!("{} {path}?dry_run=1", method.to_uppercase());
+            assert_eq!(send(node, &request, "", "").json()["code"], "invalid_option", "{request}");
+            refused += 1;
+        }
+    }
+    assert!(refused >= 19, "only {refused} operations change something");
+}
 
 #[test]
 fn refusals_have_codes_and_data() {

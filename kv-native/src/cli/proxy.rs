@@ -1,4 +1,4 @@
-//! `kv proxy`: runs a [proxy](crate::proxy) from start to stop.
+//! `kv proxy`: runs a [proxy] from start to stop.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -113,8 +113,8 @@ impl Invalid {
             | Self::Weight { .. }
             | Self::ZoneName { .. }
             | Self::UserName { .. }
-            | Self::RoleName { .. }
-            | Self::UnknownRole { .. } => Code::InvalidRequest,
+            | Self::RoleName { .. } => Code::InvalidRequest,
+            Self::UnknownRole { .. } => Code::RoleNotFound,
             Self::Setting(_) => Code::InvalidSetting,
             Self::TooFewNodes => Code::TooFewNodes,
             Self::UnknownMember => Code::MemberNotFound,

@@ -114,6 +114,17 @@ impl Query {
     }
 }
 
+/// Refuses a request that has options. A change must not go ahead if its sender has asked for, say, a dry run.
+pub(crate) struct NoOptions;
+
+impl<S: Sync> FromRequestParts<S> for NoOptions {
+    type Rejection = Failure;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
+        Query::parse(&parts.uri, &[]).map(|_| Self)
+    }
+}
+
 /// The part of a path after `prefix`, decoded.
 pub(crate) fn rest_of_path(uri: &Uri, prefix: &str) -> Vec<u8> {
     percent_decode_str(uri.path().strip_prefix(prefix).unwrap_or_default()).collect()
@@ -132,7 +143,8 @@ pub(crate) fn encoded(key: &[u8]) -> String {
 }
 
 fn unsupported(name: &[u8], known: &[&str]) -> Failure {
-    let (name, known) = (String::from_utf8_lossy(name), known.join(", "));
+    let name = String::from_utf8_lossy(name);
+    let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     refused(format!(
         "the option {name:?} is not supported by this request; nothing was changed. Supported options: {known}"
     ))

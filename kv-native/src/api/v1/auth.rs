@@ -19,7 +19,7 @@ use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::Path;
+use crate::api::http::query::{NoOptions, Path};
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
 
@@ -65,7 +65,12 @@ async fn list(app: App) -> Result<Json<UsersAndRoles>, Failure> {
         (status = 409, description = "There is no administrator, or the nodes have no cluster secret"),
     ),
 )]
-async fn enable(app: App, headers: HeaderMap, body: Body) -> Result<Json<AuthChanged>, Failure> {
+async fn enable(
+    app: App,
+    _: NoOptions,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<AuthChanged>, Failure> {
     let enabled: bool = parsed(&headers, body).await?;
     app.service.users().require_tokens(enabled).await?;
     Ok(Json(AuthChanged {}))
@@ -84,6 +89,7 @@ async fn enable(app: App, headers: HeaderMap, body: Body) -> Result<Json<AuthCha
 )]
 async fn put_user(
     app: App,
+    _: NoOptions,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Body,
@@ -105,7 +111,11 @@ async fn put_user(
         (status = 409, description = "No administrator would remain; nothing was changed"),
     ),
 )]
-async fn remove_user(app: App, Path(name): Path<String>) -> Result<Json<AuthChanged>, Failure> {
+async fn remove_user(
+    app: App,
+    _: NoOptions,
+    Path(name): Path<String>,
+) -> Result<Json<AuthChanged>, Failure> {
     app.service.users().remove_user(name).await?;
     Ok(Json(AuthChanged {}))
 }
@@ -125,6 +135,7 @@ async fn remove_user(app: App, Path(name): Path<String>) -> Result<Json<AuthChan
 )]
 async fn put_role(
     app: App,
+    _: NoOptions,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Body,
@@ -145,7 +156,11 @@ async fn put_role(
         (status = 404, description = "Unknown role"),
     ),
 )]
-async fn remove_role(app: App, Path(name): Path<String>) -> Result<Json<AuthChanged>, Failure> {
+async fn remove_role(
+    app: App,
+    _: NoOptions,
+    Path(name): Path<String>,
+) -> Result<Json<AuthChanged>, Failure> {
     app.service.users().remove_role(name).await?;
     Ok(Json(AuthChanged {}))
 }
@@ -162,6 +177,7 @@ async fn remove_role(app: App, Path(name): Path<String>) -> Result<Json<AuthChan
 )]
 async fn login(
     app: App,
+    _: NoOptions,
     ConnectInfo(peer): ConnectInfo<Peer>,
     headers: HeaderMap,
     body: Body,
@@ -184,7 +200,12 @@ async fn login(
         (status = 404, description = "Unknown user"),
     ),
 )]
-async fn token(app: App, headers: HeaderMap, body: Body) -> Result<Json<IssuedToken>, Failure> {
+async fn token(
+    app: App,
+    _: NoOptions,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<IssuedToken>, Failure> {
     let TokenRequest { user: name, ttl_s } = parsed(&headers, body).await?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
     Ok(token_answer(app.service.users().create_token(&name, lifetime)?, lifetime))

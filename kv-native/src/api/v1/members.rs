@@ -15,8 +15,8 @@ use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::json::Fields;
 use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::Path;
-use crate::api::http::query::Query;
+use crate::api::http::query::{NoOptions, Path};
+use crate::api::http::query::{NoOptions, Query};
 use crate::service::Progress;
 use crate::service::status::MemberList;
 
@@ -47,7 +47,12 @@ pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
         (status = 502, description = "No node can be reached there"),
     ),
 )]
-async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Json<MemberAdded>, Failure> {
+async fn add(
+    app: App,
+    _: NoOptions,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<MemberAdded>, Failure> {
     let body = body::small(&headers, body).await?;
     let member = Fields::parse(&body).and_then(|fields| fields.to::<NewMember>()).ok();
     let address = member.map(|member| member.address).filter(|address| is_address(address));

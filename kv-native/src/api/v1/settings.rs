@@ -12,6 +12,7 @@ use super::status_of;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::query::NoOptions;
 use crate::api::http::settings::change;
 
 /// The operations of this module.
@@ -64,7 +65,12 @@ async fn table(app: App) -> Result<Json<SettingsTable>, Failure> {
         (status = 400, description = "An unknown name or a value out of range; nothing was changed"),
     ),
 )]
-async fn patch(app: App, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
+async fn patch(
+    app: App,
+    _: NoOptions,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Failure> {
     let progress = change(&app, &headers, body).await?;
     Ok((status_of(progress), table(app).await?).into_response())
 }

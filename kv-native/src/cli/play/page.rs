@@ -28,7 +28,7 @@ pub(super) fn choose(
         Some(folder) if folder.join("index.html").is_file() => {
             Ok(Some(routes(folder, TokioBackend)))
         }
-        Some(folder) => Err(Exit::failed(format!(
+        Some(folder) => Err(Exit::misuse(format!(
             "there is no page in {0}; export one with cargo xtask page {0}, or leave out --page",
             folder.display()
         ))),

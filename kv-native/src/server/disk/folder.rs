@@ -305,7 +305,7 @@ impl fmt::Display for FolderError {
         match self {
             Self::InUse(path) => write!(
                 f,
-                "the data folder {} is in use by another kv process; stop that process, or choose another folder with --data DIR",
+                "the data folder {} is in use by another kv process; stop that process, or choose another folder",
                 path.display()
             ),
             Self::NoData(path) => write!(
