@@ -14,10 +14,9 @@ use kv_core::model::error::Code;
 use kv_core::model::request::causal::{Access, CausalScan, Cursor};
 use utoipa_axum::routes;
 
-use super::attach_receipt;
 use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
 use super::eventual::refuse_headers;
-use super::params;
+use super::{attach_receipt, params};
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;

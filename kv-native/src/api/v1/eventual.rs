@@ -22,9 +22,8 @@ use kv_core::model::version::{Context, Dot};
 use options::Options;
 use utoipa_axum::routes;
 
-use super::attach_receipt;
 use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
-use super::params;
+use super::{attach_receipt, params};
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};

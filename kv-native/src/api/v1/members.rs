@@ -15,8 +15,7 @@ use crate::api::http::body;
 use crate::api::http::error::Failure;
 use crate::api::http::json::Fields;
 use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::{NoOptions, Path};
-use crate::api::http::query::{NoOptions, Query};
+use crate::api::http::query::{NoOptions, Path, Query};
 use crate::service::Progress;
 use crate::service::status::MemberList;
 
