@@ -27,7 +27,7 @@ use crate::api::http::app::App;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{Connections, LimitedListener, Peer};
-use crate::server::disk::FileDisk;
+use crate::server::disk::{FileDisk, FolderError};
 use crate::server::driver::{Control, Ending};
 use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, is_local_name};
@@ -115,7 +115,10 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     let listeners = listen(&config.listen).await?;
     let setup = NodeSetup::of(&config, &listeners)?;
     let (security, audit_log) = load_security(&config.access)?;
-    let mut disk = FileDisk::open(&setup.data).map_err(|error| Exit::failed(error.to_string()))?;
+    let mut disk = FileDisk::open(&setup.data).map_err(|error| match error {
+        FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
+        _ => Exit::failed(error.to_string()),
+    })?;
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = Boot {

@@ -52,6 +52,8 @@ fn harmless_options_that_cannot_take_effect_cause_a_warning() {
 fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
     let mut cluster = Cluster::start_with(&[0], &["--shards", "2"]);
     let node = &mut cluster.nodes[0];
+    // A node shows its cluster before the founding is on disk. An acknowledged write comes after it in the log.
+    node.put("/v1/eventual/keys/k", b"v").is(200).unwrap();
     node.kill();
     node.start().wait_healthy();
     node.kill();
