@@ -9,21 +9,25 @@
 //! - A replica that is far behind, or begins a new generation, copies its partitions ([`copy`]).
 //! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
 //!
+//! A complete scan waits for the writes of all replicas ([`barrier`]). A node knows how far it is behind ([`lag`]).
 //! Contexts drop what every replica has ([`stable`]). Shards change through the metadata group ([`changes`]).
 //! Until somebody uses the keyspace, it has no shards, no timers and no messages.
 //!
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
 //! Settle for Eventual" (2011). Left out: removing tombstones.
 
+mod barrier;
 mod broadcast;
 mod changes;
 mod copy;
 mod forward;
+mod lag;
 mod serve;
 mod stable;
 mod state;
 pub mod stored;
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -76,6 +80,8 @@ pub struct Env<'a, D> {
     pub settings: &'a Settings,
     /// The members that are linked and not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
+    /// The members that take no new requests, but still answer the earlier ones.
+    pub stopping: &'a Set<NodeId>,
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.
@@ -111,6 +117,7 @@ pub struct Causal {
     /// The members from which this node is copying.
     copies: Map<NodeId, copy::Copying>,
     stability: stable::Stability,
+    lag: lag::Lag,
     timers: TimerTable<2>,
 }
 
@@ -159,6 +166,7 @@ impl Causal {
             CausalMessage::Updates(updates) => self.on_updates(env, updates),
             CausalMessage::Have(generation, seen) if Some(generation) == current => {
                 self.stability.note_durable(from, seen.at(self.span().start));
+                self.note_report(env, from, &seen);
                 self.on_have(env, from, *seen);
             }
             CausalMessage::Behind => self.copy_from(env, from),
@@ -173,8 +181,18 @@ impl Causal {
             CausalMessage::Stable(generation, writes) if Some(generation) == current => {
                 self.stability.note_stable(&writes);
             }
+            CausalMessage::AskLatest { correlation, generation } if Some(generation) == current => {
+                let seen = Box::new(self.state.seen.clone());
+                send(env.out, from, self.state_at, CausalMessage::Latest { correlation, seen });
+            }
+            CausalMessage::Latest { correlation, seen } => {
+                self.on_latest(env, from, correlation, &seen)
+            }
             // The sender tries again, and by then both may be in the same generation.
-            CausalMessage::Have(..) | CausalMessage::Copy { .. } | CausalMessage::Stable(..) => {}
+            CausalMessage::Have(..)
+            | CausalMessage::Copy { .. }
+            | CausalMessage::Stable(..)
+            | CausalMessage::AskLatest { .. } => {}
         }
     }
 

@@ -16,6 +16,7 @@ pub mod change;
 mod founding;
 mod joining;
 pub mod preview;
+mod shards;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -37,6 +38,7 @@ use crate::model::request::Reply;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::ring::sharding::ContextKey;
 use crate::model::ring::sharding::ShardingChange;
+use crate::model::ring::spread;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::timers::TimerTable;
@@ -335,8 +337,8 @@ impl Cluster {
     }
 
     /// Chooses the voters and the learners of the metadata group, given its current voters and the nodes
-    /// that this one can reach. The number of voters is odd. Members that stay come first, then those
-    /// that can be reached, then those that already vote.
+    /// that this one can reach. The number of voters is odd. Members that stay and can be reached come
+    /// first, in as many zones as possible. Those that already vote are preferred.
     #[must_use]
     pub fn voters(
         &self,
@@ -355,8 +357,17 @@ impl Cluster {
             let unreachable = !reachable.contains(&member.node);
             (leaving, unreachable, !current.contains(member), member.node != self.me.node, *member)
         });
-        let learners = members.split_off(count.min(members.len()));
-        (members.into_iter().collect(), learners.into_iter().collect())
+        let is_fit = |node: &NodeId| {
+            reachable.contains(node)
+                && layout.members.get(node).is_some_and(|member| !member.leaving)
+        };
+        let fit = members.iter().map(|member| member.node).filter(is_fit);
+        let chosen = spread(&fit, count, |one, other| layout.share_zone(one, other));
+        let (mut voters, others): (Vec<_>, Vec<_>) =
+            members.into_iter().partition(|member| chosen.contains(&member.node));
+        voters.extend(others);
+        let learners = voters.split_off(count.min(voters.len()));
+        (voters.into_iter().collect(), learners.into_iter().collect())
     }
 
     /// Proposes a change for a client, which is answered once a layout fulfils the change.

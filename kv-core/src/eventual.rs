@@ -39,6 +39,8 @@ mod repair;
 mod replica;
 mod scan;
 mod throttle;
+mod tombstones;
+mod unconfirmed;
 mod write;
 
 use alloc::boxed::Box;
@@ -48,19 +50,19 @@ use bytes::Bytes;
 
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::{RequestError, Unavailable, Unknown};
+use crate::model::error::{ReadFault, RequestError, Unavailable, Unknown};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
-use crate::model::time::{HybridClock, Micros, Mono, Now, Stamp};
+use crate::model::time::{AgreedTime, HybridClock, Micros, Mono, Now, Stamp};
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::requests::{Origin, Requests};
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Unreadable};
 use crate::timers::earliest;
 
 pub use anti_entropy::{ComparisonView, RepairView};
@@ -81,6 +83,8 @@ const BYTES_MAX: u64 = 256 << 20;
 pub struct Env<'a, D> {
     /// The time of the input.
     pub now: Now,
+    /// The wall time that the members agree on, for lifetimes.
+    pub time: AgreedTime,
     /// The current layout. This node is a member of it.
     pub layout: &'a Layout,
     /// The settings in force.
@@ -110,6 +114,7 @@ pub struct Eventual {
     restoring: Map<Bytes, repair::key::Restoring>,
     handoff: Option<handoff::HandOff>,
     hints: hints::Hints,
+    unconfirmed: unconfirmed::Unconfirmed,
     trees: merkle::Trees,
     clocks: PartitionClocks,
     comparisons: anti_entropy::Comparisons,
@@ -140,6 +145,7 @@ impl Eventual {
             restoring: Map::new(),
             handoff: None,
             hints: hints::Hints::default(),
+            unconfirmed: unconfirmed::Unconfirmed::default(),
             trees: merkle::Trees::new(0),
             clocks,
             comparisons: anti_entropy::Comparisons::default(),
@@ -162,6 +168,14 @@ impl Eventual {
     #[must_use]
     pub fn operations(&self) -> usize {
         self.operations.len()
+    }
+
+    /// Whether a request that this node has forwarded waits for the answer of a member.
+    #[must_use]
+    pub fn awaits(&self, node: NodeId) -> bool {
+        self.operations
+            .iter()
+            .any(|(_, it)| matches!(it.phase, Phase::Forward { to } if to == node))
     }
 
     /// Starts a client's read, write, scan or watch.
@@ -230,6 +244,7 @@ impl Eventual {
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.hints.interrupt();
+        self.give_up_copies(env, peer);
         let forwarded =
             self.operations.select(|it| matches!(it.phase, Phase::Forward { to } if to == peer));
         for correlation in forwarded {
@@ -258,6 +273,7 @@ impl Eventual {
         self.restoring.clear();
         self.handoff = None;
         self.hints = hints::Hints::default();
+        self.unconfirmed = unconfirmed::Unconfirmed::default();
         self.trees = merkle::Trees::new(0);
         self.comparisons = anti_entropy::Comparisons::default();
         self.recoveries = repair::partition::Recoveries::default();
@@ -281,6 +297,7 @@ impl Eventual {
         let handoff = self.handoff.as_ref().and_then(handoff::HandOff::next_deadline);
         let background = earliest(self.comparisons.next_deadline(), self.hints.next_deadline());
         let background = earliest(background, self.recoveries.next_deadline());
+        let background = earliest(background, self.unconfirmed.next_deadline());
         let background = earliest(background, self.feed.next_deadline());
         earliest(earliest(operation, handoff), earliest(background, self.next_scan_deadline()))
     }
@@ -293,6 +310,7 @@ impl Eventual {
         self.continue_scans(env);
         self.feed.answer_watches(env);
         self.repeat_handoff(env);
+        self.expire_copies(env);
         self.compare(env);
     }
 
@@ -302,10 +320,13 @@ impl Eventual {
         env: &mut Env<'_, D>,
         partition: PartitionId,
         key: &[u8],
-    ) -> Result<Option<(Object, LogPosition)>, Unreadable> {
-        let found = env.store.get_with(&object_key(partition, key), &*env.disk, decode);
-        let found = found.inspect_err(|fault| report_unreadable(env.out, fault))?;
-        Ok(found.and_then(|(object, at)| Some((object?, at))))
+    ) -> Result<Option<(Object, LogPosition)>, ReadFault> {
+        let found: Result<_, ReadFault> =
+            match env.store.get_with(&object_key(partition, key), &*env.disk, decode) {
+                Ok(found) => found.map(|(object, at)| Ok((object?, at))).transpose(),
+                Err(fault) => Err(fault.into()),
+            };
+        found.inspect_err(|fault| env.out.event(fault.into()))
     }
 
     /// Reads what a node stores under a key, for an observer. Damage is not recorded.
@@ -316,7 +337,7 @@ impl Eventual {
         partition: PartitionId,
         key: &[u8],
     ) -> Option<Object> {
-        decode(&store.peek(&object_key(partition, key), disk).ok()??)
+        decode(&store.peek(&object_key(partition, key), disk).ok()??).ok()
     }
 
     /// Whether a node stores a write, or knows that it was replaced. For checkers.
@@ -405,7 +426,12 @@ impl Eventual {
     /// Whether this node may coordinate a write: it is an owner, or it stands in while all owners are down.
     fn may_coordinate<D>(&self, env: &Env<'_, D>, operation: &Operation) -> bool {
         let partition = operation.partition;
-        env.layout.writers(partition).contains(&self.me)
+        // A former owner has handed over its clock already, so nobody would learn of its later writes.
+        let is_leaving = env.layout.moving.is_some()
+            && matches!(operation.origin, Origin::Client(_))
+            && !env.layout.owners(partition).contains(&self.me)
+            && self.other_reachable_owner(env, partition).is_some();
+        env.layout.writers(partition).contains(&self.me) && !is_leaving
             || operation.allows_stand_in_as_coordinator()
                 && self.other_reachable_owner(env, partition).is_none()
                 && StandIns::choose(env, partition).contains(self.me)
@@ -420,7 +446,11 @@ impl Eventual {
     fn other_reachable_owner<D>(&self, env: &Env<'_, D>, partition: PartitionId) -> Option<NodeId> {
         let owners = env.layout.owners(partition);
         let is_available = |owner: &&NodeId| **owner != self.me && env.reachable.contains(owner);
-        owners.iter().find(is_available).copied()
+        owners
+            .iter()
+            .filter(is_available)
+            .min_by_key(|owner| env.layout.is_newcomer(**owner))
+            .copied()
     }
 
     fn forward<D: Disk>(
@@ -486,6 +516,7 @@ impl Eventual {
             _ => None,
         };
         operation.answer(env, result);
+        self.unconfirmed.track(env, correlation, operation, &mut self.hints);
         let awaits_readers = operation.awaits_readers(env.reachable);
         if !awaits_readers {
             self.forget(correlation);
@@ -521,19 +552,11 @@ impl Eventual {
     }
 }
 
-fn decode(bytes: &[u8]) -> Option<Object> {
-    let object = crate::codec::decode(bytes);
-    debug_assert!(object.is_ok(), "the checksum was valid, so the object must be too");
-    object.ok()
+fn decode(bytes: &[u8]) -> Result<Object, ReadFault> {
+    crate::codec::decode(bytes).map_err(|_| UNDECODABLE)
 }
 
-/// Records that something in the store cannot be read.
-fn report_unreadable(out: &mut Outbox, fault: &Unreadable) {
-    out.event(crate::model::event::EventKind::Unreadable {
-        file: fault.file,
-        offset: fault.offset,
-    });
-}
+const UNDECODABLE: ReadFault = ReadFault::Undecodable("an object of the eventual keyspace");
 
 /// The key of an object in the store. It begins with the partition, so all objects of a partition are
 /// adjacent.

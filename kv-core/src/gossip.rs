@@ -13,21 +13,26 @@
 //! In a large cluster, each member gossips to fixed [`partners`] instead of random ones. In case the links
 //! between partners are cut, it also gossips to members that show that they have not heard of it lately.
 //!
+//! A heartbeat also carries its member's [`Condition`]. One that is stopping, hears nobody, or whose disk hangs
+//! does not count as reachable. Each message carries its sender's time, from which nodes learn the [`clocks`] of others.
+//!
 //! If a heartbeat shows that two nodes have different settings, they exchange their whole settings
 //! documents. Left out: indirect probes and adaptive thresholds.
 
+mod clocks;
 mod partners;
 
 use alloc::vec::Vec;
 
+use self::clocks::Clocks;
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId};
-use crate::model::message::gossip::{GossipMessage, Heartbeat};
+use crate::model::message::gossip::{Condition, GossipMessage, Heartbeat};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, SettingsDocument};
-use crate::model::time::{Micros, Mono, Now};
+use crate::model::time::{AgreedTime, Micros, Mono, Now, Wall};
 use crate::outbox::Outbox;
 use crate::rng::Rng;
 use crate::timers::TimerTable;
@@ -58,6 +63,11 @@ pub struct Gossip {
     /// The members to which a link is up, in ascending order.
     others: Vec<NodeId>,
     reachable: Set<NodeId>,
+    /// The other members whose disks are full.
+    full: Set<NodeId>,
+    stopping: Set<NodeId>,
+    clocks: Clocks,
+    clock_error_ms: Option<i64>,
     /// All members in ascending order, if the cluster is large.
     large: Option<Vec<NodeId>>,
     /// The members that have sent an outdated heartbeat of this node lately, each with the round of this node in
@@ -87,6 +97,8 @@ pub struct Digest {
     pub allowed: Micros,
     /// The digest of the sender's settings document.
     pub settings: u64,
+    /// The time of the sender's wall clock.
+    pub wall: Wall,
 }
 
 impl Gossip {
@@ -101,7 +113,7 @@ impl Gossip {
         rng: Rng,
     ) -> Self {
         Self {
-            me: Heartbeat { node, incarnation, boot, version: 0 },
+            me: Heartbeat { node, incarnation, boot, version: 0, condition: Condition::Working },
             rng,
             timers: TimerTable::default(),
             last_heartbeat: Mono(0),
@@ -110,6 +122,10 @@ impl Gossip {
             linked: Set::new(),
             others: Vec::new(),
             reachable: Set::new(),
+            full: Set::new(),
+            stopping: Set::new(),
+            clocks: Clocks::default(),
+            clock_error_ms: None,
             large: None,
             uninformed: Pairs::default(),
             document,
@@ -124,10 +140,12 @@ impl Gossip {
         self.peers.retain(|node, peer| layout.is_member(node, peer.latest.incarnation));
         for (&node, member) in layout.members.iter().filter(|(node, _)| **node != me) {
             let (incarnation, boot) = (member.incarnation, BootCount(0));
-            let latest = Heartbeat { node, incarnation, boot, version: 0 };
+            let latest =
+                Heartbeat { node, incarnation, boot, version: 0, condition: Condition::Working };
             let (renewed, allowed) = (now.mono, Micros(0));
             self.peers.get_or_insert(node, Peer { latest, renewed, allowed, alive: true });
         }
+        self.clocks.retain(|node| layout.members.contains_key(&node));
         self.large = layout.is_large().then(|| layout.members.keys().copied().collect());
         if !self.timers.is_set(HEARTBEAT_TIMER) {
             self.last_heartbeat = now.mono;
@@ -152,10 +170,77 @@ impl Gossip {
         self.refresh_reachable();
     }
 
-    /// The members that are linked and not suspected, including this node.
+    /// The members that are linked, are not suspected and take work. It always includes this node.
     #[must_use]
     pub fn reachable(&self) -> &Set<NodeId> {
         &self.reachable
+    }
+
+    /// Whether a member is not suspected. It may have no link yet, or take no work.
+    #[must_use]
+    pub fn is_trusted(&self, node: NodeId) -> bool {
+        node == self.me.node || self.peers.get(node).is_some_and(|peer| peer.alive)
+    }
+
+    /// Whether this node has links, but suspects all other members.
+    #[must_use]
+    pub fn is_isolated(&self) -> bool {
+        self.reachable.len() == 1
+            && !self.others.is_empty()
+            && !self.peers.values().any(|peer| peer.alive)
+    }
+
+    /// The other members that are stopping, but still answer what they were asked before.
+    #[must_use]
+    pub fn stopping(&self) -> &Set<NodeId> {
+        &self.stopping
+    }
+
+    /// The other members that have said that their disks are full.
+    #[must_use]
+    pub fn full(&self) -> &Set<NodeId> {
+        &self.full
+    }
+
+    /// What a member has last said about itself.
+    #[must_use]
+    pub fn condition(&self, node: NodeId) -> Condition {
+        let beat = if node == self.me.node {
+            Some(&self.me)
+        } else {
+            self.peers.get(node).map(|peer| &peer.latest)
+        };
+        beat.map(|beat| beat.condition).unwrap_or_default()
+    }
+
+    /// Sets the condition of this node, and tells the others at once if it has changed.
+    pub fn set_condition(
+        &mut self,
+        now: Now,
+        condition: Condition,
+        epoch: Epoch,
+        settings: &Settings,
+        out: &mut Outbox,
+    ) {
+        if core::mem::replace(&mut self.me.condition, condition) != condition {
+            self.me.version += 1;
+            for &node in &self.others {
+                self.send_heartbeats(now, node, epoch, settings, out);
+            }
+        }
+    }
+
+    /// The time by which lifetimes begin and end.
+    #[must_use]
+    pub fn agreed_time(&self, now: Now) -> AgreedTime {
+        self.clocks.agreed(now)
+    }
+
+    /// By how many milliseconds this node's wall clock was ahead of the others at the last heartbeat, if it was
+    /// wrong. Negative if it was behind.
+    #[must_use]
+    pub fn clock_error_ms(&self) -> Option<i64> {
+        self.clock_error_ms
     }
 
     /// Every other member: whether it is linked, whether it is trusted, and how long ago its heartbeat
@@ -184,9 +269,20 @@ impl Gossip {
         self.timers.set(HEARTBEAT_TIMER, now.mono + interval);
         self.me.version += 1;
         self.suspect_silent_members(now.mono, settings, out);
-        let message = self.heartbeats(epoch, settings);
+        self.check_clock(now, out);
+        let message = self.heartbeats(now, epoch, settings);
         for node in self.choose_receivers(now.mono, interval) {
             out.send(node, None, self.document_at, message.clone());
+        }
+    }
+
+    /// Reports when this node's clock becomes wrong, or right again.
+    fn check_clock(&mut self, now: Now, out: &mut Outbox) {
+        let error = self.clocks.error_ms(now);
+        match (core::mem::replace(&mut self.clock_error_ms, error), error) {
+            (None, Some(ahead_ms)) => out.event(EventKind::ClockWrong { ahead_ms }),
+            (Some(_), None) => out.event(EventKind::ClockRight),
+            _ => {}
         }
     }
 
@@ -222,15 +318,16 @@ impl Gossip {
     /// Sends the latest heartbeats to one node now.
     pub fn send_heartbeats(
         &self,
+        now: Now,
         node: NodeId,
         epoch: Epoch,
         settings: &Settings,
         out: &mut Outbox,
     ) {
-        out.send(node, None, self.document_at, self.heartbeats(epoch, settings));
+        out.send(node, None, self.document_at, self.heartbeats(now, epoch, settings));
     }
 
-    fn heartbeats(&self, epoch: Epoch, settings: &Settings) -> GossipMessage {
+    fn heartbeats(&self, now: Now, epoch: Epoch, settings: &Settings) -> GossipMessage {
         let mut beats = Vec::with_capacity(1 + self.peers.len());
         beats.push(self.me);
         beats.extend(self.peers.values().map(|peer| peer.latest).filter(|beat| beat.version > 0));
@@ -240,6 +337,7 @@ impl Gossip {
             interval: settings.span(Setting::GossipIntervalMs),
             allowed: settings.span(Setting::GossipAllowedMs),
             settings: self.document.digest(),
+            wall: now.wall,
         }
     }
 
@@ -259,6 +357,7 @@ impl Gossip {
             if beat.incarnation != peer.latest.incarnation || !is_newer {
                 continue;
             }
+            has_changed |= peer.latest.condition != beat.condition;
             peer.latest = *beat;
             peer.renewed = now.mono;
             if !peer.alive {
@@ -269,6 +368,7 @@ impl Gossip {
         }
         if let Some(peer) = self.peers.get_mut(from) {
             peer.allowed = digest.allowed.max(Micros(2 * digest.interval.0.min(u64::MAX / 2)));
+            self.clocks.note(now.mono, from, digest.wall);
         }
         if has_changed {
             self.refresh_reachable();
@@ -380,9 +480,23 @@ impl Gossip {
     fn refresh_reachable(&mut self) {
         self.others.clear();
         self.others.extend(self.peers.keys().filter(|node| self.linked.contains(node)));
-        let alive = |node: &NodeId| self.peers.get(*node).is_some_and(|peer| peer.alive);
+        let takes_work = |peer: &Peer| peer.alive && peer.latest.condition.takes_work();
+        let is_reachable = |node: &NodeId| self.peers.get(*node).is_some_and(takes_work);
+        let full = self.peers.iter().filter(|(_, peer)| peer.latest.condition == Condition::Full);
+        self.full = full.map(|(node, _)| node).collect();
+        let is_stopping = |peer: &Peer| peer.alive && peer.latest.condition == Condition::Stopping;
+        self.stopping =
+            self.peers.iter().filter(|(_, peer)| is_stopping(peer)).map(|(node, _)| node).collect();
         self.reachable.clear();
-        self.reachable.extend(self.others.iter().copied().filter(alive));
+        self.reachable.extend(self.others.iter().copied().filter(is_reachable));
         self.reachable.insert(self.me.node);
+        // Without a majority, a member that may have begun to hear again is better than none.
+        if 2 * self.reachable.len() <= self.peers.len() + 1 {
+            let is_isolated =
+                |peer: &Peer| peer.alive && peer.latest.condition == Condition::Isolated;
+            let isolated =
+                self.others.iter().filter(|node| self.peers.get(**node).is_some_and(is_isolated));
+            self.reachable.extend(isolated.copied());
+        }
     }
 }

@@ -6,8 +6,8 @@
 //! build.
 //!
 //! To add a bug, append it to [`Bug`] and to one of its lists, and check [`is_injected`] in the code that
-//! it affects. `kv-core/sim/tests/bugs.rs` and `kv-core/tests/raft/bugs.rs` then require that a search
-//! finds it.
+//! it affects. `bugs.rs` and `drills.rs` in `kv-core/sim/tests`, and `kv-core/tests/raft/bugs.rs`, then
+//! require that a search finds it.
 
 #[cfg(feature = "bugs")]
 extern crate std;
@@ -135,6 +135,32 @@ pub enum Bug {
     ArbitrationByArrival,
     /// Causal: contexts drop a write as soon as the replicas that can be reached have it.
     StableWithoutAllReplicas,
+    /// A node without a replica ignores the answer to a request that it has repeated since.
+    LateAnswerIgnored,
+    /// A node whose disk hangs neither says so nor gives up its leaderships.
+    HungDiskIgnored,
+    /// A node stops without handing over its work.
+    StopWithoutHandOver,
+    /// Deleting a key that has expired but is still stored produces no change for watches.
+    ExpiredDeleteUnreported,
+    /// Shards and voters are placed without regard to zones.
+    ZonesIgnored,
+    /// A causal shard gets no other replica for one that leaves.
+    CausalReplicaNotReplaced,
+    /// A copy that was sent but never confirmed leaves no hint.
+    UnconfirmedCopyForgotten,
+    /// A former owner does not tell the new ones which writes it has coordinated.
+    OwnWritesNotHandedOver,
+    /// Deleted data stays on the disk until a level grows too large.
+    DeadDataKept,
+    /// A replica counts as caught up as soon as it hears from its leader.
+    ReadyWhileBehind,
+    /// A complete scan is answered by whichever replicas are at hand.
+    IncompleteScan,
+    /// A node trusts its own wall clock, whatever the others show.
+    OwnClockTrusted,
+    /// The leader of a shard moves the clock of an idle log only every ten seconds.
+    LogClockLags,
 }
 
 impl Bug {
@@ -212,6 +238,23 @@ impl Bug {
         Self::OtherShardAwaited,
         Self::ArbitrationByArrival,
         Self::StableWithoutAllReplicas,
+    ];
+
+    /// The bugs that break a promise without causing a wrong read. Drills find them.
+    pub const PROMISES: [Self; 13] = [
+        Self::LateAnswerIgnored,
+        Self::HungDiskIgnored,
+        Self::StopWithoutHandOver,
+        Self::ExpiredDeleteUnreported,
+        Self::ZonesIgnored,
+        Self::CausalReplicaNotReplaced,
+        Self::UnconfirmedCopyForgotten,
+        Self::OwnWritesNotHandedOver,
+        Self::DeadDataKept,
+        Self::ReadyWhileBehind,
+        Self::IncompleteScan,
+        Self::OwnClockTrusted,
+        Self::LogClockLags,
     ];
 }
 

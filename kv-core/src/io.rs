@@ -105,6 +105,9 @@ pub enum Input {
     },
     /// The time of [`Node::next_deadline`](crate::node::Node::next_deadline) has come.
     Timer,
+    /// The process is going to stop. The node hands its work over to others, but still serves requests. The
+    /// shell should wait for [`Node::has_handed_over`](crate::node::Node::has_handed_over), within a time limit.
+    Stopping,
 }
 
 /// Something for the shell to do at once. The node itself holds messages and replies back until

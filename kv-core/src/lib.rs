@@ -93,6 +93,7 @@ pub mod strong;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod text;
 
+mod catch_up;
 mod requests;
 mod timers;
 

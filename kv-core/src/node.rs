@@ -11,6 +11,7 @@
 
 mod admin;
 mod adoption;
+mod condition;
 pub mod describe;
 mod dispatch;
 mod groups;
@@ -18,6 +19,7 @@ mod inspect;
 pub mod metadata;
 mod opening;
 mod queues;
+mod readiness;
 mod status;
 mod view;
 
@@ -27,16 +29,18 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 pub use opening::OpenError;
 pub use queues::Queue;
+pub use readiness::NotReady;
 pub use view::{NodeView, PeerView};
 
 use crate::causal::{self, Causal};
 use crate::cluster::Cluster;
+use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
 use crate::io::{Boot, Input, Output};
 use crate::model::error::Unavailable;
 use crate::model::event::{Cause, DropReason, EventKind};
-use crate::model::id::{Epoch, JobId, LogPosition, NodeId, RequestId};
+use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
@@ -80,6 +84,12 @@ const REVIEW: Micros = Micros::from_millis(300);
 /// The slot of the timer for [`REVIEW`].
 const REVIEW_TIMER: usize = 3;
 
+/// The slot of the timer after which an outstanding sync counts as hung.
+const STALL_TIMER: usize = 4;
+
+/// The slot of the timer at which a stopping node asks others to release it.
+const STOP_TIMER: usize = 5;
+
 /// One node of a cluster, as a state machine. A clone continues independently of the original.
 ///
 /// The code around it is its *shell*. After [`Self::open`] and after each call of [`Self::handle`], the shell
@@ -102,9 +112,17 @@ pub struct Node {
     metadata_snapshot: Option<(Manifest, Bytes)>,
     /// Whether the leader of the metadata group must review who votes in it.
     voters_due: bool,
-    timers: TimerTable<4>,
+    timers: TimerTable<6>,
     sync_outstanding: bool,
     full: bool,
+    /// Whether the outstanding sync has taken longer than an election timeout.
+    stalled: bool,
+    /// Once the node is stopping, the members that no longer need it.
+    released_by: Option<Set<NodeId>>,
+    /// The entry or snapshot of the metadata group that was last reported as undecodable.
+    undecodable_at: Option<Index>,
+    /// The requests that wait until the store has reclaimed its space.
+    compactions: Set<RequestId>,
     halted: Option<String>,
 }
 
@@ -132,6 +150,7 @@ impl Node {
             Input::Synced { upto, result } => self.on_synced(now, upto, result),
             Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Timer => self.on_timer(now, disk),
+            Input::Stopping => self.begin_stop(now),
         }
         self.settle(now, concerns_groups, disk);
     }
@@ -218,6 +237,7 @@ impl Node {
             layout,
             settings: &self.settings,
             settings_stamp: self.gossip.document().latest(),
+            time: self.gossip.agreed_time(now),
             reachable: self.gossip.reachable(),
             store: &mut self.store,
             disk,
@@ -237,6 +257,7 @@ impl Node {
         let Some(layout) = self.cluster.membership() else { return };
         let mut env = causal::Env {
             now,
+            stopping: self.gossip.stopping(),
             layout,
             settings: &self.settings,
             reachable: self.gossip.reachable(),
@@ -274,6 +295,8 @@ impl Node {
             layout: layout.or_else(|| self.cluster.layout())?,
             settings: &self.settings,
             reachable: self.gossip.reachable(),
+            full: self.gossip.full(),
+            stalled: self.stalled,
             groups: &mut self.groups,
             rng: &mut self.rng,
             store: &mut self.store,
@@ -289,6 +312,7 @@ impl Node {
             self.halt(&error);
             return;
         }
+        self.end_stall();
         self.store.synced(upto);
         self.out.release(upto);
         self.groups.synced(now.mono, upto);
@@ -327,6 +351,7 @@ impl Node {
     }
 
     fn on_timer(&mut self, now: Now, disk: &mut impl Disk) {
+        self.on_condition_timers(now);
         if self.cluster.membership().is_some() {
             let epoch = self.epoch();
             self.gossip.on_timer(now, epoch, &self.settings, &mut self.out);
@@ -346,6 +371,7 @@ impl Node {
                 strong.follow_layout(env);
                 strong.leave_shards(env);
                 strong.mark_lost_changes(env.store);
+                strong.balance_leaders(env);
             });
             self.transfer_to_first_listed(now);
             self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
@@ -353,10 +379,12 @@ impl Node {
         self.groups.tick(now.mono);
         if self.timers.take_due(SCRUB_TIMER, now.mono) {
             self.store.scrub();
+            self.store.reclaim_if_due();
             self.timers.set(SCRUB_TIMER, now.mono + SCRUB);
         }
         if self.timers.take_due(RETRY_TIMER, now.mono) {
             self.store.retry(disk);
+            self.store.reclaim_if_due();
         }
         if self.timers.take_due(IDLE_TIMER, now.mono) {
             // If the disk is full, nothing is lost. The next write leads to another attempt.
@@ -380,6 +408,7 @@ impl Node {
 
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
     fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut impl Disk) {
+        self.announce_condition(now);
         loop {
             for change in self.causal.take_proposals() {
                 // A refused proposal is repeated.
@@ -397,6 +426,7 @@ impl Node {
             self.full = self.store.is_full();
             let kind = if self.full { EventKind::DiskFull } else { EventKind::DiskFreed };
             self.out.event(kind);
+            self.announce_condition(now);
         }
         if self.store.wants_retry() && !self.timers.is_set(RETRY_TIMER) {
             self.timers.set(RETRY_TIMER, now.mono + RETRY);
@@ -404,19 +434,23 @@ impl Node {
         while let Some((id, job)) = self.store.next_job() {
             self.out.job(id, job);
         }
+        self.answer_compactions();
         if let Some(failure) = self.store.failure().cloned() {
             self.halt(&failure);
-        } else {
-            self.request_sync();
+        } else if self.request_sync() {
+            self.watch_sync(now);
         }
     }
 
-    fn request_sync(&mut self) {
+    /// Requests a sync if one is needed and none is outstanding. Returns whether it did.
+    fn request_sync(&mut self) -> bool {
         let end = self.store.end();
-        if !self.sync_outstanding && end > self.store.durable() && self.halted.is_none() {
+        let is_due = !self.sync_outstanding && end > self.store.durable() && self.halted.is_none();
+        if is_due {
             self.sync_outstanding = true;
             self.out.sync(end);
         }
+        is_due
     }
 
     fn halt(&mut self, error: &DiskError) {
@@ -454,7 +488,7 @@ impl Node {
             self.cluster.on_link_up(now.mono, node, &mut self.out);
         }
         if up && member {
-            self.gossip.send_heartbeats(node, self.epoch(), &self.settings, &mut self.out);
+            self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
             if is_elsewhere {
                 // It was admitted but does not know that yet, because one of the two nodes was not running
                 // then.
@@ -475,6 +509,7 @@ impl Node {
         self.strong.cancel(id);
         self.causal.cancel(id);
         self.eventual.cancel(id);
+        self.compactions.remove(&id);
     }
 
     fn on_request(&mut self, now: Now, id: RequestId, request: Request, disk: &mut impl Disk) {
@@ -541,6 +576,6 @@ fn cause_of(input: &Input) -> Cause {
         Input::Link { peer, .. } => Cause::Link(peer.node),
         Input::Synced { upto, .. } => Cause::Synced(*upto),
         Input::JobDone { id, .. } => Cause::Job(*id),
-        Input::Timer => Cause::Timer,
+        Input::Timer | Input::Stopping => Cause::Timer,
     }
 }

@@ -38,9 +38,11 @@
 //! Left out: leader leases, and snapshots from several sources at once.
 
 mod candidate;
+mod compaction;
 mod core;
 mod follower;
 pub mod groups;
+mod hand_over;
 mod leader;
 pub mod log;
 mod persist;
@@ -63,6 +65,7 @@ use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
 pub use self::view::{GroupView, PeerView};
+use crate::catch_up::CatchUp;
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
@@ -98,6 +101,8 @@ pub struct Limits {
     pub command_bytes_max: u64,
     /// The maximum number of unacknowledged snapshot chunks per replica.
     pub chunks_in_flight: u32,
+    /// After how many heartbeats without an acknowledgement these chunks are sent again.
+    pub chunk_patience: u32,
     /// The size in bytes at which the log is compacted.
     pub log_bytes_max: u64,
     /// How many applied entries compaction keeps for replicas that are slightly behind. It keeps fewer if
@@ -118,6 +123,7 @@ impl Default for Limits {
             uncommitted_bytes_max: 64 << 20,
             command_bytes_max: 9 << 20,
             chunks_in_flight: 4,
+            chunk_patience: 1,
             log_bytes_max: 16 << 20,
             trailing_entries: 5_000,
             may_sleep: false,
@@ -218,6 +224,9 @@ impl Group {
             awaits_snapshot: false,
             unwritten: Unwritten::default(),
             stuck: false,
+            abstains: false,
+            leader_commit: Index(0),
+            catch_up: CatchUp::default(),
             state_at: opened.at,
             log_at: opened.at,
             durable: LogPosition::START,
@@ -533,51 +542,6 @@ impl Group {
         self.core.has_installed_chunks = false;
     }
 
-    /// Compacts the log once it has reached [`Limits::log_bytes_max`]. `durable` is the last entry whose
-    /// effects the state machine has on disk. Some entries before it stay for replicas that are slightly
-    /// behind.
-    pub fn compact(&mut self, now: Mono, durable: Index) {
-        let core = &mut self.core;
-        let durable = durable.min(core.applied);
-        if core.log.bytes() < core.limits.log_bytes_max || durable <= core.compacted {
-            return;
-        }
-        let limits = core.limits;
-        let target = core.log.before(durable, limits.trailing_entries, limits.log_bytes_max / 2);
-        let mut upto = target;
-        if let Role::Leader(leader) = &self.role
-            && core.log.bytes() < core.limits.log_bytes_max.saturating_mul(4)
-        {
-            upto = upto.min(leader.needed_after(core, now));
-        }
-        if upto == target {
-            core.compacted = durable;
-        }
-        self.compact_to(upto);
-    }
-
-    /// Removes all entries up to `upto`. The state machine must have their effects on disk.
-    pub fn compact_to(&mut self, upto: Index) {
-        let core = &mut self.core;
-        // A replica that joined with an empty log does not know the founding members. It keeps its log
-        // until an entry names the members, because every snapshot must name them.
-        let names_members = core.log.membership_at(upto).1.is_valid();
-        let is_in_log = core.log.base().index < upto && upto <= core.applicable().min(core.applied);
-        if is_in_log && names_members {
-            core.log.compact(upto);
-            core.unwritten.base = true;
-            if core.incoming.as_ref().is_some_and(|incoming| incoming.ends_by(upto)) {
-                core.forget_incoming();
-            }
-        }
-    }
-
-    /// Whether the log is long enough to be compacted.
-    #[must_use]
-    pub fn log_is_long(&self) -> bool {
-        self.core.limits.log_bytes_max <= self.core.log.bytes()
-    }
-
     /// Whether the chunks of a received snapshot are still in the store. See [`Self::forget_chunks`].
     #[must_use]
     pub fn has_installed_chunks(&self) -> bool {
@@ -593,6 +557,14 @@ impl Group {
     #[must_use]
     pub fn applied(&self) -> Index {
         self.core.applied
+    }
+
+    /// Whether this replica applies entries about as fast as the leader commits them. False after a start, until
+    /// it has heard from a leader.
+    #[must_use]
+    pub fn is_caught_up(&self) -> bool {
+        let core = &self.core;
+        core.catch_up.is_done() && !core.awaits_snapshot && core.out.installed.is_none()
     }
 
     /// This replica.

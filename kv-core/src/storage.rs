@@ -62,6 +62,7 @@ mod record;
 mod recovery;
 mod root;
 mod store;
+mod sweep;
 mod table;
 mod varint;
 mod verify;
@@ -78,9 +79,11 @@ pub use options::{StoreOptions, TableForm};
 pub use recovery::{Cut, Damage, Fault, OpenError, Recovery};
 pub use root::Suspect;
 pub use store::{
-    Item, LEVEL_0_MAX, LevelView, MEMTABLES_HARD_LIMIT, Outcome, Scan, Snapshot, Store, StoreView,
-    TableView,
+    Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, Scan, Snapshot, Store,
+    StoreView, TableView,
 };
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub use sweep::Sweep;
 pub use table::reader::Unreadable;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use table::{Properties, TableMeta};

@@ -12,7 +12,9 @@
 //!
 //! - [`shard`] passes writes and reads to the groups, and applies what they have committed.
 //! - [`placement`] creates and removes the shards of this node, and changes who votes in their groups.
+//! - [`leaders`] spreads the leaderships over the members.
 //! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
+//! - [`compaction`] shortens their logs.
 //! - [`recovery`] replaces damaged state with a snapshot.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
 //!
@@ -26,9 +28,11 @@
 
 mod clock;
 mod command;
+mod compaction;
 mod feed;
 mod forward;
 mod full_disk;
+mod leaders;
 mod operation;
 mod placement;
 mod reading;
@@ -78,6 +82,10 @@ pub struct Env<'a, D> {
     pub settings: &'a Settings,
     /// The members that are not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
+    /// The other members whose disks are full.
+    pub full: &'a Set<NodeId>,
+    /// Whether this node's disk hangs, so that its replicas apply nothing.
+    pub stalled: bool,
     /// The Raft groups of this node: one for each shard, and that of the cluster's metadata.
     pub groups: &'a mut Groups,
     /// The node's random number generator.
@@ -221,7 +229,9 @@ impl Strong {
         disk: &impl Disk,
     ) -> Option<(Index, Vec<u8>)> {
         let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
-        store_key::Stored::decode(&bytes).map(|stored| (stored.revision, stored.value.to_vec()))
+        store_key::Stored::decode(&bytes)
+            .ok()
+            .map(|stored| (stored.revision, stored.value.to_vec()))
     }
 
     /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It

@@ -11,7 +11,7 @@ use kv_core::model::message::gossip::GossipMessage;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
-use kv_core::model::time::{Micros, Mono, Now, Stamp};
+use kv_core::model::time::{Micros, Mono, Now, Stamp, Wall};
 use kv_core::outbox::Outbox;
 use kv_core::rng::Rng;
 
@@ -24,7 +24,7 @@ struct TestNode {
 }
 
 fn at(millis: u64) -> Now {
-    Now { mono: Mono(0) + Micros::from_millis(millis), ..Now::default() }
+    Now { mono: Mono(0) + Micros::from_millis(millis), wall: Wall(millis * 1_000) }
 }
 
 /// The layout of a cluster with n1, the founder, and n2.
@@ -73,13 +73,22 @@ impl TestNode {
 
     fn hear(&mut self, now: Now, from: NodeId, message: &Message) -> Vec<EventKind> {
         let Message::Gossip(GossipMessage::Heartbeats {
-            beats, interval, allowed, settings, ..
+            beats,
+            interval,
+            allowed,
+            settings,
+            wall,
+            ..
         }) = message
         else {
             return Vec::new();
         };
-        let digest =
-            kv_core::gossip::Digest { interval: *interval, allowed: *allowed, settings: *settings };
+        let digest = kv_core::gossip::Digest {
+            interval: *interval,
+            allowed: *allowed,
+            settings: *settings,
+            wall: *wall,
+        };
         self.out.begin(now, Cause::Timer);
         self.gossip.on_heartbeats(now, from, beats, digest, &mut self.out);
         self.drain().1
@@ -173,13 +182,18 @@ fn a_heartbeat_with_different_settings_is_answered_with_the_settings() {
         .map(|step| n2.tick(at(step * 10)))
         .find(|(m, _)| !m.is_empty())
         .expect("n2 sends heartbeats");
-    let Message::Gossip(GossipMessage::Heartbeats { beats, interval, allowed, settings, .. }) =
-        &messages[0]
+    let Message::Gossip(GossipMessage::Heartbeats {
+        beats, interval, allowed, settings, wall, ..
+    }) = &messages[0]
     else {
         panic!("expected a heartbeat first");
     };
-    let digest =
-        kv_core::gossip::Digest { interval: *interval, allowed: *allowed, settings: *settings };
+    let digest = kv_core::gossip::Digest {
+        interval: *interval,
+        allowed: *allowed,
+        settings: *settings,
+        wall: *wall,
+    };
     n1.gossip.on_heartbeats(at(1_000), n2.id, beats, digest, &mut n1.out);
     let (answers, _) = n1.drain();
     assert!(matches!(

@@ -19,4 +19,5 @@ mod repair;
 mod requests;
 mod scan;
 mod strong;
+mod undecodable;
 mod watch;

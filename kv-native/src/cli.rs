@@ -82,16 +82,22 @@ enum Command {
         if_match: Option<u64>,
     },
     /// Print the keys of the cluster with their values, separated by tabs
+    ///
+    /// A key or value that is not one line of text is printed as "base64:" and its encoding.
     Scan(ScanArgs),
     /// Print changes to keys as they happen, one JSON object per line
     Watch(WatchArgs),
     /// Save all keys and values of the cluster in a folder
     ///
+    /// The backup reflects every write and delete that was acknowledged before it began, so it needs all members.
     /// Clients can keep writing; a key that changes during the backup is saved with its old or its new
     /// value. Settings, members, users and roles are not saved.
     Backup {
         #[command(flatten)]
         at: AtArgs,
+        /// Save what can be reached, although recent writes or whole keys may be missing
+        #[arg(long)]
+        stale: bool,
         /// Folder for the backup; it must be empty or new
         dir: PathBuf,
     },
@@ -122,6 +128,10 @@ enum Command {
     },
     /// Show the cluster's members and the state of the node
     Status(AtArgs),
+    /// Free the disk space of deleted and replaced data on one node
+    ///
+    /// Nodes also do this by themselves, once enough data is dead or the disk is full.
+    Compact(AtArgs),
     /// Run nodes in the background on this machine, and read and write strongly consistent keys
     // `-h` is the host here, so help is only `--help`.
     #[command(disable_help_flag = true)]
@@ -256,7 +266,8 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Delete { key, if_match } => client::delete(&key, if_match),
         Command::Scan(args) => client::scan(&args),
         Command::Watch(args) => client::watch(&args),
-        Command::Backup { at, dir } => client::backup(&at, &dir),
+        Command::Backup { at, stale, dir } => client::backup(&at, &dir, stale),
+        Command::Compact(at) => client::compact(&at),
         Command::Restore { at, dir } => client::restore(&at, &dir),
         Command::Settings { at, name, value } => {
             client::settings(&at, name.as_deref(), value.as_deref())

@@ -175,7 +175,7 @@ fn a_node_lists_the_keys_that_it_stores() {
     );
     let error = node.get("/v1/eventual/keys?limit=0").is(400).unwrap().text();
     assert!(error.contains("limit must be a positive integer"), "{error}");
-    node.get("/v1/eventual/keys?read=stale").is(400).unwrap();
+    node.get("/v1/eventual/keys?read=linearizable").is(400).unwrap();
 }
 
 /// The keys on all pages of a scan, sorted.

@@ -40,7 +40,8 @@ impl Causal {
         } else if sharding.shards.iter().any(is_down) {
             Unavailable::ShardDown.into()
         } else {
-            let shards = sharding.divide(&nodes, count as usize);
+            let shards = sharding
+                .divide(&nodes, count as usize, |one, other| env.layout.share_zone(one, other));
             return self.request_change(env, id, ShardingChange::Assign(shards), timeout);
         };
         env.out.reply(id, LogPosition::START, Err(failure));

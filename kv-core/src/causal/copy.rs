@@ -14,16 +14,20 @@ use alloc::vec::Vec;
 
 use super::{BUSY_TICK, Causal, Env, MESSAGE_BYTES, send, stored};
 use crate::model::causality::Seen;
+use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
+use crate::storage::Batch;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Unreadable};
 
 /// The pause before a request is repeated grows by one tick each time, up to this many.
 const PAUSE_TICKS_MAX: u64 = 8;
+
+/// How many bytes are read for one page at most. A replica that lacks little needs few round trips.
+const EXAMINED_BYTES: u64 = 8 << 20;
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]
@@ -158,14 +162,15 @@ pub(super) fn page<D: Disk>(
     end: u16,
     skips_damage: bool,
     is_wanted: &dyn Fn(&Update) -> bool,
-) -> Result<(Vec<Arc<Update>>, Cursor), Unreadable> {
-    let (mut updates, mut bytes) = (Vec::new(), 0);
+) -> Result<(Vec<Arc<Update>>, Cursor), ReadFault> {
+    let (mut updates, mut bytes, mut examined) = (Vec::new(), 0, 0);
     let next = stored::walk(env, start, end, skips_damage, &mut |update| {
-        bytes += update.bytes();
+        examined += update.bytes();
         if is_wanted(&update) {
+            bytes += update.bytes();
             updates.push(Arc::new(update));
         }
-        bytes < MESSAGE_BYTES
+        bytes < MESSAGE_BYTES && examined < EXAMINED_BYTES
     })?;
     Ok((updates, next))
 }

@@ -6,14 +6,16 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::barrier::Barrier;
 use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
-use crate::model::causality::{PARTITIONS, partition_of};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
-use crate::model::request::{Reply, check_sizes};
+use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
@@ -34,6 +36,8 @@ pub(super) struct Operation {
     partition: u16,
     deadline: Mono,
     awaits: Awaited,
+    /// Only for a complete scan, on the replica that serves it.
+    barrier: Option<Barrier>,
 }
 
 impl OpenRequest for Operation {
@@ -75,13 +79,7 @@ impl Causal {
             }
             // A backup should not start a keyspace that nobody uses.
             CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
-                let page = CausalPage { records: Vec::new(), next: Cursor::at(PARTITIONS) };
-                return answer(
-                    env.out,
-                    origin,
-                    LogPosition::START,
-                    Ok(Reply::Causal(CausalReply::Page(page))),
-                );
+                return skip_to(env.out, origin, PARTITIONS);
             }
             CausalRequest::Scan(scan) => Ok(scan.start.partition),
             // No member forwards these.
@@ -97,7 +95,14 @@ impl Causal {
         let deadline = env.now.mono + timeout;
         self.route(
             env,
-            Operation { origin, request, partition, deadline, awaits: Awaited::Shards },
+            Operation {
+                origin,
+                request,
+                partition,
+                deadline,
+                awaits: Awaited::Shards,
+                barrier: None,
+            },
         );
     }
 
@@ -116,7 +121,7 @@ impl Causal {
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == self.me);
         let replica = if self.ready && self.state.serving.contains(partition) {
-            match self.serve(env, &operation.request, partition) {
+            match self.serve_when_allowed(env, &mut operation) {
                 Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {
@@ -133,7 +138,7 @@ impl Causal {
             (Origin::Client(_), Some(replica)) => operation.forward(env, replica, correlation),
             _ if is_replica => Awaited::Writes,
             (Origin::Client(_) | Origin::Batch { .. } | Origin::Nobody, _) => {
-                return fail(env.out, origin, Unavailable::ShardDown.into());
+                return operation.without_replica(env);
             }
             (Origin::Peer(node, correlation), _) => {
                 let answer = CausalMessage::Answer { correlation, result: None };
@@ -142,6 +147,43 @@ impl Causal {
         };
         self.operations.insert(correlation, operation);
         self.tick_soon(env.now);
+    }
+
+    /// Like [`Self::serve`], but a complete scan must pass its barrier first.
+    fn serve_when_allowed<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        operation: &mut Operation,
+    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
+        if operation.coverage() == Coverage::Complete
+            && !self.passes(env, &mut operation.barrier)?
+        {
+            return Ok(None);
+        }
+        self.serve(env, &operation.request, operation.partition)
+    }
+
+    /// Tells the complete scans what another replica has.
+    pub(super) fn on_latest<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        correlation: CorrelationId,
+        seen: &Seen,
+    ) {
+        let span = self.span();
+        for mut operation in
+            self.operations.extract(&mut |it| it.barrier.is_some() && it.awaits == Awaited::Writes)
+        {
+            operation.barrier.iter_mut().for_each(|it| it.on_latest(from, correlation, seen, span));
+            self.route(env, operation);
+        }
+    }
+
+    /// Whether a request that this node has forwarded waits for the answer of a member.
+    #[must_use]
+    pub fn awaits(&self, node: NodeId) -> bool {
+        self.operations.iter().any(|(_, operation)| operation.awaits == Awaited::Answer(node))
     }
 
     /// Whether another operation may wait. Those that can be served at once need no room.
@@ -195,9 +237,10 @@ impl Causal {
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
     pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let is_silent = |node| !env.reachable.contains(&node) && !env.stopping.contains(&node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
-                || matches!(operation.awaits, Awaited::Answer(node) if !env.reachable.contains(&node))
+                || matches!(operation.awaits, Awaited::Answer(node) if is_silent(node))
         };
         for operation in self.operations.extract(&mut is_over) {
             self.retry(env, operation);
@@ -243,6 +286,32 @@ impl Operation {
         fail(out, self.origin, error);
     }
 
+    /// Ends an operation because no replica of its shard can be reached.
+    fn without_replica<D>(self, env: &mut Env<'_, D>) {
+        let sharding = &env.layout.causal;
+        let member =
+            sharding.replicas(self.partition).find_map(|node| env.layout.members.get(&node));
+        let cause = match (self.coverage(), member) {
+            (Coverage::Reachable, _) => {
+                let shard = sharding.shard_at(self.partition);
+                let next = (self.partition..PARTITIONS).find(|at| sharding.shard_at(*at) != shard);
+                return skip_to(env.out, self.origin, next.unwrap_or(PARTITIONS));
+            }
+            (Coverage::Complete, Some(member)) => {
+                Unavailable::ReplicaMissing { member: member.name.as_str().into() }
+            }
+            _ => Unavailable::ShardDown,
+        };
+        fail(env.out, self.origin, cause.into());
+    }
+
+    fn coverage(&self) -> Coverage {
+        match &self.request {
+            CausalRequest::Scan(scan) if !is_injected(Bug::IncompleteScan) => scan.coverage,
+            _ => Coverage::Usual,
+        }
+    }
+
     fn is_write(&self) -> bool {
         matches!(&self.request, CausalRequest::Key { access, .. } if *access != Access::Get)
     }
@@ -262,6 +331,12 @@ fn answer(
         }
         Origin::Batch { .. } | Origin::Nobody => {}
     }
+}
+
+/// Answers a scan with an empty page that ends before a partition.
+fn skip_to(out: &mut Outbox, origin: Origin, partition: u16) {
+    let page = CausalPage { records: Vec::new(), next: Cursor::at(partition) };
+    answer(out, origin, LogPosition::START, Ok(Reply::Causal(CausalReply::Page(page))));
 }
 
 fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {

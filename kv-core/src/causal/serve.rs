@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::state::value_bytes;
 use super::{Causal, Env, MESSAGE_BYTES, stored};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
@@ -56,9 +57,11 @@ impl Causal {
         let (version, after) = if *access == Access::Get {
             (found, found_at)
         } else {
+            let before = found.as_ref().map_or(0, value_bytes);
             let replaced = found.map(|found| found.context.stamp).unwrap_or_default();
             let version = self.new_version(env, actor, access, context.clone(), replaced);
             self.write(env, Update { key: key.clone(), version: version.clone() })?;
+            env.store.note_dead(before.saturating_sub(value_bytes(&version)));
             (Some(version), self.state_at)
         };
         if let Some(version) = &version {
@@ -94,7 +97,7 @@ impl Causal {
         let (mut batch, mut state) = (Batch::default(), self.state.clone());
         stored::put(&update, &mut batch);
         state.seen.add(update.version.dot);
-        self.commit(env, batch, state)?;
+        self.commit_with_reserve(env, batch, state, update.version.value.is_none())?;
         self.send_after_turn(env.now, Arc::new(update));
         Ok(())
     }

@@ -8,6 +8,7 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::lag::Lag;
 use super::stable::Stability;
 use super::stored::{self, STATE};
 use super::{Causal, Env, TURN_TIMER, copy};
@@ -15,7 +16,7 @@ use crate::codec;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalDot, PARTITIONS, Seen, Span, Version};
-use crate::model::error::RequestError;
+use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, FileId, Generation, LogPosition};
 use crate::model::message::causal::Update;
@@ -68,6 +69,7 @@ impl Causal {
         }
         (self.ready, self.actor) = (true, layout.causal.actor(self.me));
         let span = self.span();
+        self.lag.was_restarted = self.state.generation == generation;
         self.state.generation = generation;
         self.state.serving = self.state.serving.intersection(span);
         if generation != Generation::FIRST && self.state.seen.floor(span) < generation {
@@ -87,6 +89,7 @@ impl Causal {
         self.unsent.clear();
         self.copies.clear();
         self.stability = Stability::default();
+        self.lag = Lag::default();
     }
 
     /// Makes sure that the state has been read, and belongs to this admission. Returns whether it does.
@@ -127,7 +130,9 @@ impl Causal {
             let mut state = State { cleaned: generation, ..self.state.clone() };
             state.seen.keep_only(self.span());
             // If this fails, the next tick tries again.
-            let _ = self.commit(env, remove_all_but(self.span()), state);
+            if self.commit_with_reserve(env, remove_all_but(self.span()), state, true).is_ok() {
+                env.store.note_dead_range();
+            }
         }
     }
 
@@ -138,26 +143,43 @@ impl Causal {
         updates: &[Arc<Update>],
         state: State,
     ) -> Result<(), RequestError> {
-        let (mut batch, mut ranks) = (Batch::default(), Map::new());
+        let (mut batch, mut ranks, mut freed) = (Batch::default(), Map::new(), 0);
         for update in updates {
+            let summary = |version: &Version| (version.rank(), value_bytes(version));
             let held = match ranks.get(&update.key) {
-                Some(rank) => Some(*rank),
-                None => self.load(env, &update.key)?.0.map(|version| version.rank()),
+                Some(held) => Some(*held),
+                None => self.load(env, &update.key)?.0.as_ref().map(summary),
             };
-            if held < Some(update.version.rank()) || is_injected(Bug::ArbitrationByArrival) {
-                ranks.insert(&update.key, update.version.rank());
+            let (rank, bytes) = summary(&update.version);
+            if held.map(|(rank, _)| rank) < Some(rank) || is_injected(Bug::ArbitrationByArrival) {
+                ranks.insert(&update.key, (rank, bytes));
+                freed += held.map_or(0, |(_, before)| before.saturating_sub(bytes));
                 stored::put(update, &mut batch);
             }
         }
-        self.commit(env, batch, state)
+        let only_deletes = updates.iter().all(|update| update.version.value.is_none());
+        self.commit_with_reserve(env, batch, state, only_deletes)?;
+        env.store.note_dead(freed);
+        Ok(())
     }
 
     /// Writes a batch together with a new state. After an error, nothing has changed.
     pub(super) fn commit<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        batch: Batch,
+        state: State,
+    ) -> Result<(), RequestError> {
+        self.commit_with_reserve(env, batch, state, false)
+    }
+
+    /// Like [`Self::commit`]. If the batch adds no values, a full disk accepts it, too.
+    pub(super) fn commit_with_reserve<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
         mut batch: Batch,
         state: State,
+        adds_no_values: bool,
     ) -> Result<(), RequestError> {
         if batch.is_empty() && state == self.state {
             return Ok(());
@@ -166,7 +188,11 @@ impl Causal {
             return Err(RequestError::Busy);
         }
         batch.put(STATE, codec::encode(&state));
-        self.state_at = env.store.apply(&batch, env.disk).map_err(|error| match error {
+        let applied = match adds_no_values {
+            true => env.store.apply_deletes(&batch, env.disk),
+            false => env.store.apply(&batch, env.disk),
+        };
+        self.state_at = applied.map_err(|error| match error {
             StoreError::Busy => RequestError::Busy,
             // After a failed write the node halts, so this answer never leaves.
             StoreError::Full | StoreError::Failed(_) => RequestError::Full,
@@ -182,19 +208,21 @@ impl Causal {
         key: &[u8],
     ) -> Result<(Option<Version>, LogPosition), RequestError> {
         let key = stored::version_key(key);
-        let decode = |bytes: &[u8]| codec::decode(bytes).ok();
-        Ok(self.read(env, |env| env.store.get_with(&key, &*env.disk, decode))?.unwrap_or_default())
+        self.read(env, |env| match env.store.get_with(&key, &*env.disk, stored::decode)? {
+            Some((version, at)) => Ok((Some(version?), at)),
+            None => Ok((None, LogPosition::START)),
+        })
     }
 
     /// Reads from the store. Only what fails twice counts as damage.
     pub(super) fn read<D, T>(
         &mut self,
         env: &mut Env<'_, D>,
-        read: impl Fn(&mut Env<'_, D>) -> Result<T, Unreadable>,
+        read: impl Fn(&mut Env<'_, D>) -> Result<T, ReadFault>,
     ) -> Result<T, RequestError> {
         read(env).or_else(|_| read(env)).map_err(|fault| {
-            env.out.event(EventKind::Unreadable { file: fault.file, offset: fault.offset });
-            if !is_transient(&fault) {
+            env.out.event((&fault).into());
+            if !matches!(&fault, ReadFault::Unreadable(fault) if is_transient(fault)) {
                 self.on_damage(env);
             }
             fault.into()
@@ -244,6 +272,11 @@ impl Causal {
             self.timers.set_by(TURN_TIMER, env.now.mono);
         }
     }
+}
+
+/// The size of the value of a write, in bytes.
+pub(super) fn value_bytes(version: &Version) -> u64 {
+    version.value.as_ref().map_or(0, |value| value.len() as u64)
 }
 
 fn remove_all_but(span: Span) -> Batch {

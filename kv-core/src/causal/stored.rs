@@ -7,10 +7,11 @@ use bytes::Bytes;
 use super::{Env, State};
 use crate::codec;
 use crate::model::causality::{PARTITIONS, Seen, Version, partition_of};
+use crate::model::error::ReadFault;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, Store, Unreadable};
+use crate::storage::{Batch, Direction, Store};
 
 /// The key of the state.
 pub(super) const STATE: &[u8] = b"m/causal";
@@ -20,6 +21,8 @@ const VERSIONS: u8 = b'v';
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: u32 = 4_000;
+
+const UNDECODABLE: ReadFault = ReadFault::Undecodable("a write of the causal keyspace");
 
 /// The write that a node stores under a key, for an observer.
 #[must_use]
@@ -61,6 +64,10 @@ pub(super) fn range() -> (Vec<u8>, Vec<u8>) {
     (key_at(0, &[]), key_at(PARTITIONS, &[]))
 }
 
+pub(super) fn decode(bytes: &[u8]) -> Result<Version, ReadFault> {
+    codec::decode(bytes).map_err(|_| UNDECODABLE)
+}
+
 pub(super) fn put(update: &Update, batch: &mut Batch) {
     batch.put(version_key(&update.key), codec::encode(&update.version));
 }
@@ -73,7 +80,7 @@ pub(super) fn walk<D: Disk>(
     end: u16,
     skips_damage: bool,
     visit: &mut dyn FnMut(Update) -> bool,
-) -> Result<Cursor, Unreadable> {
+) -> Result<Cursor, ReadFault> {
     let (first, last) = (key_at(start.partition, &start.key), key_at(end, &[]));
     let mut scan = env.store.scan(&first, Some(&last), Direction::Forward);
     if skips_damage {
@@ -81,10 +88,10 @@ pub(super) fn walk<D: Disk>(
     }
     let (mut visited, mut previous) = (0, start.partition);
     while let Some(item) = scan.next(&*env.disk)? {
-        let (Some((partition, key)), Ok(version)) =
-            (parse_key(item.key), codec::decode(item.value))
-        else {
-            continue;
+        let (partition, key, version) = match (parse_key(item.key), decode(item.value)) {
+            (Some((partition, key)), Ok(version)) => (partition, key, version),
+            _ if skips_damage => continue,
+            _ => return Err(UNDECODABLE),
         };
         if visited >= WALK_KEYS && partition != previous {
             return Ok(Cursor::at(partition));

@@ -7,9 +7,10 @@
 use alloc::sync::Arc;
 use alloc::vec;
 
-use crate::collections::{Map, Set};
+use super::shards;
+use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
-use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
+use crate::model::id::{ClusterId, Epoch, NodeId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
@@ -124,6 +125,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 let previous = core::mem::replace(&mut member.placement, placement.clone());
                 if previous != *placement {
                     move_partitions(&mut layout, next);
+                    shards::place(&mut layout, before);
                 }
             }
         }
@@ -138,7 +140,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
         ClusterCommand::SetReplicas(replicas) => {
             move_partitions(&mut layout, next);
             layout.replicas = *replicas;
-            place_shards(&mut layout, before);
+            shards::place(&mut layout, before);
         }
         ClusterCommand::ChangeAuth(change) => layout.auth = Arc::new(layout.auth.after(change)?),
         ClusterCommand::Sharding(change) => {
@@ -157,7 +159,9 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             if let Some(shard) = layout.shards.get_mut(shard.0 as usize) {
                 shard.settled = true;
             }
-            return Ok(Some(layout));
+            if layout.unsettled().is_some() || !shards::place(&mut layout, before) {
+                return Ok(Some(layout));
+            }
         }
     }
     layout.epoch = next;
@@ -167,9 +171,8 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
 /// Places the data of all keyspaces anew, after a node was admitted or removed.
 fn member_changed(layout: &mut Layout, before: &Layout, node: NodeId, next: Epoch) {
     move_partitions(layout, next);
-    place_shards(layout, before);
-    let members = layout.staying().collect();
-    layout.causal.member_changed(node, &members);
+    shards::place(layout, before);
+    layout.causal = layout.sharding_after_change_of(node);
 }
 
 fn check_newcomer(
@@ -194,6 +197,9 @@ fn check_removal(layout: &Layout, node: NodeId, force: bool) -> Result<bool, Req
     };
     if layout.staying().all(|staying| staying == node) {
         return Err(Conflict::LastMember.into());
+    }
+    if !force && !member.leaving && layout.causal.needs(node, &layout.staying().collect()) {
+        return Err(Conflict::NeededForCopies { member: member.name.as_str().into() }.into());
     }
     Ok(force || !member.leaving)
 }
@@ -227,45 +233,6 @@ fn ring_for_members(layout: &Layout) -> Ring {
     let staying = layout.members.iter().filter(|(_, member)| !member.leaving);
     let placements = staying.map(|(node, member)| (*node, member.placement.clone()));
     layout.ring.with_members(&placements.collect())
-}
-
-/// Places each shard on as many members as there are replicas. Members that stay keep their shards. If
-/// replicas are missing, the member with the fewest shards gets one; if there are too many, the member
-/// with the most gives one up.
-fn place_shards(layout: &mut Layout, before: &Layout) {
-    let members: Set<NodeId> = layout.staying().collect();
-    let count = usize::try_from(layout.replicas).unwrap_or(usize::MAX).min(members.len());
-    let mut load: Map<NodeId, u64> = members.iter().map(|node| (*node, 0)).collect();
-    for shard in &mut layout.shards {
-        shard.replicas.retain(|node| members.contains(node));
-        for node in &shard.replicas {
-            *load.entry(*node).or_default() += 1;
-        }
-    }
-    let load_of = |load: &Map<NodeId, u64>, node: &NodeId| load.get(node).copied();
-    for shard in &mut layout.shards {
-        while count < shard.replicas.len() {
-            let most = shard.replicas.iter().max_by_key(|node| (load_of(&load, node), **node));
-            let Some(most) = most.copied() else { break };
-            shard.replicas.remove(&most);
-            *load.entry(most).or_default() -= 1;
-        }
-        while shard.replicas.len() < count {
-            let free = members.difference(&shard.replicas);
-            let fewest = free.min_by_key(|node| (load_of(&load, node), **node));
-            let Some(fewest) = fewest.copied() else { break };
-            shard.replicas.insert(fewest);
-            *load.entry(fewest).or_default() += 1;
-        }
-    }
-    for number in 0..layout.shards.len() {
-        let id = ShardId(number as u32);
-        let stays = layout.replicas_of(id) == before.replicas_of(id);
-        if let Some(shard) = layout.shards.get_mut(number).filter(|_| !stays) {
-            shard.since = Epoch(before.epoch.0 + 1);
-            shard.settled = false;
-        }
-    }
 }
 
 /// Notes the report of a member. Returns whether that completes the stage.
@@ -315,7 +282,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::model::id::{Incarnation, PartitionId};
+    use crate::model::id::{Incarnation, PartitionId, ShardId};
     use crate::model::ring::Placement;
 
     fn add(name: &str, incarnation: u64) -> ClusterCommand {

@@ -33,6 +33,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, Versions};
+use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Stamp};
 use crate::model::version::{Clock, Dot, Object};
@@ -64,9 +65,6 @@ const PARTITIONS_MAX: usize = 8;
 /// How many buckets of a partition are listed at a time.
 const BUCKETS_MAX: usize = 64;
 
-/// How many tombstones to examine in one interval.
-const TOMBSTONES_MAX: usize = 4_096;
-
 /// The progress of the comparisons on one node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Comparisons {
@@ -82,6 +80,10 @@ pub(super) struct Comparisons {
     step_at: Option<Mono>,
     /// Whether there may be expired values to delete.
     has_expired: bool,
+    /// The next tombstone to examine, until all have been examined.
+    next_tombstone: Option<(PartitionId, Bytes)>,
+    /// The partition of each member from which on differences are looked into next, so that all get their turn.
+    next_difference: Map<NodeId, PartitionId>,
 }
 
 /// The buckets of a partition that differ.
@@ -144,6 +146,15 @@ impl Eventual {
         seen
     }
 
+    /// Like [`Self::seen`], for messages to the owners. A node that is no owner leaves out its own counter: they
+    /// could never learn it, so tombstones that name it would stay forever.
+    pub(super) fn seen_for_owners(&self, layout: &Layout, partition: PartitionId) -> Clock {
+        match layout.writers(partition).contains(&self.me) {
+            true => self.seen(partition),
+            false => self.clocks.get(partition).map(|(clock, _)| clock.clone()).unwrap_or_default(),
+        }
+    }
+
     /// Like [`Self::seen`], with the log position that it depends on. Empty if no tombstone of the partition
     /// was ever removed, because then the objects alone say enough.
     pub(super) fn learned(&self, partition: PartitionId) -> (Clock, LogPosition) {
@@ -161,6 +172,7 @@ impl Eventual {
         }
         let is_member = |node: &NodeId| env.layout.members.contains_key(node);
         self.comparisons.unconfirmed.retain(|(peer, _), _| is_member(peer));
+        self.comparisons.next_difference.retain(|peer, _| is_member(peer));
         let me = self.me;
         self.comparisons.differences.retain(|(peer, partition), _| {
             let owners = env.layout.writers(*partition);
@@ -185,7 +197,8 @@ impl Eventual {
             self.check_suspects(env.store);
             self.find_unowned(env);
             self.comparisons.has_expired = true;
-            self.remove_tombstones(env);
+            let start = self.comparisons.next_tombstone.take().unwrap_or_default();
+            self.comparisons.next_tombstone = self.remove_tombstones(env, &start);
             if let Some(peer) = self.next_peer(env) {
                 self.comparisons.last_peer = peer;
                 self.send_roots(env, peer, |_| true);
@@ -205,6 +218,9 @@ impl Eventual {
             if self.comparisons.has_expired {
                 self.comparisons.has_expired = self.delete_expired(env);
             }
+            if let Some(start) = self.comparisons.next_tombstone.take() {
+                self.comparisons.next_tombstone = self.remove_tombstones(env, &start);
+            }
         }
         self.continue_in_background(env);
     }
@@ -214,6 +230,7 @@ impl Eventual {
             || !self.comparisons.listings.is_empty()
             || self.hints.are_due(env.reachable)
             || self.recoveries.are_due()
+            || self.comparisons.next_tombstone.is_some()
             || self.comparisons.has_expired;
         if has_work {
             self.comparisons.step_at.get_or_insert(env.now.mono + PAUSE);
@@ -328,7 +345,10 @@ impl Eventual {
 
     fn on_roots<D: Disk>(&mut self, env: &mut Env<'_, D>, from: NodeId, roots: &[Root]) {
         let mut different = 0;
-        for Root { partition, hash, seen } in roots {
+        let first = self.comparisons.next_difference.get(&from).copied().unwrap_or_default();
+        let (earlier, later) = roots.split_at(roots.partition_point(|root| root.partition < first));
+        let mut skipped = None;
+        for Root { partition, hash, seen } in later.iter().chain(earlier) {
             let Some(tree) = self.trees.get(*partition) else { continue };
             if tree.root() == *hash {
                 self.comparisons.differences.remove(&(from, *partition));
@@ -340,7 +360,12 @@ impl Eventual {
                 let (partition, hashes) = (*partition, tree.buckets(buckets));
                 let message = AntiEntropy::Buckets { partition, hashes };
                 self.send_repair(env, from, Some(partition), LogPosition::START, message);
+            } else {
+                skipped = skipped.or(Some(*partition));
             }
+        }
+        if let Some(partition) = skipped {
+            self.comparisons.next_difference.insert(from, partition);
         }
     }
 
@@ -550,7 +575,10 @@ impl Eventual {
             {
                 let object = found.map(|(object, _)| object).unwrap_or_default();
                 bytes += object.value_bytes();
-                objects.push((key.clone(), object.widened(&self.seen(partition))));
+                objects.push((
+                    key.clone(),
+                    object.widened(&self.seen_for_owners(env.layout, partition)),
+                ));
             }
         }
         if !objects.is_empty() {
@@ -582,49 +610,6 @@ impl Eventual {
             match next {
                 Some(next) => return self.trees.built_upto(next, building),
                 None => self.trees.built(building),
-            }
-        }
-    }
-
-    /// Removes tombstones that say no more than what this node has seen of their partition.
-    fn remove_tombstones<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        if self.is_handing_off() {
-            return; // New owners get the clocks of the moment when the hand-off began.
-        }
-        let mut left = TOMBSTONES_MAX;
-        let with_tombstones = self.trees.iter().filter(|(_, tree)| !tree.tombstones().is_empty());
-        for partition in with_tombstones.map(|(partition, _)| partition).collect::<Vec<_>>() {
-            if !env.layout.writers(partition).contains(&self.me) {
-                continue; // These tombstones have yet to reach the owners.
-            }
-            let Some(tree) = self.trees.get(partition) else { continue };
-            let keys: Vec<Bytes> = tree.tombstones().iter().take(left).cloned().collect();
-            left -= keys.len();
-            let seen = self.seen(partition);
-            let (mut changes, mut removed) = (Changes::default(), 0);
-            let forgets = is_injected(Bug::TombstoneRemovedEarly);
-            for key in &keys {
-                if let Ok(Some((object, _))) = Self::load(env, partition, key)
-                    && (object.is_obsolete(&seen) || forgets)
-                {
-                    changes.remove(partition, key, &object);
-                    removed += 1;
-                }
-            }
-            if removed == 0 {
-                continue;
-            }
-            // From now on, only the clock knows of these deletes. So it is written with the removals.
-            if !forgets {
-                PartitionClocks::put(partition, &seen, &mut changes.batch);
-            }
-            let Ok(at) = self.write_objects(env, &changes) else { return };
-            if !forgets {
-                self.clocks.confirm(partition, seen, at);
-            }
-            env.out.event(EventKind::TombstonesRemoved { partition, keys: removed });
-            if self.trees.get(partition).is_some_and(merkle::Tree::misses_tombstones) {
-                self.trees.rebuild(partition);
             }
         }
     }

@@ -4,8 +4,7 @@
 //! other node. Later, the first owner that can be reached deletes it, as a client would that has read it. So
 //! writes that this owner has not seen survive, and the tombstone is removed like any other.
 //!
-//! These times are compared with wall clocks: a node whose clock is ahead hides values too early, and may
-//! delete them for everybody.
+//! These times are compared with the time that the members agree on, so one wrong clock expires nothing early.
 
 use alloc::vec::Vec;
 
@@ -29,15 +28,16 @@ const STEP_KEYS: usize = 64;
 impl Eventual {
     /// Deletes some of the values that have expired. Returns whether there may be more.
     pub(super) fn delete_expired<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
-        let until = Wall(env.now.wall.0.saturating_sub(GRACE.0));
+        let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
         let write_quorum = env.settings.get(Setting::WriteQuorum);
         let mut expired: Vec<(PartitionId, Bytes)> = Vec::new();
         // Most partitions have none, so their owners need not be computed.
         let trees = self.trees.iter().filter(|(_, tree)| tree.expired(until).next().is_some());
         for (partition, tree) in trees {
             let mut owners = env.layout.owners(partition);
+            let needed = write_quorum.min(owners.len() as u64);
             owners.retain(|owner| env.reachable.contains(owner));
-            if owners.first() == Some(&self.me) && owners.len() as u64 >= write_quorum {
+            if owners.first() == Some(&self.me) && owners.len() as u64 >= needed {
                 let keys = tree.expired(until).take(STEP_KEYS - expired.len());
                 expired.extend(keys.map(|key| (partition, key.clone())));
             }
@@ -45,7 +45,7 @@ impl Eventual {
                 break;
             }
         }
-        let forgetful = self.trees.iter().filter(|(_, tree)| tree.misses_expiring());
+        let forgetful = self.trees.iter().filter(|(_, tree)| tree.misses_expired(until));
         for partition in forgetful.map(|(partition, _)| partition).collect::<Vec<_>>() {
             self.trees.rebuild(partition);
         }

@@ -19,13 +19,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::merkle::Summary;
-use super::objects::{Damage, Objects, OnDamage};
+use super::objects::{Objects, OnDamage};
 use super::partition_clock::PartitionClocks;
 use super::replica::Changes;
 use super::throttle::Throttle;
 use super::{Env, Eventual, OBJECTS, object_key};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
@@ -106,8 +107,12 @@ impl Eventual {
         }
         let is_copying = moving.stage == Stage::Copy;
         let partitions = (0..env.layout.ring.partitions()).map(PartitionId);
-        let clocks =
-            partitions.filter(|partition| is_copying && self.clocks.get(*partition).is_some());
+        // Its own writes count, too. Otherwise, the owners could never remove the tombstones that replace them.
+        let has_clock = |partition: &PartitionId| match is_injected(Bug::OwnWritesNotHandedOver) {
+            true => self.clocks.get(*partition).is_some(),
+            false => !self.seen(*partition).is_empty(),
+        };
+        let clocks = partitions.filter(|partition| is_copying && has_clock(partition));
         let clocks =
             clocks.map(|partition| (partition, self.seen(partition), Bytes::new())).collect();
         self.handoff = Some(HandOff {
@@ -249,7 +254,7 @@ impl Eventual {
             Ok(read) => read,
             Err(damage) => {
                 // Objects may be missing from here on. The hand-off continues when they can be read again.
-                damage.report(env.out);
+                env.out.event((&damage).into());
                 handoff.cursor = Some(cursor);
                 handoff.read_failed = true;
                 return;
@@ -269,7 +274,7 @@ impl Eventual {
         env: &Env<'_, D>,
         handoff: &mut HandOff,
         cursor: &[u8],
-    ) -> Result<(Batches, u64), Damage> {
+    ) -> Result<(Batches, u64), ReadFault> {
         let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
         let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
         while let Some(stored) = objects.next(&*env.disk)? {

@@ -115,18 +115,42 @@ impl Hints {
         key: &Bytes,
     ) {
         let all_are_reachable = env.reachable.len() == env.layout.members.len();
-        if all_are_reachable || !env.settings.is_on(Setting::HintedHandoff) {
+        if all_are_reachable {
             return;
         }
-        let mut all: usize = self.missed.values().map(Set::len).sum();
         for owner in env.layout.writers(partition) {
-            if !env.reachable.contains(&owner) && all < ALL_KEYS_MAX {
-                let keys = self.missed.entry(owner).or_default();
-                if (keys.len() as u64) < env.settings.get(Setting::HintsMax) {
-                    all += 1;
-                    keys.insert((partition, key.clone()));
-                }
+            if !env.reachable.contains(&owner) {
+                self.remember(env, owner, partition, core::slice::from_ref(key));
             }
+        }
+    }
+
+    /// Remembers that an owner may lack the latest writes of some keys.
+    pub(super) fn remember<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        owner: NodeId,
+        partition: PartitionId,
+        keys: &[Bytes],
+    ) {
+        let has_room = self.missed.values().map(Set::len).sum::<usize>() < ALL_KEYS_MAX;
+        let is_wanted =
+            env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
+        if !has_room || !is_wanted {
+            return;
+        }
+        let missed = self.missed.entry(owner).or_default();
+        for key in keys {
+            if (missed.len() as u64) < env.settings.get(Setting::HintsMax) {
+                missed.insert((partition, key.clone()));
+            }
+        }
+        // The current delivery has older versions of these keys, so its end must not remove their hints.
+        if let Some(delivery) = &mut self.delivery
+            && delivery.partition == partition
+            && matches!(delivery.purpose, Purpose::Missed(to) if to == owner)
+        {
+            delivery.objects.retain(|(key, _)| !keys.contains(key));
         }
     }
 }
@@ -246,7 +270,7 @@ impl Eventual {
         delivery.awaited = delivery.owners.iter().copied().collect();
         let (partition, objects) = (delivery.partition, delivery.objects.clone());
         let (owners, after) = (delivery.owners.clone(), env.store.end());
-        let seen = self.seen(partition);
+        let seen = self.seen_for_owners(env.layout, partition);
         let versions = Versions { correlation, partition, seen, objects, covers: None };
         for owner in owners {
             self.send_repair(

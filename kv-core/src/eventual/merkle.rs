@@ -40,18 +40,21 @@ pub(super) struct Summary {
     is_tombstone: bool,
     /// When the last value ends, if all of them do.
     expires: Option<Wall>,
+    /// The size of the key and its values, in bytes.
+    bytes: u64,
 }
 
 impl Summary {
     pub(super) fn of(key: &[u8], object: Option<&Object>) -> Self {
         let Some(object) = object else { return Self::default() };
+        let bytes = (key.len() + object.value_bytes()) as u64;
         if !object.is_live() {
-            return Self { hash: 0, is_tombstone: true, expires: None };
+            return Self { hash: 0, is_tombstone: true, expires: None, bytes };
         }
         let mut hash = Rolling::default();
         hash.update(key);
         object.live().for_each(|dot| hash.take(&dot));
-        Self { hash: hash.value(), is_tombstone: false, expires: object.expires() }
+        Self { hash: hash.value(), is_tombstone: false, expires: object.expires(), bytes }
     }
 }
 
@@ -69,6 +72,16 @@ impl Change {
     pub(super) fn affects_values(&self) -> bool {
         self.before.hash != self.after.hash
     }
+
+    /// Whether the key has no value afterwards.
+    pub(super) fn is_delete(&self) -> bool {
+        self.after.hash == 0
+    }
+
+    /// By how many bytes the object has shrunk.
+    pub(super) fn freed_bytes(&self) -> u64 {
+        self.before.bytes.saturating_sub(self.after.bytes)
+    }
 }
 
 /// The tree of one partition.
@@ -85,8 +98,8 @@ pub(super) struct Tree {
     live: u64,
     /// The keys whose values expire, by the time when they do.
     expiring: Set<(Wall, Bytes)>,
-    /// Whether there were too many of them to remember all. Those that expire last were left out.
-    more_expiring: bool,
+    /// The earliest end among those that were left out, because there were too many to remember all.
+    forgotten_end: Option<Wall>,
 }
 
 impl Tree {
@@ -100,14 +113,14 @@ impl Tree {
         &self.tombstones
     }
 
-    /// Whether only tombstones are left that the tree does not remember. It must be built again to find them.
+    /// Whether the tree has room again for tombstones that it had to leave out. It must be built again to find them.
     pub(super) fn misses_tombstones(&self) -> bool {
-        self.more_tombstones && self.tombstones.is_empty()
+        self.more_tombstones && self.tombstones.len() < TOMBSTONES_MAX / 2
     }
 
-    /// Like [`Self::misses_tombstones`], for values that expire.
-    pub(super) fn misses_expiring(&self) -> bool {
-        self.more_expiring && self.expiring.is_empty()
+    /// Whether the only values that have expired by now are some that the tree had to leave out.
+    pub(super) fn misses_expired(&self, now: Wall) -> bool {
+        self.forgotten_end.is_some_and(|end| end <= now) && self.expired(now).next().is_none()
     }
 
     /// Whether the node stores nothing of the partition.
@@ -146,7 +159,7 @@ impl Tree {
                 && let Some(last) = self.expiring.last().cloned()
             {
                 self.expiring.remove(&last);
-                self.more_expiring = true;
+                self.forgotten_end = Some(self.forgotten_end.map_or(last.0, |end| end.min(last.0)));
             }
         }
         let difference = before.hash ^ after.hash;

@@ -3,14 +3,13 @@
 //! An object that is left out looks deleted, and other owners may then drop their copies. So a block that
 //! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
 
-use super::{parse_object_key, report_unreadable};
+use super::{UNDECODABLE, parse_object_key};
 use crate::codec;
-use crate::model::error::{RequestError, Unavailable};
+use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
-use crate::outbox::Outbox;
 use crate::storage::disk::Disk;
-use crate::storage::{Item, Scan, Unreadable};
+use crate::storage::{Item, Scan};
 
 /// The objects in a range of the store, ordered by partition and then by key.
 pub(super) struct Objects<'a> {
@@ -37,14 +36,6 @@ pub(super) struct StoredObject<'a> {
     on_damage: OnDamage,
 }
 
-/// Why objects may be missing.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Damage {
-    Unreadable(Unreadable),
-    /// The checksum is right, but the bytes are not an object.
-    Undecodable,
-}
-
 impl<'a> Objects<'a> {
     /// The scan must cover only keys of objects.
     pub(super) fn new(scan: Scan<'a>, on_damage: OnDamage) -> Self {
@@ -52,39 +43,21 @@ impl<'a> Objects<'a> {
         Self { scan, on_damage }
     }
 
-    pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Option<StoredObject<'_>>, Damage> {
-        let item = self.scan.next(disk).map_err(Damage::Unreadable)?;
+    pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Option<StoredObject<'_>>, ReadFault> {
+        let item = self.scan.next(disk)?;
         let Some(Item { key, value, at }) = item else { return Ok(None) };
-        let (partition, key) = parse_object_key(key).ok_or(Damage::Undecodable)?;
+        let (partition, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
         Ok(Some(StoredObject { partition, key, encoded: value, at, on_damage: self.on_damage }))
     }
 }
 
 impl StoredObject<'_> {
     /// Returns `None` for a damaged object that is skipped.
-    pub(super) fn decode(&self) -> Result<Option<Object>, Damage> {
+    pub(super) fn decode(&self) -> Result<Option<Object>, ReadFault> {
         match (codec::decode(self.encoded), self.on_damage) {
             (Ok(object), _) => Ok(Some(object)),
             (Err(_), OnDamage::Skip) => Ok(None),
-            (Err(_), OnDamage::Fail) => Err(Damage::Undecodable),
-        }
-    }
-}
-
-impl Damage {
-    /// Records an event with the damaged file, if there is one.
-    pub(super) fn report(&self, out: &mut Outbox) {
-        if let Self::Unreadable(fault) = self {
-            report_unreadable(out, fault);
-        }
-    }
-}
-
-impl From<Damage> for RequestError {
-    fn from(damage: Damage) -> Self {
-        match damage {
-            Damage::Unreadable(fault) => fault.into(),
-            Damage::Undecodable => Unavailable::Undecodable.into(),
+            (Err(_), OnDamage::Fail) => Err(UNDECODABLE),
         }
     }
 }
@@ -114,7 +87,7 @@ mod tests {
             }
             Ok(found)
         };
-        assert_eq!(read(OnDamage::Fail), Err(Damage::Undecodable));
+        assert_eq!(read(OnDamage::Fail), Err(UNDECODABLE));
         assert_eq!(read(OnDamage::Skip).unwrap(), [(PartitionId(2), b"b".to_vec())]);
     }
 }

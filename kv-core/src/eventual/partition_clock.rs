@@ -32,19 +32,16 @@ struct Learned {
 
 impl PartitionClocks {
     /// Reads all clocks of a node that is being opened. Clocks that cannot be read count as empty: the node
-    /// learns them again.
+    /// learns them again. Returns `None` if an intact one cannot be decoded.
     #[must_use]
-    pub fn read(store: &Store, disk: &impl Disk) -> Self {
+    pub fn read(store: &Store, disk: &impl Disk) -> Option<Self> {
         let mut clocks = Self::default();
         let mut scan = store.scan_prefix(CLOCKS, &[]);
         while let Ok(Some(item)) = scan.next(disk) {
-            if let (Some(partition), Ok(clock)) =
-                (parse_clock_key(item.key), codec::decode(item.value))
-            {
-                clocks.0.insert(partition, Learned { clock, at: item.at });
-            }
+            let (partition, clock) = (parse_clock_key(item.key)?, codec::decode(item.value).ok()?);
+            clocks.0.insert(partition, Learned { clock, at: item.at });
         }
-        clocks
+        Some(clocks)
     }
 
     /// What was learned about a partition, with the log position that it depends on. `None` if nothing was.

@@ -281,7 +281,7 @@ impl Eventual {
         seen: Clock,
     ) {
         let Some(operation) = self.operations.get(&correlation) else { return };
-        let values = values_of(merged, env.now.wall);
+        let values = values_of(merged, env.time.earliest);
         let receipt = Box::new(operation.receipt.clone());
         let context = Context::of(&operation.key, seen);
         if !operation.awaits_readers(env.reachable) {

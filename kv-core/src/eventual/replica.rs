@@ -153,8 +153,12 @@ impl Eventual {
         env: &mut Env<'_, D>,
         changes: &Changes,
     ) -> Result<LogPosition, StoreError> {
-        let at = env.store.apply(&changes.batch, env.disk)?;
+        let at = match changes.summaries.iter().all(Change::is_delete) {
+            true => env.store.apply_deletes(&changes.batch, env.disk)?,
+            false => env.store.apply(&changes.batch, env.disk)?,
+        };
         for change in &changes.summaries {
+            env.store.note_dead(change.freed_bytes());
             self.trees.change(change);
             if change.affects_values() {
                 self.feed.push(&change.key, env.now.mono);

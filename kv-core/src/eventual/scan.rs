@@ -4,8 +4,12 @@
 //! everything, so the one that a client asks collects a page from the others. In each round, it asks the
 //! readers of a few partitions what they hold from a position on. Once enough readers of every partition have
 //! answered, it merges their copies as in any read, up to the position that all of these answers have
-//! reached. A page ends with a key, and the next page continues after that key, so that nothing has to be
+//! reached. A page ends with a key, which may be a deleted one, and the next page continues after that key, so that nothing has to be
 //! kept between two pages.
+//!
+//! A complete scan needs the answers of all members, because any of them may have stood in for an owner. In each
+//! round, it first asks for what they do not own, and then for what they own. So it cannot miss an object that is
+//! handed over meanwhile.
 //!
 //! Pages are read one after the other, so together they are not a snapshot. Left out: read repair.
 
@@ -13,17 +17,19 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::objects::{Damage, Objects, OnDamage};
+use super::objects::{Objects, OnDamage};
 use super::operation::{check_nodes, deliver, timeout};
 use super::read::{Copy, merge_all, values_of};
 use super::replica::refuses_epoch;
 use super::{Env, Eventual, object_key};
 use crate::collections::{Map, Set};
-use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::{Invalid, QuorumOption, ReadFault, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::Coverage;
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
@@ -59,7 +65,13 @@ pub(super) struct Scan {
     deadline: Mono,
     /// What the current round asks for.
     range: ScanRange,
+    /// The members that were reachable when the round began, except those that cannot read their part.
+    available: Set<NodeId>,
     answers: Map<NodeId, ScanPart>,
+    /// In a complete scan, what the members hold of this range without owning it.
+    unowned: Option<Map<NodeId, ScanPart>>,
+    /// The last key that was looked at. It may have no value.
+    examined: Option<Bytes>,
     /// The records of earlier rounds, and their size in bytes.
     records: Vec<Record>,
     bytes: usize,
@@ -89,9 +101,33 @@ impl Scan {
         if self.request.local {
             return ([me].into(), 1);
         }
-        let readers = layout.readers(PartitionId(partition));
-        let need = layout.read_need(self.quorums.0, self.quorums.1).min(readers.len() as u64);
-        (readers, need as usize)
+        let mut readers = layout.readers(PartitionId(partition));
+        match self.request.coverage {
+            Coverage::Usual => {
+                let need =
+                    layout.read_need(self.quorums.0, self.quorums.1).min(readers.len() as u64);
+                return (readers, need as usize);
+            }
+            Coverage::Complete => readers = layout.members.keys().copied().collect(),
+            Coverage::Reachable => readers.retain(|node| self.available.contains(node)),
+        }
+        let need = readers.len();
+        (readers, need)
+    }
+
+    /// The error for a complete scan that lacks the answer of a member. `None` for other scans.
+    fn missing(
+        &self,
+        layout: &Layout,
+        is_missing: impl Fn(&NodeId) -> bool,
+    ) -> Option<Unavailable> {
+        let mut members = layout.members.iter().filter(|_| self.is_complete());
+        let (_, member) = members.find(|(node, _)| is_missing(node))?;
+        Some(Unavailable::ReplicaMissing { member: member.name.as_str().into() })
+    }
+
+    fn is_complete(&self) -> bool {
+        self.request.coverage == Coverage::Complete && !self.request.local
     }
 
     /// The partitions of the current round.
@@ -102,11 +138,13 @@ impl Scan {
     /// Merges the answers of this round. Returns where the next one begins.
     fn merge(&mut self, layout: &Layout, me: NodeId, now: Wall) -> Position {
         let end = Position { partition: PartitionId(self.range.end), key: Bytes::new() };
-        let nexts = self.answers.values().filter_map(|part| part.next.clone());
+        let unowned = self.unowned.take().unwrap_or_default();
+        let nexts =
+            self.answers.values().chain(unowned.values()).filter_map(|part| part.next.clone());
         let end = nexts.fold(end, Position::min);
         let mut found: Map<Position, Map<NodeId, Object>> = Map::new();
         let mut seen: Map<(PartitionId, NodeId), Clock> = Map::new();
-        for (node, part) in core::mem::take(&mut self.answers) {
+        for (node, part) in unowned.into_iter().chain(core::mem::take(&mut self.answers)) {
             for (position, object) in part.objects {
                 if (&self.range.start..&end).contains(&&position) {
                     found.entry(position).or_default().insert(node, object);
@@ -127,6 +165,7 @@ impl Scan {
             });
             let copies: Vec<Copy> = copies.collect();
             let values = values_of(&merge_all(copies.iter()), now);
+            self.examined = Some(position.key.clone());
             if !values.is_empty() {
                 self.bytes += values.iter().map(|value| value.value.len()).sum::<usize>();
                 self.records.push(Record { key: position.key, values });
@@ -146,8 +185,11 @@ impl Eventual {
         &mut self,
         env: &mut Env<'_, D>,
         id: RequestId,
-        request: ScanRequest,
+        mut request: ScanRequest,
     ) {
+        if is_injected(Bug::IncompleteScan) {
+            request.coverage = Coverage::Usual;
+        }
         let read_quorum = match self.check_scan(env, &request) {
             Ok(read_quorum) => read_quorum,
             Err(error) => return env.out.reply(id, LogPosition::START, Err(error)),
@@ -166,6 +208,7 @@ impl Eventual {
             limit: request.limit,
             values: request.values,
             salvages: false,
+            unowned: false,
         };
         let scan = Scan {
             origin: Origin::Client(id),
@@ -173,7 +216,10 @@ impl Eventual {
             deadline: env.now.mono + timeout(env, request.timeout),
             request,
             range,
+            available: Set::new(),
             answers: Map::new(),
+            unowned: None,
+            examined: None,
             records: Vec::new(),
             bytes: 0,
             after: LogPosition::START,
@@ -202,6 +248,11 @@ impl Eventual {
         scan.range.end = scan.range.end.min(env.layout.ring.partitions());
         scan.answers.clear();
         scan.next_round = None;
+        scan.available = env.reachable.clone();
+        scan.range.unowned = scan.is_complete() && scan.unowned.is_none();
+        if let Some(cause) = scan.missing(env.layout, |node| !env.reachable.contains(node)) {
+            return end_early(env, scan, cause.into());
+        }
         let mut nodes = Set::new();
         for partition in scan.partitions() {
             let (readers, need) = scan.readers(env.layout, self.me, partition);
@@ -229,10 +280,13 @@ impl Eventual {
                     scan.answers.insert(self.me, part);
                 }
                 Err(damage) if scan.request.local => {
-                    damage.report(env.out);
+                    env.out.event((&damage).into());
                     return end_early(env, scan, damage.into());
                 }
-                Err(damage) => damage.report(env.out),
+                Err(damage) => {
+                    env.out.event((&damage).into());
+                    scan.available.remove(&self.me);
+                }
             }
         }
         self.scans.insert(correlation, scan);
@@ -251,7 +305,7 @@ impl Eventual {
                 let part = match refuses_epoch(env, from, epoch) {
                     true => Err(Refusal::StaleEpoch),
                     false => self.part(env, &range, false, OnDamage::Fail).or_else(|damage| {
-                        damage.report(env.out);
+                        env.out.event((&damage).into());
                         let salvaged =
                             range.salvages.then(|| self.part(env, &range, false, OnDamage::Skip));
                         salvaged.and_then(Result::ok).ok_or(Refusal::Unreadable)
@@ -269,27 +323,32 @@ impl Eventual {
                     self.continue_scan(env, correlation);
                 }
             }
-            // If the epoch was refused, the layout that follows starts the round again. Otherwise, the other
-            // replicas may be enough.
+            Scanning::Scanned { correlation, part: Err(Refusal::Unreadable) } => {
+                if let Some(scan) = self.scans.get_mut(&correlation) {
+                    scan.available.remove(&from);
+                    self.continue_scan(env, correlation);
+                }
+            }
+            // If the epoch was refused, the layout that follows starts the round again.
             Scanning::Scanned { part: Err(_), .. } => {}
         }
     }
 
     /// What this node holds in a range, and the log position that this depends on. Unless it is for this node
-    /// alone, only the partitions that it owns count.
+    /// alone, only the partitions that the range asks for count.
     fn part<D: Disk>(
         &self,
         env: &Env<'_, D>,
         range: &ScanRange,
         local: bool,
         on_damage: OnDamage,
-    ) -> Result<(ScanPart, LogPosition), Damage> {
+    ) -> Result<(ScanPart, LogPosition), ReadFault> {
         let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
         let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
         for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
             let partition = PartitionId(partition);
             // The sender may already count owners that this node does not count yet.
-            if !local && !env.layout.writers(partition).contains(&self.me) {
+            if !local && env.layout.writers(partition).contains(&self.me) == range.unowned {
                 continue;
             }
             let (seen, seen_at) = self.learned(partition);
@@ -332,7 +391,11 @@ impl Eventual {
             return;
         }
         let Some(mut scan) = self.scans.remove(&correlation) else { return };
-        let next = scan.merge(env.layout, self.me, env.now.wall);
+        if scan.range.unowned {
+            scan.unowned = Some(core::mem::take(&mut scan.answers));
+            return self.begin_round(env, scan);
+        }
+        let next = scan.merge(env.layout, self.me, env.time.earliest);
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
             let (origin, after, records) = (scan.origin, scan.after, scan.records);
@@ -364,14 +427,18 @@ impl Eventual {
             if scan.deadline > env.now.mono {
                 self.begin_round(env, scan);
             } else {
-                end_early(env, scan, Unavailable::ScanTimeout.into());
+                let is_silent =
+                    |node: &NodeId| scan.next_round.is_none() && !scan.answers.contains_key(node);
+                let cause = scan.missing(env.layout, is_silent).unwrap_or(Unavailable::ScanTimeout);
+                end_early(env, scan, cause.into());
             }
         }
     }
 
     /// Starts the current round of each scan again, because the layout has changed.
     pub(super) fn follow_layout_in_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        for scan in self.scans.take_all() {
+        for mut scan in self.scans.take_all() {
+            scan.unowned = None;
             self.begin_round(env, scan);
         }
     }
@@ -402,16 +469,15 @@ fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range:
     env.out.send(node, None, LogPosition::START, message);
 }
 
-/// Answers with the records found so far. The next page continues after the last of them.
+/// Answers with the records found so far. The next page continues after the last key that was examined.
 fn end_page<D>(env: &mut Env<'_, D>, scan: Scan) {
-    let next = scan.records.last().map(|record| record.key.clone());
-    let reply = EventualReply::Page { records: scan.records, next };
+    let reply = EventualReply::Page { records: scan.records, next: scan.examined };
     deliver(env, scan.origin, None, scan.after, Ok(reply));
 }
 
-/// Answers a scan that cannot continue: with an incomplete page, or with an error if that would be empty.
+/// Answers a scan that cannot continue: with a short page, or with an error if it has made no progress.
 fn end_early<D>(env: &mut Env<'_, D>, scan: Scan, error: RequestError) {
-    if scan.records.is_empty() {
+    if scan.examined.is_none() {
         deliver(env, scan.origin, None, scan.after, Err(error));
     } else {
         end_page(env, scan);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::merkle::Summary;
 use super::operation::{Group, Operation, PendingWrite, Phase, Quorums, StandIns};
 use super::replica::Changes;
-use super::{Env, Eventual, UNSYNCED_MAX, report_unreadable};
+use super::{Env, Eventual, UNSYNCED_MAX};
 use crate::collections::Set;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
@@ -26,8 +26,8 @@ use crate::model::settings::Setting;
 use crate::model::time::Wall;
 use crate::model::version::{Context, Dot, Object, Sibling};
 use crate::requests::Origin;
+use crate::storage::StoreError;
 use crate::storage::disk::Disk;
-use crate::storage::{StoreError, Unreadable};
 
 /// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
 /// applies only if there are siblings.
@@ -80,6 +80,9 @@ impl Eventual {
         correlation: CorrelationId,
         refused: Option<Refusal>,
     ) {
+        if refused.is_none() {
+            self.unconfirmed.confirm(correlation, from);
+        }
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         match (&mut operation.phase, refused) {
             (Phase::Write(_), None) => {
@@ -167,7 +170,7 @@ impl Eventual {
                 Ok(found) => found.map(|(object, _)| object),
                 Err(fault) => {
                     self.restore(env, &key);
-                    return Err(unreadable(env, &fault));
+                    return Err(fault.into());
                 }
             };
             let before = Summary::of(&key, found.as_ref());
@@ -303,7 +306,7 @@ fn add_value<D>(
         return Err(Conflict::ContextAhead.into());
     }
     let stamp = env.clock.tick(env.now.wall);
-    let expires = write.ttl.map(|ttl| Wall(env.now.wall.0.saturating_add(ttl.0)));
+    let expires = write.ttl.map(|ttl| Wall(env.time.latest.0.saturating_add(ttl.0)));
     object.write(context, dot, Sibling { stamp, value: write.value.clone(), expires });
     Ok(())
 }
@@ -357,10 +360,4 @@ fn check_reachable<D>(env: &Env<'_, D>, groups: &[Group]) -> Result<(), RequestE
         }
     }
     Ok(())
-}
-
-/// The error for a write whose key cannot be read on this node.
-fn unreadable<D>(env: &mut Env<'_, D>, fault: &Unreadable) -> RequestError {
-    report_unreadable(env.out, fault);
-    fault.clone().into()
 }

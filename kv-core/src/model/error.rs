@@ -17,7 +17,7 @@ use thiserror::Error;
 pub use code::Code;
 pub use conflict::{Conflict, JoinConflict, ShardingConflict};
 pub use denied::Denied;
-pub use disk::{DiskError, Unreadable};
+pub use disk::{DiskError, ReadFault, Unreadable};
 pub use invalid::{Invalid, QuorumOption};
 pub use unavailable::Unavailable;
 pub use unknown::Unknown;
@@ -95,5 +95,14 @@ impl From<JoinConflict> for RequestError {
 impl From<Unreadable> for RequestError {
     fn from(fault: Unreadable) -> Self {
         Unavailable::Unreadable(fault.into()).into()
+    }
+}
+
+impl From<ReadFault> for RequestError {
+    fn from(fault: ReadFault) -> Self {
+        match fault {
+            ReadFault::Unreadable(fault) => fault.into(),
+            ReadFault::Undecodable(_) => Unavailable::Undecodable.into(),
+        }
     }
 }

@@ -10,7 +10,7 @@ pub mod raft;
 use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
-use crate::model::error::RequestError;
+use crate::model::error::{ReadFault, RequestError, Unreadable};
 use crate::model::id::{
     BootCount, ClusterId, Epoch, EventId, FileId, GroupId, Incarnation, JobId, LogPosition,
     MessageId, NodeId, PartitionId, RequestId, ShardId,
@@ -73,6 +73,7 @@ pub enum Operation {
     OpenSession,
     Leader,
     Reshard,
+    Compact,
 }
 
 /// Why a message was dropped.
@@ -308,6 +309,34 @@ pub enum EventKind {
     ShardDamaged(ShardId),
     /// The node cannot read all of its causal keys, and will copy them from the others.
     CausalDamaged,
+    /// Stored or committed data has a valid checksum, but cannot be decoded. The node does not use it, and does
+    /// not go past it.
+    Undecodable {
+        /// What the data should be.
+        what: String,
+    },
+    /// A sync has taken longer than an election timeout. The node leaves its work to others until it ends.
+    DiskStalled,
+    /// That sync has ended.
+    DiskResumed,
+    /// The node's wall clock differs from those of most members, so it uses theirs for lifetimes.
+    ClockWrong {
+        /// By how many milliseconds it is ahead; negative if it is behind.
+        ahead_ms: i64,
+    },
+    /// The wall clock agrees with the others again.
+    ClockRight,
+}
+
+impl From<&ReadFault> for EventKind {
+    fn from(fault: &ReadFault) -> Self {
+        match *fault {
+            ReadFault::Unreadable(Unreadable { file, offset, .. }) => {
+                Self::Unreadable { file, offset }
+            }
+            ReadFault::Undecodable(what) => Self::Undecodable { what: what.into() },
+        }
+    }
 }
 
 /// How much attention an event deserves.
@@ -355,6 +384,8 @@ impl EventKind {
             | Self::Repaired { .. }
             // Harmless: while a node joins, some members do not know it yet.
             | Self::Dropped { reason: DropReason::NotAMember, .. }
+            | Self::DiskResumed
+            | Self::ClockRight
             | Self::DiskFreed => Severity::Info,
             Self::LogCut { .. }
             | Self::Suspected { .. }
@@ -363,8 +394,13 @@ impl EventKind {
             | Self::Dropped { .. }
             | Self::ShardDamaged(_)
             | Self::CausalDamaged
+            | Self::DiskStalled
+            | Self::ClockWrong { .. }
             | Self::DiskFull => Severity::Warning,
-            Self::Unreadable { .. } | Self::FileDamaged { .. } | Self::Halted { .. } => Severity::Error,
+            Self::Unreadable { .. }
+            | Self::Undecodable { .. }
+            | Self::FileDamaged { .. }
+            | Self::Halted { .. } => Severity::Error,
         }
     }
 
@@ -403,6 +439,11 @@ impl EventKind {
             Self::Dropped { .. } => "dropped",
             Self::DiskFull => "disk_full",
             Self::DiskFreed => "disk_freed",
+            Self::DiskStalled => "disk_stalled",
+            Self::DiskResumed => "disk_resumed",
+            Self::ClockWrong { .. } => "clock_wrong",
+            Self::ClockRight => "clock_right",
+            Self::Undecodable { .. } => "undecodable",
             Self::Flushed { .. } => "flushed",
             Self::Compacted { .. } => "compacted",
             Self::Unreadable { .. } => "unreadable",

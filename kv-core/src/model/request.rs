@@ -72,6 +72,19 @@ impl From<AdminRequest> for Request {
     }
 }
 
+/// Which replicas a scan of `eventual` or `causal` must hear from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Coverage {
+    /// As many as a read of one key needs.
+    #[default]
+    Usual,
+    /// All that may hold an acknowledged write. The scan reflects every write and delete that was acknowledged before
+    /// it began, or fails and names a missing replica.
+    Complete,
+    /// Those that can be reached. Keys without any such replica are left out.
+    Reachable,
+}
+
 /// Checks the sizes of a key and of the values that a request writes.
 pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
     if !KEY_BYTES.contains(&key.len()) {

@@ -16,7 +16,7 @@ pub mod sharding;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub use placement::{Placement, WEIGHT_MAX};
+pub use placement::{Placement, WEIGHT_MAX, spread};
 
 use serde::{Deserialize, Serialize};
 
@@ -80,24 +80,8 @@ impl Ring {
     pub fn preference_list(&self, partition: PartitionId, replicas: u64) -> Vec<NodeId> {
         let start = usize::from(partition.0).min(self.claimants.len());
         let (before, from) = self.claimants.split_at(start);
-        let mut list: Vec<NodeId> =
-            Vec::with_capacity(replicas.min(self.claimants.len() as u64) as usize);
-        loop {
-            // Each round adds at most one member of each zone.
-            let round = list.len();
-            for claimant in from.iter().chain(before) {
-                if list.len() as u64 >= replicas {
-                    return list;
-                }
-                let shares_zone = |other: &NodeId| self.share_zone(*other, *claimant);
-                if !list.contains(claimant) && !list[round..].iter().any(shares_zone) {
-                    list.push(*claimant);
-                }
-            }
-            if list.len() == round || self.zones.is_empty() {
-                return list;
-            }
-        }
+        let count = usize::try_from(replicas).unwrap_or(usize::MAX);
+        spread(&from.iter().chain(before).copied(), count, |one, other| self.share_zone(one, other))
     }
 
     /// Whether some replicas of a key must be in the same zone, because there are too few zones.
@@ -121,7 +105,12 @@ impl Ring {
 #[must_use]
 pub fn partition_of(key: &[u8], partitions: u16) -> u16 {
     let bits = partitions.max(1).ilog2();
-    if bits == 0 { 0 } else { (hash::of(tag(key).unwrap_or(key)) >> (64 - bits)) as u16 }
+    if bits == 0 { 0 } else { (position_of(key) >> (64 - bits)) as u16 }
+}
+
+/// The position of a key in the hash space. It depends only on the key's tag, if it has one.
+fn position_of(key: &[u8]) -> u64 {
+    hash::of(tag(key).unwrap_or(key))
 }
 
 /// The tag at the start of a key. It contains no quotes, so that a key in JSON does not have one by accident.

@@ -38,6 +38,11 @@ pub struct NodeStatus {
     pub waits_for: Option<String>,
     /// Why it has halted, if it has.
     pub halted: Option<String>,
+    /// Why it should not get clients, if it should not.
+    pub not_ready: Option<String>,
+    /// By how many milliseconds its wall clock is ahead of those of the other members, if that is more than a
+    /// second. Negative if it is behind.
+    pub clock_error_ms: Option<i64>,
     /// Which settings it uses.
     pub settings: SettingsStatus,
     /// The other members, in the order of their ids.
@@ -145,6 +150,9 @@ pub struct PeerStatus {
     pub linked: bool,
     /// False while it is suspected to be down.
     pub alive: bool,
+    /// What it has last said about itself: `working`, `full`, `stalled` (its disk hangs), `stopping`, or
+    /// `isolated` (it hears nobody).
+    pub condition: String,
     /// Milliseconds since its heartbeat last increased, if it ever did.
     pub silent_ms: Option<u64>,
 }
@@ -158,6 +166,8 @@ pub struct CausalStatus {
     pub shards: Vec<Vec<String>>,
     /// Whether the latest change of the shards is complete.
     pub settled: bool,
+    /// How many writes this node lacked when it last heard from another replica of its shard.
+    pub lag: u64,
 }
 
 /// How far a node's copies in the `eventual` keyspace are from those of the other owners.

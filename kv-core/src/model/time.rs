@@ -103,6 +103,16 @@ impl Sub for Mono {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Wall(pub u64);
 
+/// The wall-clock time that a node can rely on, given its own clock and those of others. The two readings differ
+/// only if the clocks disagree and no majority decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AgreedTime {
+    /// It is at least this late. A lifetime that has ended by this time is certainly over.
+    pub earliest: Wall,
+    /// It is at most this late. A lifetime that is counted from this time is certainly long enough.
+    pub latest: Wall,
+}
+
 /// A reading of the clock of a Raft log, in microseconds. It measures durations, not civil time: the
 /// leader advances it as its own monotonic clock runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -37,6 +37,20 @@ impl Node {
             AdminRequest::ChangeAuth(change) => {
                 self.request_change(now, id, PendingChange::Auth(change))
             }
+            AdminRequest::Compact => {
+                self.compactions.insert(id);
+                self.store.end_segment(disk);
+                self.store.reclaim_everything();
+            }
+        }
+    }
+
+    /// Answers the requests to compact, once the store has finished.
+    pub(super) fn answer_compactions(&mut self) {
+        if !self.compactions.is_empty() && !self.store.is_reclaiming() {
+            for id in core::mem::take(&mut self.compactions) {
+                self.out.reply(id, LogPosition::START, Ok(Reply::Done));
+            }
         }
     }
 
@@ -203,6 +217,7 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             AdminRequest::AddPeer { .. } => Operation::AddPeer,
             AdminRequest::RemoveMember { .. } => Operation::RemoveMember,
             AdminRequest::ChangeAuth(_) => Operation::ChangeAuth,
+            AdminRequest::Compact => Operation::Compact,
         },
         Request::Causal { request, .. } => match request {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,

@@ -27,7 +27,7 @@ impl Node {
             return;
         }
         if let Message::Gossip(GossipMessage::Heartbeats { epoch, .. }) = message {
-            self.request_missing_layout(cluster, from, epoch);
+            self.request_missing_layout(now, cluster, from, epoch);
         }
         let sender = Replica { node: from, incarnation };
         match message {
@@ -135,18 +135,30 @@ impl Node {
 
     /// Asks for the latest layout if this node was removed and admitted again, but missed the layout
     /// that says so. It then receives heartbeats all the same, and its answer shows that it lags.
-    fn request_missing_layout(&mut self, cluster: Option<ClusterId>, from: NodeId, epoch: Epoch) {
+    fn request_missing_layout(
+        &mut self,
+        now: Now,
+        cluster: Option<ClusterId>,
+        from: NodeId,
+        epoch: Epoch,
+    ) {
         let removed = self.cluster.layout().filter(|_| self.cluster.membership().is_none());
         if removed.is_some_and(|layout| Some(layout.cluster) == cluster && layout.epoch < epoch) {
-            self.gossip.send_heartbeats(from, self.epoch(), &self.settings, &mut self.out);
+            self.gossip.send_heartbeats(now, from, self.epoch(), &self.settings, &mut self.out);
         }
     }
 
     fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut impl Disk) {
         match message {
-            GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings } => {
-                let digest = Digest { interval, allowed, settings };
+            GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings, wall } => {
+                let digest = Digest { interval, allowed, settings, wall };
                 self.on_heartbeats(now, from, &beats, epoch, digest);
+                self.release(from);
+            }
+            GossipMessage::Released => {
+                if let Some(released_by) = &mut self.released_by {
+                    released_by.insert(from);
+                }
             }
             GossipMessage::SettingsAre { document, answer } => {
                 if self.gossip.on_settings(from, &document, answer, &mut self.out) {
@@ -168,7 +180,7 @@ impl Node {
         let mine = self.epoch();
         if epoch > mine {
             // The sender then sees that this node lags, and sends the layout.
-            self.gossip.send_heartbeats(from, mine, &self.settings, &mut self.out);
+            self.gossip.send_heartbeats(now, from, mine, &self.settings, &mut self.out);
         } else if epoch < mine {
             self.send_layout(from);
         }

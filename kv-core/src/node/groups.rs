@@ -50,6 +50,7 @@ impl Node {
 
     /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
     pub(super) fn settle_groups(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+        self.groups.hand_over(now.mono, self.gossip.reachable());
         self.propose_commands(now);
         self.with_strong(now, disk, |strong, env| strong.submit(env));
         self.review_voters(now);

@@ -15,6 +15,7 @@ use super::Node;
 use crate::cluster::{Adoption, Cluster};
 use crate::codec;
 use crate::hash;
+use crate::model::error::ReadFault;
 use crate::model::id::{Epoch, GroupId, Index, Replica, Term};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
@@ -108,7 +109,15 @@ impl Node {
         let (mut entries, mut after) = (Vec::new(), None);
         while let Some(entry) = self.groups.next_committed(METADATA) {
             let before = after.as_ref().or_else(|| self.cluster.layout());
-            after = before.and_then(|before| layout_after(before, &entry)).or(after);
+            match before.map_or(Ok(None), |before| layout_after(before, &entry)) {
+                Ok(layout) => after = layout.or(after),
+                // Later entries wait until the leader has sent a layout that covers this one.
+                Err(fault) => {
+                    self.report_undecodable(entry.id.index, &fault);
+                    self.groups.put_back(now.mono, METADATA, entry);
+                    break;
+                }
+            }
             entries.push(entry);
         }
         let Some(layout) = after else { return !entries.is_empty() };
@@ -140,24 +149,40 @@ impl Node {
     /// Installs a received snapshot. Returns whether there was one.
     pub(super) fn install_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
         let Some(group) = self.groups.get(METADATA) else { return false };
-        if group.to_install().is_none() {
+        let Some(last) = group.to_install().map(|manifest| manifest.last.index) else {
             return false;
-        }
+        };
         // An unreadable chunk is read again with the next input. Until then, nothing is applied.
         let Ok(chunk) = group.received_chunk(0, &mut self.store, disk) else { return false };
-        if let Some(layout) = chunk.and_then(|bytes| codec::decode::<Layout>(&bytes).ok()) {
-            let known = self.cluster.layout().map(|layout| (layout.cluster, layout.at));
-            let newer =
-                known.is_some_and(|(cluster, at)| cluster == layout.cluster && at < layout.at);
-            if newer && !self.adopt_committed(now, Adoption { layout, switched: false }, disk) {
+        let known = self.cluster.layout().map(|layout| (layout.cluster, layout.at));
+        match chunk.map(|bytes| codec::decode::<Layout>(&bytes)) {
+            Some(Ok(layout)) => {
+                let newer =
+                    known.is_some_and(|(cluster, at)| cluster == layout.cluster && at < layout.at);
+                if newer && !self.adopt_committed(now, Adoption { layout, switched: false }, disk) {
+                    return false;
+                }
+            }
+            Some(Err(_)) if known.is_none_or(|(_, at)| at < last) => {
+                let fault = ReadFault::Undecodable("a snapshot of the metadata group");
+                self.report_undecodable(last, &fault);
                 return false;
             }
+            // The known layout already covers the snapshot.
+            Some(Err(_)) | None => {}
         }
         if let Some(group) = self.groups.touch(METADATA) {
             group.installed();
             group.forget_chunks();
         }
         true
+    }
+
+    /// Reports an entry or a snapshot that cannot be decoded, but only once.
+    fn report_undecodable(&mut self, at: Index, fault: &ReadFault) {
+        if self.undecodable_at.replace(at) != Some(at) {
+            self.out.event(fault.into());
+        }
     }
 
     /// As the leader, makes a snapshot for replicas that lack entries, and sends it.
@@ -227,7 +252,7 @@ impl Node {
             && let Some(group) = self.groups.touch(METADATA)
         {
             // The layout was written before these entries are removed, so it never lacks them.
-            group.compact(now.mono, Index(u64::MAX));
+            group.compact(now.mono, Index(u64::MAX), false);
         }
     }
 
@@ -239,9 +264,12 @@ impl Node {
 }
 
 /// The layout after a committed entry, or `None` if the entry does not change it.
-fn layout_after(before: &Layout, entry: &Entry) -> Option<Layout> {
-    let Payload::Command(command) = &entry.payload else { return None };
-    // An unknown command is from another release. All replicas of this release skip it.
-    let (epoch, command): (Epoch, ClusterCommand) = codec::decode(command).ok()?;
-    Cluster::apply(before, entry.id.index, epoch, &command)
+fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layout>, ReadFault> {
+    let Payload::Command(command) = &entry.payload else { return Ok(None) };
+    if entry.id.index <= before.at {
+        return Ok(None);
+    }
+    let (epoch, command): (Epoch, ClusterCommand) = codec::decode(command)
+        .map_err(|_| ReadFault::Undecodable("a command of the metadata group"))?;
+    Ok(Cluster::apply(before, entry.id.index, epoch, &command))
 }

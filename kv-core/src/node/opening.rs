@@ -16,6 +16,7 @@ use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
 use crate::codec;
+use crate::collections::Set;
 use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::gossip::Gossip;
 use crate::io::Boot;
@@ -115,7 +116,8 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let counters = Counters::read(&store, &*disk)
         .map_err(|fault| OpenError::Damaged("the counters", fault))?
         .ok_or(OpenError::Unreadable("a reservation"))?;
-    let clocks = PartitionClocks::read(&store, &*disk);
+    let clocks =
+        PartitionClocks::read(&store, &*disk).ok_or(OpenError::Unreadable("a partition clock"))?;
     let mut batch = Batch::default();
     batch.put(IDENTITY, codec::encode(&identity));
     let at = store.apply_always(&batch, disk).map_err(OpenError::Write)?;
@@ -160,18 +162,27 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         timers: TimerTable::default(),
         sync_outstanding: false,
         full: false,
+        stalled: false,
+        released_by: None,
+        undecodable_at: None,
+        compactions: Set::new(),
         halted: None,
     };
+    open_groups(&mut node, now, disk)?;
+    node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
+    node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
+    node.resume(now, at, disk).map(|()| node)
+}
+
+/// Opens the metadata group and the shards of which the node has a replica.
+fn open_groups(node: &mut Node, now: Now, disk: &mut impl Disk) -> Result<(), OpenError> {
     let opened = node.open_metadata(now, &*disk).and_then(|()| {
         node.with_strong(now, disk, |strong, env| strong.open(env)).unwrap_or(Ok(()))
     });
     opened.map_err(|error| match error {
         raft::OpenError::Unreadable(fault) => OpenError::Damaged("a Raft log", fault),
         raft::OpenError::Malformed(what) => OpenError::Unreadable(what),
-    })?;
-    node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
-    node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
-    node.resume(now, at, disk).map(|()| node)
+    })
 }
 
 impl Node {

@@ -36,6 +36,8 @@ impl NodeView {
             cluster: self.layout.as_ref().map(|layout| cluster(layout, self.node)),
             waits_for: self.waits_for.clone(),
             halted: self.halted.clone(),
+            not_ready: self.not_ready.as_ref().map(ToString::to_string),
+            clock_error_ms: self.clock_error_ms,
             settings: SettingsStatus {
                 version: self.choices.latest().0.to_string(),
                 digest: format!("{:016x}", self.choices.digest()),
@@ -62,6 +64,7 @@ impl NodeView {
             name: self.name_of(peer.node),
             linked: peer.linked,
             alive: peer.alive,
+            condition: peer.condition.name().into(),
             silent_ms: peer.silent.map(Micros::as_millis),
         }
     }
@@ -82,7 +85,7 @@ impl NodeView {
             leader: group.leader.map(|leader| self.name_of(leader.node)),
             commit: group.commit.0,
             applied: group.applied.0,
-            lag: group.commit.0.saturating_sub(group.applied.0),
+            lag: group.leader_commit.0.saturating_sub(group.applied.0),
             durable: group.durable.0,
             first: group.base.index.next().0,
             last: group.last.index.0,
@@ -95,7 +98,11 @@ impl NodeView {
 
     fn causal(&self, layout: &Layout) -> CausalStatus {
         let shards = layout.causal.shards.iter().map(|shard| self.names(shard.iter().copied()));
-        CausalStatus { shards: shards.collect(), settled: layout.causal.is_settled() }
+        CausalStatus {
+            shards: shards.collect(),
+            settled: layout.causal.is_settled(),
+            lag: self.causal_lag,
+        }
     }
 
     fn names(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<String> {

@@ -6,12 +6,13 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Node;
+use super::{Node, NotReady};
 use crate::causal;
 use crate::collections::Map;
 use crate::eventual::RepairView;
 use crate::model::causality::Version;
 use crate::model::id::{BootCount, Incarnation, NodeId};
+use crate::model::message::gossip::Condition;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Settings, SettingsDocument};
 use crate::model::time::{Micros, Mono};
@@ -58,6 +59,12 @@ pub struct NodeView {
     pub waits_for: Option<String>,
     /// Why it has halted, if it has.
     pub halted: Option<String>,
+    /// Why it is not ready, if it is not.
+    pub not_ready: Option<NotReady>,
+    /// By how many milliseconds its wall clock is ahead of the others, if it is wrong.
+    pub clock_error_ms: Option<i64>,
+    /// How many causal writes it lacked when it last heard from another replica of its shard.
+    pub causal_lag: u64,
 }
 
 /// Another member, as this node sees it.
@@ -71,6 +78,8 @@ pub struct PeerView {
     pub alive: bool,
     /// How long ago its heartbeat last grew, or `None` if it never did.
     pub silent: Option<Micros>,
+    /// What it has last said about itself.
+    pub condition: Condition,
 }
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
@@ -89,7 +98,13 @@ impl Node {
             peers: self
                 .gossip
                 .peers(now)
-                .map(|(node, linked, alive, silent)| PeerView { node, linked, alive, silent })
+                .map(|(node, linked, alive, silent)| PeerView {
+                    node,
+                    linked,
+                    alive,
+                    silent,
+                    condition: self.gossip.condition(node),
+                })
                 .collect(),
             causal_view: self
                 .cluster
@@ -112,6 +127,9 @@ impl Node {
             groups: self.groups.iter().map(Group::view).collect(),
             waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
             halted: self.halted.clone(),
+            not_ready: self.readiness().err(),
+            clock_error_ms: self.gossip.clock_error_ms(),
+            causal_lag: self.causal.lag(),
         }
     }
 

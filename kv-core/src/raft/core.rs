@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::log::Log;
 use super::snapshot::Incoming;
 use super::{Limits, RaftEvent, ReadError, ReadId};
+use crate::catch_up::CatchUp;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
@@ -59,6 +60,11 @@ pub(super) struct Core {
     /// Whether the owner's last write failed. The replica ignores messages and proposals until a write
     /// succeeds.
     pub(super) stuck: bool,
+    /// Whether the owner does not want this replica to become leader.
+    pub(super) abstains: bool,
+    /// The commit index that a leader has last reported.
+    pub(super) leader_commit: Index,
+    pub(super) catch_up: CatchUp<Index>,
     /// The end of the owner's log after the last write of the term or vote, and after the last write of
     /// anything.
     pub(super) state_at: LogPosition,
@@ -128,7 +134,7 @@ impl Core {
 
     /// Sends a message with a term that may differ from this replica's own.
     pub(super) fn send_in(&mut self, term: Term, to: Replica, after: After, body: RaftBody) {
-        debug_assert!(to != self.me, "a replica does not send messages to itself");
+        assert!(to != self.me, "a replica does not send messages to itself");
         let is_early = match &body {
             RaftBody::VoteReply { .. } => is_injected(Bug::VoteUnsynced),
             RaftBody::Vote { .. } => is_injected(Bug::CandidacyUnsynced),
@@ -154,7 +160,10 @@ impl Core {
 
     /// Moves to a term, with or without a vote in it.
     pub(super) fn enter(&mut self, term: Term, vote: Option<Replica>) {
-        debug_assert!(self.term < term || (self.term == term && self.vote.is_none()));
+        assert!(
+            self.term < term || (self.term == term && self.vote.is_none()),
+            "one vote per term"
+        );
         self.term = term;
         self.vote = vote;
         self.unwritten.state = true;
@@ -181,7 +190,7 @@ impl Core {
 
     /// Removes `first` and all later entries, because they conflict with the leader's log.
     pub(super) fn cut(&mut self, first: Index) {
-        debug_assert!(self.commit < first, "committed entries are never removed");
+        assert!(self.commit < first, "committed entries are never removed");
         self.log.cut(first);
         self.unwritten.cut = true;
         if let Some(from) = &mut self.unwritten.entries {
@@ -208,8 +217,15 @@ impl Core {
 
     /// Marks the entries up to `index` as committed. This replica must have them.
     pub(super) fn commit_to(&mut self, index: Index) {
-        debug_assert!(index <= self.log.last().index, "only entries in the log can be committed");
-        self.commit = self.commit.max(index.min(self.log.last().index));
+        assert!(index <= self.log.last().index, "only entries in the log can be committed");
+        self.commit = self.commit.max(index);
+    }
+
+    /// Notes the commit index of the leader, which may be beyond this log.
+    pub(super) fn note_leader_commit(&mut self, now: Mono, commit: Index) {
+        self.leader_commit = commit;
+        let (applied, patience) = (self.applied, self.limits.election_timeout);
+        self.catch_up.on_report(now, &commit, patience, |index| *index <= applied);
     }
 
     /// The last entry that the state machine may apply.

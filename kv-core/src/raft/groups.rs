@@ -36,6 +36,8 @@ pub struct Groups {
     active: Set<GroupId>,
     reads: VecDeque<(GroupId, ReadId, Result<Index, ReadError>)>,
     events: VecDeque<(GroupId, RaftEvent)>,
+    /// Whether no replica on this node may stand for election.
+    abstain: bool,
 }
 
 /// How long to wait before retrying a failed write.
@@ -43,8 +45,9 @@ const RETRY: Micros = Micros::from_millis(300);
 
 impl Groups {
     /// Adds a group, and replaces one with the same id.
-    pub fn insert(&mut self, group: Group) {
+    pub fn insert(&mut self, mut group: Group) {
         let id = group.id();
+        group.abstain(self.abstain);
         if group.is_unsynced() {
             self.unsynced.insert(id);
         }
@@ -90,6 +93,35 @@ impl Groups {
                 self.touched.insert(*id);
             }
         }
+    }
+
+    /// Sets whether all replicas abstain. See [`Group::abstain`].
+    pub fn abstain(&mut self, abstain: bool) {
+        if core::mem::replace(&mut self.abstain, abstain) != abstain {
+            for (id, group) in self.groups.iter_mut() {
+                group.abstain(abstain);
+                self.touched.insert(*id);
+            }
+        }
+    }
+
+    /// If the replicas abstain, hands each group that this node leads over to one of these nodes.
+    pub fn hand_over(&mut self, now: Mono, successors: &Set<NodeId>) {
+        if !self.abstain {
+            return;
+        }
+        for (id, group) in self.groups.iter_mut().filter(|(_, group)| !group.is_handing_over()) {
+            if let Some(successor) = group.successor(|node| successors.contains(&node)) {
+                group.hand_over(now, successor);
+                self.touched.insert(*id);
+            }
+        }
+    }
+
+    /// The approximate size of all logs in memory, in bytes.
+    #[must_use]
+    pub fn log_bytes(&self) -> u64 {
+        self.groups.values().map(|group| group.log().bytes()).sum()
     }
 
     /// Handles the timers that have expired.

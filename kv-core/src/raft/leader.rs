@@ -163,8 +163,8 @@ impl Leader {
         }
         self.give_up_change(core, now);
         if self.heartbeat_at <= now {
-            let last = core.log.last().index;
-            self.peers.values_mut().for_each(|progress| progress.check_stalled(last));
+            let (last, patience) = (core.log.last().index, core.limits.chunk_patience);
+            self.peers.values_mut().for_each(|progress| progress.check_stalled(last, patience));
             if !self.try_to_sleep(core, now) {
                 self.asleep_since = None;
                 self.send_heartbeats(core, now);
@@ -212,15 +212,19 @@ impl Leader {
     /// Sends a heartbeat to every peer, with the commit index and the current round of reads.
     pub(super) fn send_heartbeats(&mut self, core: &mut Core, now: Mono) {
         self.heartbeat_at = now + core.limits.heartbeat;
-        self.send_to_peers(core, |commit, read| RaftBody::Heartbeat { commit, read });
+        self.send_to_peers(core, false);
     }
 
-    fn send_to_peers(&mut self, core: &mut Core, heartbeat: fn(Index, u64) -> RaftBody) {
-        let read = self.reads.round();
+    fn send_to_peers(&mut self, core: &mut Core, sleeps: bool) {
+        let (read, leader_commit) = (self.reads.round(), core.commit);
         for (peer, progress) in self.peers.iter_mut() {
             let commit = core.commit.min(progress.matched);
             progress.sent_commit = progress.sent_commit.max(commit);
-            core.send(*peer, After::Nothing, heartbeat(commit, read));
+            let heartbeat = match sleeps {
+                true => RaftBody::Sleep { commit, leader_commit, read },
+                false => RaftBody::Heartbeat { commit, leader_commit, read },
+            };
+            core.send(*peer, After::Nothing, heartbeat);
         }
     }
 }

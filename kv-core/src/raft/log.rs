@@ -167,8 +167,8 @@ impl Log {
 
     /// Appends an entry.
     pub(super) fn push(&mut self, entry: Entry) {
-        debug_assert!(entry.id.index == self.last().index.next(), "indexes have no gaps");
-        debug_assert!(self.last().term <= entry.id.term, "terms never decrease in a log");
+        assert!(entry.id.index == self.last().index.next(), "indexes have no gaps");
+        assert!(self.last().term <= entry.id.term, "terms never decrease in a log");
         if let Payload::Membership(membership) = &entry.payload {
             self.memberships.push_back((entry.id.index, Arc::new((**membership).clone())));
         }

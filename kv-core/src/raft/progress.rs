@@ -35,7 +35,9 @@ pub(super) struct Progress {
     pub(super) sent_commit: Index,
     /// `matched`, `next` and the acknowledged snapshot chunks at the last regular heartbeat.
     checkpoint: (Index, Index, u32),
-    /// Whether nothing moved between the last two regular heartbeats, although the replica lacks something.
+    /// For how many regular heartbeats in a row nothing has moved, although the replica lacks something.
+    unmoved: u32,
+    /// Whether that has lasted so long that a message must have been lost.
     stalled: bool,
 }
 
@@ -84,19 +86,22 @@ impl Progress {
             last_contact: now,
             sent_commit: Index(0),
             checkpoint: (Index(0), Index(0), 0),
+            unmoved: 0,
             stalled: false,
         }
     }
 
     /// Compares the progress with the last regular heartbeat. `last` is the end of the leader's log.
-    pub(super) fn check_stalled(&mut self, last: Index) {
-        let (acked, is_behind) = match &self.flow {
+    pub(super) fn check_stalled(&mut self, last: Index, chunk_patience: u32) {
+        let (acked, is_behind, patience) = match &self.flow {
             // It may have all entries and lack only the snapshot.
-            Flow::Snapshot(transfer) => (transfer.acked, true),
-            Flow::Probe { .. } | Flow::Replicate(_) => (0, self.matched < last),
+            Flow::Snapshot(transfer) => (transfer.acked, true, chunk_patience),
+            Flow::Probe { .. } | Flow::Replicate(_) => (0, self.matched < last, 1),
         };
         let checkpoint = (self.matched, self.next, acked);
-        self.stalled = is_behind && self.checkpoint == checkpoint;
+        let is_unmoved = is_behind && self.checkpoint == checkpoint;
+        self.unmoved = if is_unmoved { self.unmoved.saturating_add(1) } else { 0 };
+        self.stalled = patience <= self.unmoved;
         self.checkpoint = checkpoint;
     }
 
@@ -193,7 +198,7 @@ impl Progress {
                 self.next = self.matched.next();
                 self.flow = Flow::Probe { waiting: false };
             }
-            Flow::Snapshot(transfer) => transfer.next = transfer.acked,
+            Flow::Snapshot(transfer) => (transfer.next, self.unmoved) = (transfer.acked, 0),
         }
         true
     }

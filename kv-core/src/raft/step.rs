@@ -184,8 +184,10 @@ impl Group {
             RaftBody::Append { prev, entries, commit } => {
                 follower.on_append(core, from, prev, entries, commit);
             }
-            RaftBody::Heartbeat { commit, read } | RaftBody::Sleep { commit, read } => {
+            RaftBody::Heartbeat { commit, leader_commit, read }
+            | RaftBody::Sleep { commit, leader_commit, read } => {
                 follower.on_commit(core, from, commit);
+                core.note_leader_commit(now, leader_commit);
                 core.send(from, After::State, RaftBody::HeartbeatReply { read });
                 if core.awaits_snapshot {
                     let applied = core.applied;
@@ -256,7 +258,7 @@ impl Group {
     }
 
     pub(super) fn may_campaign(&self) -> bool {
-        self.core.may_lead() && !self.core.stuck
+        self.core.may_lead() && !self.core.stuck && !self.core.abstains
     }
 
     pub(super) fn tick_election(&mut self, now: Mono) {
@@ -302,6 +304,7 @@ impl Group {
                 (Election::Won, Stage::Election) => {
                     self.core.event(RaftEvent::Elected { term: self.core.term });
                     self.core.leader = Some(self.core.me);
+                    self.core.catch_up.finish();
                     let leader = Leader::elected(&mut self.core, now);
                     self.role = Role::Leader(alloc::boxed::Box::new(leader));
                 }

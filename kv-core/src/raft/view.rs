@@ -33,6 +33,8 @@ pub struct GroupView {
     pub durable: Index,
     /// The last entry that it knows to be committed.
     pub commit: Index,
+    /// The last entry that it has heard to be committed, even if it does not have the entry yet.
+    pub leader_commit: Index,
     /// The last entry that was given to its state machine.
     pub applied: Index,
     /// The entry that contains the current membership.
@@ -80,6 +82,7 @@ impl Group {
             last: core.log.last(),
             durable: core.log.durable(),
             commit: core.commit,
+            leader_commit: core.leader_commit.max(core.commit),
             applied: core.applied,
             membership_at,
             membership: (**membership).clone(),

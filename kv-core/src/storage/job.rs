@@ -16,6 +16,7 @@ use super::compaction::{self, Compaction};
 use super::memtable::Memtable;
 use super::options::TableForm;
 use super::root::{self, Suspect};
+use super::sweep::Sweep;
 use super::table::TableMeta;
 use super::verify;
 use crate::model::id::FileId;
@@ -38,6 +39,8 @@ pub enum Job {
     },
     /// Merge tables into tables of a deeper level.
     Compact(Compaction),
+    /// Write a table again without its dead data, if that is worthwhile.
+    Sweep(Sweep),
     /// Write a new root, which lists the tables that make up the store.
     Install {
         /// The encoded root, which is written to both slots.
@@ -67,7 +70,7 @@ pub enum Job {
 pub enum JobResult {
     /// The result of [`Job::Flush`]: the table, unless there was nothing to write.
     Flushed(Option<Box<TableMeta>>),
-    /// The result of [`Job::Compact`].
+    /// The result of [`Job::Compact`], and of a [`Job::Sweep`] that has replaced its table.
     Compacted {
         /// The tables that replace the inputs.
         tables: Vec<TableMeta>,
@@ -85,6 +88,8 @@ pub enum JobResult {
         /// The offset of the first damage, if any.
         damaged_at: Option<u64>,
     },
+    /// The result of a [`Job::Sweep`] that has left its table as it is.
+    Kept,
 }
 
 impl Job {
@@ -97,6 +102,7 @@ impl Job {
                     .map(|table| JobResult::Flushed(table.map(Box::new)))
             }
             Self::Compact(compaction) => compaction.run(disk),
+            Self::Sweep(sweep) => sweep.run(disk),
             Self::Install { root } => root::install(root, disk).map(|()| JobResult::Installed),
             Self::Remove { files } => {
                 // Files that cannot be removed now are removed at the next start.
@@ -116,7 +122,10 @@ impl Job {
     #[must_use]
     pub fn is_long(&self) -> bool {
         match self {
-            Self::Compact(_) | Self::VerifySegment { .. } | Self::VerifyTable { .. } => true,
+            Self::Compact(_)
+            | Self::Sweep(_)
+            | Self::VerifySegment { .. }
+            | Self::VerifyTable { .. } => true,
             Self::Flush { .. } | Self::Install { .. } | Self::Remove { .. } => false,
         }
     }

@@ -181,7 +181,7 @@ impl Memtable {
     }
 
     fn count(&mut self, serial: u64) {
-        debug_assert!(self.newest < serial, "serial numbers only increase");
+        assert!(self.newest < serial, "serial numbers only increase");
         self.newest = serial;
         if self.oldest == 0 {
             self.oldest = serial;

@@ -24,7 +24,7 @@ pub struct StoreOptions {
     pub compressed_from: u64,
     /// Size of the block cache.
     pub cache_bytes: u64,
-    /// Size of the reserve file, whose space is used to write tables when the disk is full.
+    /// Size of the reserve file, whose space is used for deletes and to write tables when the disk is full.
     pub reserve_bytes: u64,
 }
 
@@ -54,7 +54,7 @@ impl StoreOptions {
         filter_bits: 10,
         compressed_from: 2,
         cache_bytes: 64 * Self::MIB,
-        reserve_bytes: 64 * Self::MIB,
+        reserve_bytes: 96 * Self::MIB,
     };
 
     /// For simulated nodes. The sizes are so small that a short run exercises every part of the store.

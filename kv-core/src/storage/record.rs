@@ -122,7 +122,7 @@ pub(super) struct Writer {
 impl Writer {
     /// Starts at `offset`, which must be zero or the end of a record. `buffer` is reused.
     pub(super) fn new(segment: FileId, offset: u64, mut buffer: Vec<u8>) -> Self {
-        debug_assert!(offset.is_multiple_of(ALIGNMENT));
+        assert!(offset.is_multiple_of(ALIGNMENT), "records are aligned");
         buffer.clear();
         Self { segment, offset, bytes: buffer }
     }

@@ -80,6 +80,8 @@ pub(super) struct Edit {
     pub(super) remove: Vec<FileId>,
     /// Tables that are added, each with its level.
     pub(super) add: Vec<(u64, TableMeta)>,
+    /// A table that takes the place of one of the removed ones.
+    pub(super) replace: Option<(FileId, TableMeta)>,
     pub(super) lost: Vec<Suspect>,
     /// A range of keys that was repaired, from the first up to but not including the second.
     pub(super) repaired: Option<(Bytes, Bytes)>,
@@ -148,6 +150,11 @@ impl Root {
 
     /// Applies an edit. Files that are no longer needed are added to `garbage`.
     pub(super) fn apply(&mut self, edit: Edit, garbage: &mut Vec<FileId>) {
+        if let Some((old, new)) = edit.replace
+            && let Some(table) = self.levels.iter_mut().flatten().find(|table| table.file == old)
+        {
+            *table = new;
+        }
         for level in &mut self.levels {
             level.retain(|table| !edit.remove.contains(&table.file));
         }

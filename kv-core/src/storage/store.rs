@@ -5,11 +5,14 @@
 //! the store drops that part of the log. The store never waits: it hands out jobs ([`Store::next_job`]) and
 //! continues.
 
+mod loan;
 mod read;
+mod reclaim;
 mod scan;
 mod scheduler;
 mod view;
 
+pub use loan::Loan;
 pub use scan::{Item, Scan};
 pub use scheduler::Outcome;
 pub use view::{LevelView, StoreView, TableView};
@@ -19,6 +22,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::read::{Counts, Tables};
+use self::reclaim::Reclaim;
 use self::scheduler::Work;
 use super::batch::Batch;
 use super::cache::Cache;
@@ -52,6 +56,9 @@ pub struct Store {
     work: Work,
     /// Whether the reserve file exists in full size.
     reserved: bool,
+    /// The bytes of the reserve that loans have used.
+    borrowed: u64,
+    reclaim: Reclaim,
     failure: Option<DiskError>,
 }
 
@@ -135,12 +142,14 @@ impl Store {
             unsynced: VecDeque::from([unsynced]),
             ..Log::default()
         };
+        let has_tables = root.tables().next().is_some();
         let mut store = Self {
             options,
             log,
             active: Arc::new(recovered.memtable),
             frozen: VecDeque::new(),
             work: Work::new(&root, slots.agree, orphans),
+            reclaim: Reclaim::new(has_tables),
             tables: Tables::open(root, &*disk),
             serial: recovered.serial,
             stream_positions: Map::new(),
@@ -148,6 +157,7 @@ impl Store {
             cache: Cache::new(options.cache_bytes),
             counts: Counts::default(),
             reserved: true,
+            borrowed: 0,
             failure: None,
         };
         if let Err(StoreError::Failed(error)) = store.reserve(disk) {
@@ -190,10 +200,7 @@ impl Store {
         }
         let mut at = self.append(batch, self.options.segment_bytes, disk);
         if at == Err(StoreError::Full) {
-            if core::mem::take(&mut self.reserved) {
-                // If this fails, there is no more space than before, and the next `append` reports that.
-                let _ = disk.remove(FileId::RESERVE);
-            }
+            self.use_reserve(disk);
             at = self.append(batch, self.options.segment_bytes / SMALL_SEGMENT, disk);
         }
         let at = at?;
@@ -205,12 +212,11 @@ impl Store {
     /// it before promising something that must then be written.
     pub fn ensure_space(&mut self, bytes: u64, disk: &mut impl Disk) -> Result<(), StoreError> {
         self.admit(disk)?;
-        // Records and blocks have headers.
-        let bytes = bytes + bytes / 16 + 4_096;
+        let bytes = loan::with_headers(bytes);
         if self.log.has_space(bytes) {
             return Ok(());
         }
-        let segment_bytes = self.options.segment_bytes.max(bytes + 4_096);
+        let segment_bytes = self.options.segment_bytes.max(bytes + loan::HEADERS);
         let appended = self.log.begin_next((self.serial + 1, self.serial), segment_bytes, disk);
         self.note_append(appended).map(drop)
     }
@@ -399,7 +405,7 @@ impl Store {
         self.frozen.push_back(Frozen { memtable, flushed, end, state });
     }
 
-    /// Creates the reserve file, unless memtables are waiting and may need the space.
+    /// Creates the reserve file, unless flushes or sweeps may need the space.
     fn reserve(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
         // A crash may have left a shorter file.
         let found = disk.len(FileId::RESERVE).unwrap_or(0);
@@ -408,7 +414,7 @@ impl Store {
             return Ok(());
         }
         self.reserved = false;
-        if !self.frozen.is_empty() {
+        if !self.frozen.is_empty() || self.reclaim.needs_reserve() {
             return Ok(());
         }
         match disk.remove(FileId::RESERVE) {
@@ -430,7 +436,16 @@ impl Store {
     /// The reserve exists again, so jobs can start: if the disk is full, they get its space.
     fn reserved(&mut self) {
         self.reserved = true;
+        self.borrowed = 0;
         self.work.starved = false;
+    }
+
+    /// Removes the reserve file, so that the log can use its space.
+    fn use_reserve(&mut self, disk: &mut impl Disk) {
+        if core::mem::take(&mut self.reserved) {
+            // If this fails, there is no more space than before, and the next append reports that.
+            let _ = disk.remove(FileId::RESERVE);
+        }
     }
 
     fn fail(&mut self, error: DiskError) -> StoreError {

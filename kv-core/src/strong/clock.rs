@@ -12,8 +12,9 @@
 
 use crate::model::time::{LogTime, Micros, Mono};
 
-/// The maximum lag of the clock while something in its log expires.
-pub(super) const LAG_MAX: Micros = Micros::from_millis(10_000);
+/// The maximum lag of the clock while something in its log expires. With the time for a commit, it stays below
+/// a second.
+pub(super) const LAG_MAX: Micros = Micros::from_millis(750);
 
 /// A replica's own measure of the clock between two entries.
 #[derive(Clone, Copy, Debug)]

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
+use crate::model::error::ReadFault;
 use crate::model::id::Index;
-use crate::model::request::strong::WriteOperation;
+use crate::model::request::strong::{Action, WriteOperation};
 use crate::model::time::LogTime;
 
 /// A command in the log of a shard.
@@ -50,7 +51,7 @@ pub(super) struct WriteId {
 #[must_use]
 pub fn writes_in(command: &[u8]) -> Vec<WriteOperation> {
     match Command::decode(command) {
-        Some(Command { change: Change::Write { operations, .. }, .. }) => operations,
+        Ok(Command { change: Change::Write { operations, .. }, .. }) => operations,
         _ => Vec::new(),
     }
 }
@@ -60,8 +61,17 @@ impl Command {
         Bytes::from(codec::encode(self))
     }
 
-    /// Returns `None` for a command from another release. All replicas of this release skip it.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        codec::decode(bytes).ok()
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
+        codec::decode(bytes).map_err(|_| ReadFault::Undecodable("a command of a shard"))
+    }
+
+    /// Whether an encoded command adds no values, so that a full disk should accept it.
+    pub(super) fn only_deletes(bytes: &[u8]) -> bool {
+        let is_put = |operation: &WriteOperation| matches!(operation.action, Action::Put { .. });
+        match Self::decode(bytes).map(|command| command.change) {
+            Ok(Change::Write { operations, .. }) => !operations.iter().any(is_put),
+            Ok(Change::Tick) => true,
+            Ok(Change::OpenSession) | Err(_) => false,
+        }
     }
 }

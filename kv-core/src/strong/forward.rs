@@ -19,14 +19,15 @@ use crate::model::request::Reply;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
 use crate::outbox::Outbox;
+use crate::raft::Group;
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 
 /// The first pause between two attempts. It doubles after each failed attempt, up to four times.
 const RETRY_PAUSE: Micros = Micros::from_millis(10);
 
-/// The maximum wait for another node's answer if the request can be repeated. The wait is also limited to a
-/// quarter of the remaining time.
+/// How long to wait for another node's answer before a request is repeated. The wait doubles with each overdue
+/// answer, but is limited to a quarter of the remaining time.
 const ANSWER_WAIT: Micros = Micros::from_millis(500);
 
 /// How long another node waits for changes. It does not learn when the client disconnects.
@@ -85,6 +86,11 @@ impl Strong {
             Need::Fresh if is_injected(Bug::ReadUnconfirmed) => Need::Replica,
             need => need,
         };
+        // A follower that is behind, or has just failed to read, leaves a read to the leader.
+        let keeps_up = need == Need::Fresh
+            && !env.stalled
+            && operation.hint.is_none()
+            && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
         match (need, replica) {
             (Need::Leader, Some(replica))
                 if replica.leader == Some(self.me) && !replica.awaits_snapshot =>
@@ -94,12 +100,10 @@ impl Strong {
                 self.shards.gathered.insert(operation.shard);
                 self.has_turn_timer = true;
             }
-            // A replica that refuses entries cannot catch up.
             (Need::Fresh, Some(replica))
-                if replica
-                    .leader
-                    .is_some_and(|leader| leader == self.me || !replica.refuses_entries)
-                    && !replica.awaits_snapshot =>
+                if replica.leader.is_some_and(|leader| {
+                    leader == self.me || (keeps_up && !replica.refuses_entries)
+                }) && !replica.awaits_snapshot =>
             {
                 operation.phase = Phase::Here;
                 replica.to_read.push(correlation);
@@ -140,9 +144,17 @@ impl Strong {
             return;
         }
         let is_available = |node: &NodeId| *node != self.me && env.reachable.contains(node);
+        // A replica that was removed is never told of the next leader, and a leader that is removed steps down.
+        // In these cases, every other attempt goes to another replica.
+        let stays = |node| env.layout.holders(operation.shard).any(|holder| holder == node);
+        let leader = leader
+            .filter(|leader| operation.tries.is_multiple_of(2) || stays(self.me) && stays(*leader));
         let preferred = operation.hint.take().or(leader);
-        let holders: Vec<NodeId> =
+        let mut holders: Vec<NodeId> =
             env.layout.holders(operation.shard).filter(is_available).collect();
+        if !holders.iter().all(|node| env.layout.is_newcomer(*node)) {
+            holders.retain(|node| !env.layout.is_newcomer(*node));
+        }
         let other = holders.get(operation.tries as usize % holders.len().max(1)).copied();
         // Try other replicas only if no leader is known.
         let other = other.filter(|_| leader.is_none());
@@ -158,7 +170,7 @@ impl Strong {
         let attempt = self.operations.new_correlation();
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let left = operation.deadline - env.now.mono;
-        let wait = Micros(left.0 / 4).min(ANSWER_WAIT);
+        let wait = Micros((ANSWER_WAIT.0 << operation.overdue.len().min(8)).min(left.0 / 4));
         let may_retry = operation.is_repeatable() && !operation.is_watch();
         let retry_at = may_retry.then_some(env.now.mono + wait);
         operation.phase = Phase::Forwarded(to, attempt, retry_at);
@@ -193,8 +205,14 @@ impl Strong {
         let now = env.now.mono;
         match self.operations.get(&correlation).map(|operation| operation.phase) {
             Some(Phase::Waiting(at)) if at <= now => self.route(env, correlation),
-            Some(Phase::Forwarded(.., Some(at))) if at <= now => {
-                self.on_failed_attempt(env, correlation, true, None)
+            Some(Phase::Forwarded(_, attempt, Some(at))) if at <= now => {
+                self.on_failed_attempt(env, correlation, true, None);
+                if let Some(operation) = self.operations.get_mut(&correlation)
+                    && !is_injected(Bug::LateAnswerIgnored)
+                {
+                    operation.overdue.push(attempt);
+                    self.attempts.insert(attempt, correlation);
+                }
             }
             _ => {}
         }
@@ -256,11 +274,12 @@ impl Strong {
         result: Result<StrongReply, StrongRefusal>,
     ) {
         let attempt = correlation;
-        // The request is no longer known if the answer is late and another node has been asked since.
         let Some(&correlation) = self.attempts.get(&attempt) else { return };
-        let operation = self.operations.get(&correlation);
-        if !operation.is_some_and(|one| matches!(one.phase, Phase::Forwarded(to, ..) if to == from))
-        {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+        if operation.overdue.contains(&attempt) {
+            return self.on_late_answer(env, correlation, result);
+        }
+        if !matches!(operation.phase, Phase::Forwarded(to, ..) if to == from) {
             return;
         }
         match result {
@@ -272,12 +291,37 @@ impl Strong {
             }
             Err(StrongRefusal::Error(
                 error @ RequestError::Conflict(Conflict::Compacted { .. }),
-            )) if operation.is_some_and(|operation| operation.is_watch()) => {
+            )) if operation.is_watch() => {
                 self.attempts.remove(&attempt);
                 self.try_next_replica(env, correlation, from, error);
             }
             result => self.finish(env, correlation, result),
         }
+    }
+
+    /// Handles the answer to an attempt that has been repeated since. On slow links, every answer is late.
+    fn on_late_answer<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        result: Result<StrongReply, StrongRefusal>,
+    ) {
+        match (result, self.operations.get_mut(&correlation)) {
+            (Ok(reply), _) => self.finish(env, correlation, Ok(reply)),
+            (Err(StrongRefusal::NotHere(Some(leader))), Some(operation)) if leader != self.me => {
+                operation.hint = Some(leader);
+            }
+            (Err(_), _) => {}
+        }
+    }
+
+    /// Whether a read or write waits for the answer of a node.
+    #[must_use]
+    pub fn awaits(&self, node: NodeId) -> bool {
+        self.operations.iter().any(|(_, operation)| {
+            !operation.is_watch()
+                && matches!(operation.phase, Phase::Forwarded(to, ..) if to == node)
+        })
     }
 
     /// Handles a lost link. The requests sent over it have an unknown outcome.
@@ -335,6 +379,9 @@ impl Strong {
     pub(super) fn forget(&mut self, correlation: CorrelationId) {
         let Some(operation) = self.operations.remove(&correlation) else { return };
         self.watches -= usize::from(operation.is_watch());
+        for attempt in &operation.overdue {
+            self.attempts.remove(attempt);
+        }
         if let Phase::Forwarded(_, attempt, _) = operation.phase {
             self.attempts.remove(&attempt);
         }

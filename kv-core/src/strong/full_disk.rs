@@ -2,20 +2,25 @@
 //!
 //! Terms, votes and the entries of new leaders are small, and may use some of the reserved space. Commands
 //! of clients may not. They are refused before they are appended to a log, because they cannot be removed
-//! from it again. A leader without free space transfers its leadership. A follower drops new entries, as if
-//! the network had lost them, and meanwhile sends its reads to the leader.
+//! from it again. A leader without free space transfers its leadership.
+//!
+//! Deletes are the way out, so they may borrow from the reserve. They must not get stuck in the log behind puts
+//! that the followers cannot store. So a follower borrows a little for any entry, and tells the others that it is
+//! full; the leader refuses puts once no majority has room. When the follower can borrow no more, it drops new
+//! entries, as if the network had lost them, and meanwhile sends its reads to the leader.
 
 use alloc::vec::Vec;
 
+use super::command::Command;
+use super::leaders::transfer_leadership;
 use super::shard::NotProposed;
 use super::{Env, Strong};
 use crate::model::id::ShardId;
-use crate::model::message::raft::RaftMessage;
+use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
-use crate::raft::Group;
-use crate::storage::StoreError;
 use crate::storage::disk::Disk;
+use crate::storage::{Loan, StoreError};
 
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;
@@ -33,11 +38,22 @@ impl Strong {
         command: &[u8],
         pending: &mut u64,
     ) -> Result<(), NotProposed> {
-        if !env.groups.get(shard.group()).is_some_and(Group::is_leader) {
+        let Some(group) = env.groups.get(shard.group()).filter(|group| group.is_leader()) else {
             return Ok(()); // The group refuses the command, and names the leader.
+        };
+        let voters = &group.membership().voters;
+        let full = voters.iter().filter(|voter| env.full.contains(&voter.node)).count();
+        if 2 * full >= voters.len() && !Command::only_deletes(command) {
+            return Err(NotProposed::Full);
         }
         let bytes = *pending + command.len() as u64 + ENTRY_HEAD;
-        match env.store.ensure_space(bytes, env.disk) {
+        let space = match env.store.ensure_space(bytes, env.disk) {
+            Err(StoreError::Full) if Command::only_deletes(command) => {
+                env.store.borrow_space(bytes, Loan::ForDeletes, env.disk)
+            }
+            space => space,
+        };
+        match space {
             Ok(()) => {
                 *pending = bytes;
                 Ok(())
@@ -60,7 +76,9 @@ impl Strong {
         {
             return now < *at + timeout;
         }
-        let has_successor = self.transfer_leadership(env, shard);
+        let (reachable, full) = (env.reachable, env.full);
+        let has_room = |node| reachable.contains(&node) && !full.contains(&node);
+        let has_successor = transfer_leadership(env, shard, has_room);
         if has_successor {
             self.shards.transferred.insert(shard, now);
         }
@@ -81,7 +99,9 @@ impl Strong {
                 return true;
             };
             bytes += payload_bytes + ENTRY_HEAD;
-            let fits = env.store.ensure_space(bytes, env.disk) != Err(StoreError::Full);
+            let fits = env.store.ensure_space(bytes, env.disk) != Err(StoreError::Full)
+                || loan_for(message)
+                    .is_some_and(|loan| env.store.borrow_space(bytes, loan, env.disk).is_ok());
             self.set_refuses_entries(env, shard, fits);
             fits
         });
@@ -99,4 +119,11 @@ impl Strong {
             }
         }
     }
+}
+
+/// What a follower may borrow for a message. A snapshot gets nothing, because it would not fit anyway.
+fn loan_for(message: &RaftMessage) -> Option<Loan> {
+    let RaftBody::Append { entries, .. } = &message.body else { return None };
+    let adds_values = |entry: &Entry| matches!(&entry.payload, Payload::Command(command) if !Command::only_deletes(command));
+    Some(if entries.iter().any(adds_values) { Loan::ForAcceptedWrites } else { Loan::ForDeletes })
 }

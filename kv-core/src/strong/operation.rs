@@ -1,5 +1,8 @@
 //! An open request: where it came from, when it times out, and what it waits for.
 
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
 use super::Env;
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
@@ -13,7 +16,6 @@ use crate::model::request::strong::{
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::requests::{OpenRequest, Origin};
-use alloc::boxed::Box;
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -27,6 +29,8 @@ pub(super) struct Operation {
     pub(super) phase: Phase,
     /// How many attempts have failed.
     pub(super) tries: u32,
+    /// The ids of the earlier attempts whose answers are overdue. A late answer is as good as any other.
+    pub(super) overdue: Vec<CorrelationId>,
     /// The node that was named as leader by the last refusal.
     pub(super) hint: Option<NodeId>,
     /// Whether the outcome of an earlier attempt is unknown.
@@ -97,6 +101,7 @@ impl Operation {
             bytes,
             phase: Phase::Here,
             tries: 0,
+            overdue: Vec::new(),
             hint: None,
             in_doubt: false,
             tried_replicas: Set::new(),
@@ -246,7 +251,7 @@ fn check_operations<D>(
     if max + BATCH_EXTRA < bytes {
         return Err(Invalid::BatchSize { bytes, max: max + BATCH_EXTRA }.into());
     }
-    let mut keys: alloc::vec::Vec<_> = operations.iter().map(|operation| &operation.key).collect();
+    let mut keys: Vec<_> = operations.iter().map(|operation| &operation.key).collect();
     crate::collections::sort(&mut keys);
     if let Some([key, _]) =
         keys.windows(2).find(|pair| matches!(pair, [one, other] if one == other))

@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use super::shard::ShardReplica;
 use super::{Env, Strong};
 use crate::codec;
+use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
 use crate::model::message::raft::{EntryId, Membership};
@@ -36,6 +37,12 @@ const LOG_BYTES_MIN: u64 = 4 << 20;
 /// How much a command may exceed the maximum size of a value, in bytes: for keys, conditions and names.
 const COMMAND_EXTRA: u64 = 1 << 20;
 
+/// How many snapshot chunks travel at once: 4 MiB, as for entries.
+const CHUNKS_IN_FLIGHT: u32 = 16;
+
+/// After how many heartbeats unacknowledged chunks are sent again. A round trip may take several.
+const CHUNK_PATIENCE: u32 = 5;
+
 /// The timeouts and limits of the shards' Raft groups.
 #[must_use]
 pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
@@ -45,6 +52,8 @@ pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
         log_bytes_max: (LOGS_BYTES_MAX / shards.max(1) as u64).max(LOG_BYTES_MIN),
         command_bytes_max: settings.get(Setting::ValueBytesMax) + COMMAND_EXTRA,
+        chunks_in_flight: CHUNKS_IN_FLIGHT,
+        chunk_patience: CHUNK_PATIENCE,
         may_sleep: layout.is_some_and(Layout::is_large),
         ..Limits::default()
     }
@@ -75,7 +84,10 @@ impl Strong {
             let is_only_replica = opened.log().membership().1.is_sole_voter(env.me);
             let is_complete = match self.add(shard, stream, env.store, env.disk) {
                 // No other replica has the data that this node cannot read.
-                Err(fault) if is_only_replica => return Err(fault.into()),
+                Err(ReadFault::Unreadable(fault)) if is_only_replica => return Err(fault.into()),
+                Err(ReadFault::Undecodable(what)) if is_only_replica => {
+                    return Err(OpenError::Malformed(what));
+                }
                 added => is_present && added.is_ok(),
             };
             let is_installing = opened.installed().is_some();
@@ -194,6 +206,7 @@ impl Strong {
         batch.remove(stream_key(shard));
         env.groups.remove(shard.group());
         Self::remove(shard, batch);
+        env.store.note_dead_range();
         self.shards.remove(shard);
         self.save_watch_positions(shard);
         if let Some(mut replica) = self.replicas.remove(&shard) {
@@ -273,7 +286,7 @@ impl Strong {
         stream: u64,
         store: &Store,
         disk: &impl Disk,
-    ) -> Result<(), Unreadable> {
+    ) -> Result<(), ReadFault> {
         let replica = ShardReplica::open(shard, stream, store, disk, self.now)?;
         if replica.state.next_expiry().is_some() {
             self.shards.expiring.insert(shard);

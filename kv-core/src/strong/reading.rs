@@ -7,8 +7,7 @@
 use alloc::vec::Vec;
 
 use super::{Env, Strong};
-use crate::model::error::Unavailable;
-use crate::model::event::EventKind;
+use crate::model::error::{ReadFault, Unavailable};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
@@ -69,15 +68,19 @@ impl Strong {
         let reply = match reply {
             Ok(reply) => Ok(reply),
             Err(fault) => {
-                let kind = EventKind::Unreadable { file: fault.file, offset: fault.offset };
-                env.out.event(kind);
+                env.out.event((&fault).into());
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
                     self.shards.unreadable.insert(shard, fault);
                     self.on_failed_attempt(env, correlation, false, None);
                     return;
                 }
-                Err(StrongRefusal::Error(Unavailable::OnlyCopyUnreadable(fault.into()).into()))
+                Err(StrongRefusal::Error(match fault {
+                    ReadFault::Unreadable(fault) => {
+                        Unavailable::OnlyCopyUnreadable(fault.into()).into()
+                    }
+                    ReadFault::Undecodable(_) => fault.into(),
+                }))
             }
         };
         self.finish(env, correlation, reply);

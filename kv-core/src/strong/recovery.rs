@@ -4,12 +4,14 @@
 //! its leadership. Until the snapshot is installed, the other replicas serve the shard. If there are none,
 //! this node serves what it can still read.
 
+use super::leaders::transfer_leadership;
 use super::snapshot::Transfer;
 use super::{Env, Strong};
+use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, ShardId};
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Unreadable};
 
 impl Strong {
     /// Marks the shards that have some of their current state in a damaged table.
@@ -34,8 +36,8 @@ impl Strong {
 
     /// Marks a shard as damaged if its state is corrupt. If only the disk has failed, it is read again
     /// later.
-    pub(super) fn mark_if_corrupt(&mut self, shard: ShardId, fault: &Unreadable) {
-        if fault.error.is_none() {
+    pub(super) fn mark_if_corrupt(&mut self, shard: ShardId, fault: &ReadFault) {
+        if fault.is_damage() {
             self.shards.damaged.insert(shard);
         }
     }
@@ -53,7 +55,8 @@ impl Strong {
             let is_waiting =
                 self.replicas.get(&shard).is_some_and(|replica| replica.awaits_snapshot);
             if group.is_leader() {
-                self.transfer_leadership(env, shard);
+                let reachable = env.reachable;
+                transfer_leadership(env, shard, |node| reachable.contains(&node));
             } else if group.leader().is_some() && group.to_install().is_none() && !is_waiting {
                 env.groups.request_snapshot(shard.group());
                 self.stop_serving(env, shard);
@@ -76,19 +79,5 @@ impl Strong {
         for (correlation, in_doubt) in waiting {
             self.on_failed_attempt(env, correlation, in_doubt, None);
         }
-    }
-
-    /// Transfers the leadership of a shard to the reachable voter that has most of the log, because one
-    /// that lacks the state might wait for it forever. If the transfer fails, or another one is in
-    /// progress, the next turn tries again. Returns whether there is such a voter.
-    pub(super) fn transfer_leadership<D>(&self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
-        let Some(group) = env.groups.get(shard.group()) else { return false };
-        let others = group.membership().voters.iter().filter(|voter| **voter != group.me());
-        let others = others.filter(|voter| env.reachable.contains(&voter.node));
-        let next = others.max_by_key(|voter| group.matched(**voter)).copied();
-        if let Some((next, group)) = next.zip(env.groups.touch(shard.group())) {
-            let _ = group.transfer(env.now.mono, next);
-        }
-        next.is_some()
     }
 }

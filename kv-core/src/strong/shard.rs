@@ -21,8 +21,7 @@ use super::watching::Watches;
 use super::{Env, Strong};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::{Invalid, RequestError};
-use crate::model::event::EventKind;
+use crate::model::error::{Invalid, ReadFault, RequestError};
 use crate::model::id::{Index, NodeId, ShardId, Term};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::{Entry, EntryId};
@@ -30,8 +29,8 @@ use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::{LogTime, Micros, Mono, Now};
 use crate::raft::{Group, ProposeError, ReadId};
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Unreadable};
 use crate::timers::earliest;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
@@ -78,6 +77,12 @@ pub(super) struct ShardReplica {
     pub(super) flush_requested_at: Option<Index>,
     /// Whether an entry that only moves the clock is in the log and not applied yet.
     pub(super) has_tick_in_log: bool,
+    /// The bytes that deletes have freed since the log was last emptied. It may still hold their values.
+    pub(super) freed: u64,
+    /// Once the state up to this entry is in tables, the log is emptied.
+    pub(super) empty_log_at: Option<Index>,
+    /// When the leader last changed, or this node last offered the leadership to another.
+    pub(super) leader_since: Mono,
 }
 
 impl ShardReplica {
@@ -87,7 +92,7 @@ impl ShardReplica {
         store: &Store,
         disk: &impl Disk,
         now: Mono,
-    ) -> Result<Self, Unreadable> {
+    ) -> Result<Self, ReadFault> {
         Ok(Self::new(State::open(shard, stream, store, disk)?, now))
     }
 
@@ -113,6 +118,9 @@ impl ShardReplica {
             watches: Watches::default(),
             flush_requested_at: None,
             has_tick_in_log: false,
+            freed: 0,
+            empty_log_at: None,
+            leader_since: now,
         }
     }
 
@@ -131,7 +139,9 @@ impl ShardReplica {
 
     /// When the clock must move even if nothing is written.
     pub(super) fn next_tick(&self) -> Option<LogTime> {
-        self.state.next_expiry().map(|at| at.min(self.state.clock() + LAG_MAX))
+        let lag =
+            if is_injected(Bug::LogClockLags) { Micros::from_millis(10_000) } else { LAG_MAX };
+        self.state.next_expiry().map(|at| at.min(self.state.clock() + lag))
     }
 
     /// Returns the reads for a new round, if one may start.
@@ -242,6 +252,10 @@ impl Strong {
         let space = self.check_space(env, shard, &command, pending);
         let group = env.groups.touch(shard.group()).ok_or(NotProposed::Busy)?;
         space?;
+        // A leader that has lost its vote steps down next, and would never learn the outcome.
+        if !group.membership().is_voter(group.me()) {
+            return Err(NotProposed::Busy);
+        }
         group.propose(env.now.mono, command).map_err(|error| match error {
             ProposeError::NotLeader(leader) => {
                 NotProposed::NotLeader(leader.map(|leader| leader.node))
@@ -379,8 +393,9 @@ impl Strong {
                 let Err(error) = self.apply(env, shard, &entry) else { continue };
                 env.groups.put_back(env.now.mono, shard.group(), entry);
                 if let NotApplied::Unreadable(fault) = error {
-                    let kind = EventKind::Unreadable { file: fault.file, offset: fault.offset };
-                    env.out.event(kind);
+                    if !self.shards.damaged.contains(&shard) {
+                        env.out.event((&fault).into());
+                    }
                     self.mark_if_corrupt(shard, &fault);
                 }
                 break;
@@ -408,6 +423,7 @@ impl Strong {
         let watches = replica.watches.take(&applied.changes);
         replica.feed.push(applied.changes, FEEDS_BYTES_MAX / shards);
         replica.has_tick_in_log = false;
+        replica.freed += applied.freed;
         if expires {
             self.shards.expiring.insert(shard);
         } else {
@@ -454,6 +470,7 @@ impl Strong {
             return;
         }
         replica.leader = leader;
+        replica.leader_since = env.now.mono;
         replica.has_tick_in_log = false;
         if leader == Some(self.me) {
             replica.on_elected(env.now.mono);

@@ -3,9 +3,9 @@
 //! These are sets and not flags of each replica, so that a turn costs nothing for idle shards.
 
 use crate::collections::{Map, Set};
+use crate::model::error::ReadFault;
 use crate::model::id::ShardId;
 use crate::model::time::Mono;
-use crate::storage::Unreadable;
 
 /// A shard may be in any number of these sets.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +17,7 @@ pub(super) struct ShardSets {
     /// The shards whose snapshot is being made or installed, chunk by chunk.
     pub(super) transferring: Set<ShardId>,
     /// The shards with data that could not be read in this turn.
-    pub(super) unreadable: Map<ShardId, Unreadable>,
+    pub(super) unreadable: Map<ShardId, ReadFault>,
     /// The shards whose state is damaged, until a snapshot replaces it.
     pub(super) damaged: Set<ShardId>,
     /// The shards whose Raft groups have removed this node, according to other replicas.

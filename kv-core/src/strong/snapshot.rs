@@ -18,6 +18,7 @@ use super::{Env, Strong, store_key};
 use crate::codec;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono};
@@ -120,8 +121,9 @@ impl Strong {
             let Ok(Some(bytes)) = chunk else {
                 self.delay_transfer(shard);
                 if let Err(fault) = chunk {
+                    let fault = ReadFault::from(fault);
                     self.mark_if_corrupt(shard, &fault);
-                    if fault.error.is_none() {
+                    if fault.is_damage() {
                         env.groups.request_snapshot(shard.group());
                     }
                 }
@@ -133,6 +135,9 @@ impl Strong {
             let upto = (number + 1 == count).then_some(last);
             let result = self.install_chunk(shard, &bytes, upto, env.store, env.disk);
             if let Err(NotApplied::Unreadable(fault)) = &result {
+                if !self.shards.damaged.contains(&shard) {
+                    env.out.event(fault.into());
+                }
                 self.mark_if_corrupt(shard, fault);
             }
             if result.is_err() {
@@ -184,34 +189,6 @@ impl Strong {
         }
         for correlation in to_read {
             self.read(env, correlation);
-        }
-    }
-
-    /// Deletes log entries and received chunks whose content is in tables.
-    pub(super) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
-        let Some(group) = env.groups.get(shard.group()) else { return };
-        let is_long = group.log_is_long();
-        if !is_long && !group.has_installed_chunks() {
-            return;
-        }
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        let in_tables =
-            Index(env.store.flushed_position(replica.state.stream()).unwrap_or_default());
-        let Some(group) = env.groups.touch(shard.group()) else { return };
-        if group.has_installed_chunks()
-            && group.to_install().is_none()
-            && group.log().base().index <= in_tables
-        {
-            group.forget_chunks();
-        }
-        if is_long {
-            group.compact(env.now.mono, in_tables);
-            // Request only one flush for each position at which compaction is held up.
-            let needs_flush = in_tables < replica.state.applied()
-                && replica.flush_requested_at.replace(in_tables) != Some(in_tables);
-            if needs_flush && group.log_is_long() {
-                env.store.flush();
-            }
         }
     }
 
@@ -283,7 +260,7 @@ impl Strong {
                     Err(fault) => {
                         // The error may be temporary, so the same chunk is tried again.
                         replica.transfer.next_step_at = self.now + PAUSE;
-                        self.shards.unreadable.insert(shard, fault);
+                        self.shards.unreadable.insert(shard, fault.into());
                         continue;
                     }
                 };
@@ -316,8 +293,8 @@ impl Strong {
         if replica.transfer.installed == 0 {
             batch.remove_range(store_key::prefix(shard), store_key::end(shard));
         }
-        // The chunk has the hash from the manifest, so it is exactly what the leader encoded.
-        let entries: Vec<(&[u8], &[u8])> = codec::decode_borrowed(bytes).unwrap_or_default();
+        let entries: Vec<(&[u8], &[u8])> = codec::decode_borrowed(bytes)
+            .map_err(|_| ReadFault::Undecodable("a snapshot of a shard"))?;
         for (key, value) in entries {
             if is_injected(Bug::SessionsNotInSnapshot) && key.first() == Some(&store_key::SESSIONS)
             {
@@ -356,7 +333,7 @@ impl ShardReplica {
         store: &Store,
         disk: &impl Disk,
         now: Mono,
-    ) -> Result<(), Unreadable> {
+    ) -> Result<(), ReadFault> {
         let loaded = Self::open(shard, self.state.stream(), store, disk, now)?;
         (self.state, self.clock) = (loaded.state, loaded.clock);
         self.state.skip_to(last);

@@ -18,7 +18,8 @@ use super::command::{Change, Command, WriteId};
 use super::sessions::{Session, SessionCheck, Sessions};
 use super::store_key::{self, Stored};
 use crate::codec;
-use crate::model::error::RequestError;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{Index, ShardId};
 use crate::model::message::raft::{Entry, Payload};
 use crate::model::request::strong::{
@@ -26,7 +27,7 @@ use crate::model::request::strong::{
 };
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Store, StoreError, Unreadable};
+use crate::storage::{Batch, Store, StoreError};
 
 /// The part of a shard's state that is kept in memory. Records are in the store only.
 #[derive(Clone, Debug)]
@@ -48,12 +49,12 @@ pub(super) struct State {
 pub(super) enum NotApplied {
     /// The store refuses writes for now.
     Refused(StoreError),
-    /// Existing data that the entry depends on cannot be read.
-    Unreadable(Unreadable),
+    /// The entry, or existing data that it depends on, cannot be read.
+    Unreadable(ReadFault),
 }
 
-impl From<Unreadable> for NotApplied {
-    fn from(fault: Unreadable) -> Self {
+impl From<ReadFault> for NotApplied {
+    fn from(fault: ReadFault) -> Self {
         Self::Unreadable(fault)
     }
 }
@@ -68,6 +69,17 @@ pub(super) struct Applied {
     pub(super) answer: Option<Result<StrongReply, RequestError>>,
     /// The changed keys.
     pub(super) changes: Vec<KeyChange>,
+    /// By how many bytes the stored values have shrunk.
+    pub(super) freed: u64,
+}
+
+/// What the store has under the key of an operation.
+#[derive(Clone, Copy)]
+struct Current {
+    revision: Index,
+    expires: Option<LogTime>,
+    is_live: bool,
+    bytes: u64,
 }
 
 /// The effects of an entry before the store has accepted them.
@@ -100,21 +112,20 @@ impl State {
         stream: u64,
         store: &Store,
         disk: &impl Disk,
-    ) -> Result<Self, Unreadable> {
+    ) -> Result<Self, ReadFault> {
         let mut state = Self::empty(shard, stream);
-        if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::INFO), disk)?
-            && let Ok(info) = codec::decode(&bytes)
-        {
-            (state.applied, state.clock) = info;
+        if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::INFO), disk)? {
+            (state.applied, state.clock) = codec::decode(&bytes)
+                .map_err(|_| ReadFault::Undecodable("the position of a shard"))?;
         }
         let prefix = store_key::kind(shard, store_key::SESSIONS);
         let mut scan = store.scan_prefix(&prefix, &prefix);
         while let Some(item) = scan.next(disk)? {
-            if let Some(id) = item.key.get(prefix.len()..).and_then(|id| id.try_into().ok())
-                && let Ok(session) = codec::decode(item.value)
-            {
-                state.sessions.restore(Index(u64::from_be_bytes(id)), session);
-            }
+            let id = item.key.get(prefix.len()..).and_then(|id| id.try_into().ok());
+            let (Some(id), Ok(session)) = (id, codec::decode(item.value)) else {
+                return Err(ReadFault::Undecodable("a session of a shard"));
+            };
+            state.sessions.restore(Index(u64::from_be_bytes(id)), session);
         }
         state.next_expiry = state.find_expiry(store, disk)?;
         Ok(state)
@@ -159,15 +170,12 @@ impl State {
         disk: &mut impl Disk,
     ) -> Result<Applied, NotApplied> {
         let index = entry.id.index;
-        debug_assert!(self.applied < index, "each entry is applied once");
-        let command = match &entry.payload {
-            Payload::Command(bytes) => Command::decode(bytes),
-            Payload::Empty | Payload::Membership(_) => None,
-        };
-        let Some(command) = command else {
+        assert!(self.applied < index, "each entry is applied once");
+        let Payload::Command(bytes) = &entry.payload else {
             self.skip_to(index);
             return Ok(Applied::default());
         };
+        let command = Command::decode(bytes)?;
         let mut draft = Draft { clock: self.clock.max(command.stamp), ..Draft::default() };
         draft.expired_sessions = self.sessions.expired(draft.clock);
         self.remove_expired(index, &mut draft, store, &*disk)?;
@@ -197,13 +205,12 @@ impl State {
         now: LogTime,
         store: &mut Store,
         disk: &impl Disk,
-    ) -> Result<Option<Record>, Unreadable> {
+    ) -> Result<Option<Record>, ReadFault> {
         let clock = self.clock;
         let found = store.get_with(&store_key::data(self.shard, key), disk, |bytes| {
-            let stored = Stored::decode(bytes)?;
-            stored.is_live(clock).then(|| stored.record(now))
+            Stored::decode(bytes).map(|stored| stored.is_live(clock).then(|| stored.record(now)))
         })?;
-        Ok(found.and_then(|(record, _)| record))
+        found.map_or(Ok(None), |(record, _)| record)
     }
 
     /// Returns the records whose keys begin with `prefix` and come after `after`. Stops after `limit` keys
@@ -215,7 +222,7 @@ impl State {
         now: LogTime,
         store: &Store,
         disk: &impl Disk,
-    ) -> Result<Page, Unreadable> {
+    ) -> Result<Page, ReadFault> {
         let prefix = store_key::data(self.shard, prefix);
         let start = after.map(|after| {
             let mut start = store_key::data(self.shard, after);
@@ -233,9 +240,8 @@ impl State {
             examined += 1;
             bytes += (item.key.len() + item.value.len()) as u64;
             let key = Bytes::copy_from_slice(item.key.get(6..).unwrap_or_default());
-            if let Some(stored) = Stored::decode(item.value)
-                && stored.is_live(self.clock)
-            {
+            let stored = Stored::decode(item.value)?;
+            if stored.is_live(self.clock) {
                 records.push((key.clone(), stored.record(now)));
             }
             last = Some(key);
@@ -253,7 +259,7 @@ impl State {
         draft: &mut Draft,
         store: &mut Store,
         disk: &impl Disk,
-    ) -> Result<Result<StrongReply, RequestError>, Unreadable> {
+    ) -> Result<Result<StrongReply, RequestError>, ReadFault> {
         let session = match id.map(|id| (id, self.check_write(id, draft))) {
             None => None,
             Some((id, SessionCheck::New(session))) => Some((id, session)),
@@ -283,31 +289,27 @@ impl State {
         draft: &mut Draft,
         store: &mut Store,
         disk: &impl Disk,
-    ) -> Result<StrongReply, Unreadable> {
+    ) -> Result<StrongReply, ReadFault> {
         let mut found = Vec::with_capacity(operations.len());
         for (number, operation) in operations.iter().enumerate() {
             let store_key = store_key::data(self.shard, &operation.key);
-            let current = store.get_with(&store_key, disk, |bytes| {
-                Stored::decode(bytes)
-                    .map(|stored| (stored.revision, stored.expires, stored.is_live(draft.clock)))
-            })?;
-            let current = current.and_then(|(stored, _)| stored);
-            let live = current.filter(|(.., live)| *live).map(|(revision, ..)| revision);
+            let current = Current::read(&store_key, draft.clock, store, disk)?;
+            let live = current.filter(|current| current.is_live).map(|current| current.revision);
             if !is_met(operation.condition, live) {
                 return Ok(StrongReply::Unmet { operation: number as u32, found: live });
             }
-            found.push((store_key, current.and_then(|(_, expires, _)| expires), live));
+            found.push((store_key, current, live));
         }
         let mut replaced = Vec::with_capacity(operations.len());
-        for (operation, (store_key, expires, live)) in operations.iter().zip(found) {
+        for (operation, (store_key, current, live)) in operations.iter().zip(found) {
             replaced.push(live);
             if !matches!(operation.action, Action::Check)
-                && let Some(expires) = expires
+                && let Some(expires) = current.and_then(|current| current.expires)
             {
                 draft.batch.remove(store_key::expiring(self.shard, expires, &operation.key));
                 draft.expiries_changed = true;
             }
-            self.add_operation(index, operation, &store_key, live.is_some(), draft);
+            self.add_operation(index, operation, &store_key, current, draft);
         }
         Ok(StrongReply::Written { revision: index, replaced })
     }
@@ -318,17 +320,24 @@ impl State {
         index: Index,
         operation: &WriteOperation,
         store_key: &[u8],
-        exists: bool,
+        current: Option<Current>,
         draft: &mut Draft,
     ) {
-        let key = &operation.key;
+        let (key, before) = (&operation.key, current.map_or(0, |current| current.bytes));
         let record = match &operation.action {
             Action::Check => return,
             Action::Delete => {
-                if !exists {
+                // A key that has expired is still stored, unless this entry has just removed it.
+                let is_stored = |current: Current| {
+                    current.is_live
+                        || !draft.applied.changes.iter().any(|change| change.key == key)
+                            && !is_injected(Bug::ExpiredDeleteUnreported)
+                };
+                if !current.is_some_and(is_stored) {
                     return;
                 }
                 draft.batch.remove(store_key);
+                draft.applied.freed += before;
                 None
             }
             Action::Put { value, ttl } => {
@@ -337,8 +346,10 @@ impl State {
                     draft.batch.put(store_key::expiring(self.shard, expires, key), b"");
                     draft.expiries_changed = true;
                 }
-                let stored = Stored { revision: index, expires, value };
-                draft.batch.put(store_key, stored.encode());
+                let stored = Stored { revision: index, expires, value }.encode();
+                draft.applied.freed +=
+                    before.saturating_sub((store_key.len() + stored.len()) as u64);
+                draft.batch.put(store_key, stored);
                 Some(Record { revision: index, value: value.clone(), ttl: *ttl })
             }
         };
@@ -362,6 +373,7 @@ impl State {
         let info = codec::encode(&(index, draft.clock));
         draft.batch.put(store_key::kind(self.shard, store_key::INFO), info);
         store.apply_unlogged(&draft.batch, self.stream, index.0).map_err(NotApplied::Refused)?;
+        store.note_dead(draft.applied.freed);
         self.applied = index;
         self.clock = draft.clock;
         for id in draft.expired_sessions {
@@ -375,6 +387,22 @@ impl State {
             self.next_expiry = self.find_expiry(store, &*disk).unwrap_or(Some(draft.clock));
         }
         Ok(draft.applied)
+    }
+}
+
+impl Current {
+    fn read(
+        store_key: &[u8],
+        clock: LogTime,
+        store: &mut Store,
+        disk: &impl Disk,
+    ) -> Result<Option<Self>, ReadFault> {
+        let found = store.get_with(store_key, disk, |bytes| {
+            let stored @ Stored { revision, expires, .. } = Stored::decode(bytes)?;
+            let bytes = (store_key.len() + bytes.len()) as u64;
+            Ok(Self { revision, expires, is_live: stored.is_live(clock), bytes })
+        })?;
+        found.map(|(current, _)| current).transpose()
     }
 }
 

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec;
+use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
 use crate::model::request::strong::Record;
 use crate::model::time::LogTime;
@@ -44,8 +45,8 @@ fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Erro
 }
 
 impl Stored<'_> {
-    pub(super) fn decode(bytes: &[u8]) -> Option<Stored<'_>> {
-        codec::decode_borrowed(bytes).ok()
+    pub(super) fn decode(bytes: &[u8]) -> Result<Stored<'_>, ReadFault> {
+        codec::decode_borrowed(bytes).map_err(|_| ReadFault::Undecodable("a record of a shard"))
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -135,5 +136,5 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
 #[must_use]
 pub fn value_of(store_key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     let is_data = store_key.first() == Some(&SHARDS) && store_key.get(5) == Some(&DATA);
-    Stored::decode(value).filter(|_| is_data).map(|stored| stored.value.to_vec())
+    Stored::decode(value).ok().filter(|_| is_data).map(|stored| stored.value.to_vec())
 }

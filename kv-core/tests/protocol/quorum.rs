@@ -8,6 +8,7 @@ use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::{EventualRequest, QuorumOptions};
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 
 use super::net::{Net, get, id, is_written, put, values};
 
@@ -101,7 +102,14 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
                 | Message::Eventual(EventualMessage::Store { .. })
         )
     });
-    net.request(index(leaves), put(&key, "v"));
+    // It would forward the write if it could reach a new owner, so a member that is behind forwards the write to it.
+    let (correlation, epoch, timeout) = (1, layout.epoch, Micros::from_millis(1_000));
+    let Request::Eventual(request) = put(&key, "v") else {
+        unreachable!("this is a write to eventual")
+    };
+    let forward =
+        EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
+    net.inject(index(stays), index(leaves), Message::Eventual(forward));
     net.run(100);
     net.hold = Box::new(move |envelope| match envelope.message {
         Message::Eventual(EventualMessage::HandOff { .. }) => true,
@@ -177,7 +185,7 @@ fn a_wiped_replica_does_not_count_for_a_write() {
     });
     let mut request = with_quorums(put("k", "v"), None, Some(3));
     if let Request::Eventual(EventualRequest::Put { options, .. }) = &mut request {
-        options.timeout = Some(kv_core::model::time::Micros::from_millis(60_000));
+        options.timeout = Some(Micros::from_millis(60_000));
     }
     let write = net.request(0, request);
     net.run(100);

@@ -250,3 +250,30 @@ fn a_disk_that_fails_stops_the_store() {
         assert_eq!(history.read().as_ref(), Ok(&history.contents[1]), "nothing changed in memory");
     }
 }
+
+/// Each delete on a full disk may flush a small table, and level 0 cannot be compacted without space.
+#[test]
+fn single_deletes_on_a_full_disk_do_not_use_up_level_0() {
+    let mut history = History::new(StoreOptions::SIMULATED);
+    let mut rng = Rng::new(1);
+    for number in 0..4_000 {
+        let value: Vec<u8> = (0..100).map(|_| rng.any() as u8).collect();
+        let key = format!("key{:04}", number * 997 % 4_000);
+        history.store.apply(&batch(&key, value), &mut history.disk).unwrap();
+        history.settle();
+    }
+    history.disk.limit(Some(history.disk.used()));
+    for number in 0..200 {
+        let large = batch("large", vec![0; 200_000]);
+        assert_eq!(history.store.apply(&large, &mut history.disk), Err(StoreError::Full));
+        let mut delete = Batch::default();
+        delete.remove(format!("key{:04}", number * 997 % 4_000));
+        let deleted = history.store.apply_deletes(&delete, &mut history.disk);
+        assert!(deleted.is_ok(), "delete {number}: {deleted:?}");
+        history.store.note_dead(100);
+        assert_eq!(history.store.apply(&large, &mut history.disk), Err(StoreError::Full));
+        history.store.reclaim_if_due();
+        history.settle();
+    }
+    assert!(history.store.view().levels[0].tables.len() < 30);
+}

@@ -47,6 +47,8 @@ pub(crate) enum Step {
     Flush,
     /// All tables are merged.
     CompactEverything,
+    /// Each table is swept for dead data.
+    Reclaim,
     /// Runs one of the pending jobs.
     Run(u64),
     /// Reports the result of one of the finished jobs to the store.
@@ -161,6 +163,7 @@ impl History {
             }
             Step::Flush => self.store.flush(),
             Step::CompactEverything => self.store.compact_everything(),
+            Step::Reclaim => self.store.reclaim_everything(),
             Step::Run(which) if !self.due.is_empty() => {
                 let (id, job) = self.due.remove(*which as usize % self.due.len());
                 self.done.push((id, job.run(&mut self.disk)));
@@ -311,6 +314,7 @@ pub(crate) fn any_step(rng: &mut Rng) -> Step {
         22 => Step::Marker,
         23 => Step::Flush,
         24 if rng.below(4) == 0 => Step::CompactEverything,
+        25 if rng.below(2) == 0 => Step::Reclaim,
         24..32 => Step::Run(rng.any()),
         _ => Step::Report(rng.any()),
     }

@@ -4,6 +4,7 @@ mod auth;
 mod batch;
 pub(crate) mod bodies;
 mod causal;
+mod compact;
 mod docs;
 mod eventual;
 mod members;
@@ -39,6 +40,7 @@ pub(crate) fn routes() -> Routes {
         .merge(shards::routes())
         .merge(members::routes())
         .merge(plan::routes())
+        .merge(compact::routes())
         .merge(settings::routes())
         .merge(auth::routes())
         .merge(metrics::routes())

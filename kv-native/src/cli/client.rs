@@ -6,6 +6,7 @@
 pub(crate) mod args;
 mod auth;
 mod backup;
+mod compact;
 mod failover;
 mod keys;
 mod members;
@@ -19,6 +20,7 @@ mod watch;
 
 pub(crate) use auth::auth;
 pub(crate) use backup::{backup, restore};
+pub(crate) use compact::compact;
 pub(crate) use failover::Client;
 pub(crate) use keys::{delete, get, put};
 pub(crate) use members::members;

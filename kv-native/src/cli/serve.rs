@@ -115,10 +115,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     let listeners = listen(&config.listen).await?;
     let setup = NodeSetup::of(&config, &listeners)?;
     let (security, audit_log) = load_security(&config.access)?;
-    let mut disk = FileDisk::open(&setup.data).map_err(|error| match error {
-        FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
-        _ => Exit::failed(error.to_string()),
-    })?;
+    let mut disk = FileDisk::open(&setup.data).map_err(|error| unusable_folder(&error))?;
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = Boot {
@@ -171,11 +168,19 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         }
         () = &mut stop => {
             info!(node = setup.name, "stopping");
+            handle.hand_over().await;
             closing.send_replace(true);
             servers.wait().await;
             handle.control(Control::Stop);
             finish(ended.await)
         }
+    }
+}
+
+fn unusable_folder(error: &FolderError) -> Exit {
+    match error {
+        FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
+        _ => Exit::failed(error.to_string()),
     }
 }
 

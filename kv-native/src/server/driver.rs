@@ -84,6 +84,8 @@ pub(crate) struct Driver {
     syncing: bool,
     status: watch::Sender<Arc<PublishedState>>,
     status_stale: bool,
+    /// Who waits for the node to hand over its work.
+    handed_over: Option<oneshot::Sender<()>>,
     stop_at: Option<Instant>,
     /// Why the node must not serve; `None` if it may.
     refused: Option<&'static str>,
@@ -116,6 +118,7 @@ pub(crate) fn start(
         syncing: false,
         status,
         status_stale: false,
+        handed_over: None,
         stop_at: None,
         refused: None,
         stop_recorded: false,
@@ -133,6 +136,9 @@ impl Driver {
         self.deliver();
         loop {
             self.publish();
+            if let Some(waiting) = self.handed_over.take_if(|_| self.node.has_handed_over()) {
+                let _ = waiting.send(());
+            }
             if let Some(ending) = self.ending() {
                 return ending;
             }
@@ -211,6 +217,10 @@ impl Driver {
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
+            }
+            Control::HandOver(waiting) => {
+                self.handed_over = Some(waiting);
+                self.handle(Input::Stopping);
             }
             Control::Stop => self.stop_at = Some(Instant::now() + STOP_WAIT),
             Control::Refuse(reason) => self.refused = Some(reason),

@@ -66,6 +66,11 @@ impl Cluster<'_> {
         self.request(AdminRequest::RemoveMember { node, force }).await
     }
 
+    /// Frees the disk space of deleted and replaced data on this node.
+    pub(crate) async fn compact(self) -> Result<(), Error> {
+        self.request(AdminRequest::Compact).await.map(drop)
+    }
+
     pub(super) async fn request(self, request: AdminRequest) -> Result<Progress, Error> {
         Progress::of(self.0.handle.request(Request::Admin(request)).await?)
     }

@@ -109,15 +109,6 @@ impl Strong<'_> {
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
         Ok((0..).map(ShardId).take(layout.shards.len()).collect())
     }
-
-    fn shard_of(self, key: &[u8]) -> Result<ShardId, Error> {
-        let status = self.0.status();
-        status
-            .layout
-            .as_ref()
-            .and_then(|layout| layout.shard_of(key))
-            .ok_or_else(|| Unavailable::NotMember.into())
-    }
 }
 
 fn value_bytes(operation: &WriteOperation) -> usize {

@@ -34,6 +34,7 @@ fn about(write: &Value, mut fields: Value) -> Value {
     for name in ["version", "causal-metadata"] {
         fields[name] = write[name].as_str().expect("a string").into();
     }
+    assert_eq!(write["version"], write["causal-metadata"]);
     fields["shard-id"] = "0".into();
     fields
 }

@@ -152,7 +152,7 @@ fn the_view_can_be_changed_and_invalid_changes_are_refused() {
     let cluster = start(2, &[("SHARD_FORMAT", "json")]);
     let (first, second) =
         (&cluster.nodes[0], json!({ "socket-address": cluster.nodes[1].address }));
-    assert_eq!(get(first, "shard-ids"), retrieved("Shard IDs", "shard-ids", [0]));
+    assert_eq!(get(first, "shard-ids"), retrieved("Shard IDs", "shard-ids", ["0"]));
     for path in ["shard-id-members/1", "shard-id-key-count/-1", "shard-id-members/x"] {
         assert_eq!(get(first, path), error(404, "Shard ID does not exist", "GET"));
     }

@@ -31,12 +31,9 @@ fn a_scan_returns_every_key_once() {
     }
     let node = &cluster.nodes[1];
     put(node, "other%FF", "v");
-    let (mut found, pages) = scan(node, "prefix=user%2F&limit=7");
+    let (found, pages) = scan(node, "prefix=user%2F&limit=7");
     assert!((9..=13).contains(&pages), "{pages} pages");
-    let shards: Vec<u64> = found.iter().map(|key| shard_of(node, key)).collect();
-    let order: Vec<(u64, &String)> = shards.into_iter().zip(&found).collect();
-    assert!(order.is_sorted(), "{order:?}");
-    found.sort();
+    assert!(found.iter().any(|key| shard_of(node, key) != shard_of(node, &found[0])));
     assert_eq!(found, keys);
     let (all, pages) = scan(&cluster.nodes[2], "");
     assert_eq!((all.len(), pages), (61, 1));

@@ -44,7 +44,7 @@ fn the_client_commands_support_the_strong_keyspace() {
     put(&cluster.nodes[0], "a%2Fd", "\u{1}");
     let mut lines: Vec<String> = done(2, &["scan", "a/"]).lines().map(str::to_owned).collect();
     lines.sort();
-    assert_eq!(lines, ["a%2Fb\tthree", "a%2Fc\tfour", "a%2Fd\tbase64:AQ=="]);
+    assert_eq!(lines, ["a/b\tthree", "a/c\tfour", "a/d\tbase64:AQ=="]);
     done(1, &["delete", "a/b"]);
     eventually("every replica has applied the delete", || {
         let (code, _, error) = strong(0, &["get", "--stale", "a/b"]);

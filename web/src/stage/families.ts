@@ -58,6 +58,8 @@ const LOOKS: Readonly<Record<string, Look>> = {
   causal_copy: { family: 'handoff', shape: 'circle', reply: false },
   causal_page: { family: 'handoff', shape: 'square', reply: true },
   causal_stable: { family: 'handoff', shape: 'circle', reply: false },
+  causal_ask_latest: { family: 'handoff', shape: 'circle', reply: false },
+  causal_latest: { family: 'handoff', shape: 'circle', reply: true },
   hand_off: { family: 'handoff', shape: 'square', reply: false },
   handed_off: { family: 'handoff', shape: 'square', reply: true },
   roots: { family: 'handoff', shape: 'circle', reply: false },

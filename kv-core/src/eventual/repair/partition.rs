@@ -13,11 +13,12 @@ use bytes::Bytes;
 
 use crate::codec;
 use crate::collections::{Map, Set};
-use crate::eventual::objects::{Damage, Objects, OnDamage};
+use crate::eventual::objects::{Objects, OnDamage};
 use crate::eventual::partition_clock::PartitionClocks;
 use crate::eventual::read::{Copy, merge_all};
 use crate::eventual::replica::Changes;
 use crate::eventual::{Env, Eventual, object_key};
+use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
@@ -136,6 +137,7 @@ impl Eventual {
             limit: PAGE_OBJECTS,
             values: true,
             // If another owner is damaged, too, what it can still read is better than nothing.
+            unowned: false,
             salvages: true,
         };
         for node in &others {
@@ -258,7 +260,7 @@ fn read<D: Disk>(
     env: &Env<'_, D>,
     (start, end): &(Vec<u8>, Vec<u8>),
     on_damage: OnDamage,
-) -> Result<Map<Bytes, Object>, Damage> {
+) -> Result<Map<Bytes, Object>, ReadFault> {
     let mut objects = Map::new();
     let mut scan = Objects::new(env.store.scan(start, Some(end), Direction::Forward), on_damage);
     while let Some(stored) = scan.next(&*env.disk)? {

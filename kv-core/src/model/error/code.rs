@@ -117,7 +117,9 @@ codes! {
     Moving,
     /// The node has not joined a cluster yet, or was removed from it.
     NotMember,
-    /// The node is stopping, has stopped or has halted.
+    /// The node lacks writes that other replicas have, and is copying them.
+    CatchingUp,
+    /// The node is stopping, has stopped or has halted, or its disk hangs.
     NodeStopped,
     /// Another node that the request needs cannot be reached.
     NodeUnreachable,

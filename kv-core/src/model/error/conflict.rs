@@ -58,6 +58,11 @@ pub enum Conflict {
         shard.0
     )]
     NeededForMajority { member: Box<str>, shard: ShardId },
+    #[error(
+        "without {member}, its shard of the causal keyspace would have a single replica; nothing \
+         was changed. First add a member, or reshard to fewer shards"
+    )]
+    NeededForCopies { member: Box<str> },
     #[error("{0}; nothing was changed. Check the members and shards")]
     Sharding(ShardingConflict),
     #[error("user {user} was removed in the meantime; nothing was changed")]
@@ -86,9 +91,10 @@ impl Conflict {
             Self::AlreadyAcknowledged { .. } => Code::AlreadyAcknowledged,
             Self::AlreadyMember => Code::AlreadyMember,
             Self::Join(_) => Code::JoinRefused,
-            Self::LastMember | Self::CannotHandOver { .. } | Self::NeededForMajority { .. } => {
-                Code::RemovalRefused
-            }
+            Self::LastMember
+            | Self::CannotHandOver { .. }
+            | Self::NeededForMajority { .. }
+            | Self::NeededForCopies { .. } => Code::RemovalRefused,
             Self::Sharding(_) => Code::ShardingRefused,
             Self::UserRemoved { .. }
             | Self::BuiltInRole { .. }

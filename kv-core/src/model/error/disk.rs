@@ -68,3 +68,26 @@ impl fmt::Display for Unreadable {
 }
 
 impl core::error::Error for Unreadable {}
+
+/// Why stored data is not available. It must never be treated as absent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadFault {
+    /// The store cannot read it.
+    Unreadable(Unreadable),
+    /// The checksum is right, but this release does not understand the bytes. Names what they should be.
+    Undecodable(&'static str),
+}
+
+impl ReadFault {
+    /// Whether the data itself is bad, so that reading it again will not help.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        !matches!(self, Self::Unreadable(Unreadable { error: Some(_), .. }))
+    }
+}
+
+impl From<Unreadable> for ReadFault {
+    fn from(fault: Unreadable) -> Self {
+        Self::Unreadable(fault)
+    }
+}

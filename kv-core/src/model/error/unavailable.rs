@@ -102,6 +102,11 @@ pub enum Unavailable {
     Down { node: Box<str> },
     #[error("this node cannot decode a stored value; nothing was changed. Use another node")]
     Undecodable,
+    #[error(
+        "{member} does not answer, and may have writes that no other node has. Start it and try \
+         again, or accept stale data"
+    )]
+    ReplicaMissing { member: Box<str> },
 }
 
 impl Unavailable {
@@ -116,6 +121,7 @@ impl Unavailable {
             | Self::ScanTimeout
             | Self::NoOwner
             | Self::NoMajority { .. }
+            | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
             Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,

@@ -49,16 +49,12 @@ impl EventKind {
             Self::SettingChanged { setting, value, author } => {
                 format!("{} is now {value}, set on {}", setting.spec().name, name(*author))
             }
-            Self::AuthChanged { users, enabled } => format!(
-                "users or roles changed; {}",
-                match enabled {
-                    true => format!("clients must authenticate as one of {users} users"),
-                    false => String::from("clients need not authenticate"),
-                }
-            ),
+            Self::AuthChanged { users, enabled } => describe_auth(*users, *enabled),
             Self::Dropped { from, reason } => {
                 format!("dropped a message from {}: {}", name(*from), reason.describe())
             }
+            Self::ClockWrong { ahead_ms } => describe_wrong_clock(*ahead_ms),
+            Self::ClockRight => "its clock agrees with those of the other members again".into(),
             Self::Repaired { .. }
             | Self::HintsDelivered { .. }
             | Self::UnownedRemoved { .. }
@@ -73,6 +69,9 @@ impl EventKind {
             | Self::LogCut { .. }
             | Self::DiskFull
             | Self::DiskFreed
+            | Self::DiskStalled
+            | Self::DiskResumed
+            | Self::Undecodable { .. }
             | Self::Flushed { .. }
             | Self::Compacted { .. }
             | Self::Unreadable { .. }
@@ -140,10 +139,17 @@ impl EventKind {
                  acknowledged write was lost",
                 at.segment.0, at.offset
             ),
-            Self::DiskFull => {
-                String::from("the disk is full: writes are refused until there is free space")
-            }
+            Self::DiskFull => String::from(
+                "the disk is full: only deletes are accepted until there is free space",
+            ),
             Self::DiskFreed => String::from("the disk has free space again: writes are accepted"),
+            Self::DiskStalled => String::from(
+                "a sync has outlasted the election timeout, so other nodes take over; check the disk",
+            ),
+            Self::DiskResumed => String::from("the disk has finished its sync"),
+            Self::Undecodable { what } => format!(
+                "cannot decode {what} and will not use it; check that all members run the same release"
+            ),
             Self::Flushed { bytes } => format!("wrote a memtable to a table of {bytes} bytes"),
             Self::Compacted { level, read, written } => {
                 format!("merged tables of {read} bytes into {written} bytes in level {level}")
@@ -165,6 +171,23 @@ impl EventKind {
             other => other.name().to_string(),
         }
     }
+}
+
+fn describe_auth(users: u64, enabled: bool) -> String {
+    match enabled {
+        true => {
+            format!("users or roles changed; clients must authenticate as one of {users} users")
+        }
+        false => "users or roles changed; clients need not authenticate".into(),
+    }
+}
+
+fn describe_wrong_clock(ahead_ms: i64) -> String {
+    format!(
+        "its clock is {} ms {} those of the other members; set the clock",
+        ahead_ms.unsigned_abs(),
+        if ahead_ms > 0 { "ahead of" } else { "behind" }
+    )
 }
 
 impl fmt::Display for EventKind {

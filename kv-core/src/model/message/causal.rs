@@ -72,6 +72,20 @@ pub enum CausalMessage {
     },
     /// All replicas of their shards have these writes on disk.
     Stable(Generation, Vector),
+    /// Tell me what you have, for a complete scan.
+    AskLatest {
+        /// Returned in the answer.
+        correlation: CorrelationId,
+        /// The sender's generation. A node in another one does not answer.
+        generation: Generation,
+    },
+    /// This includes every write that I had acknowledged when you asked.
+    Latest {
+        /// The correlation id of the request.
+        correlation: CorrelationId,
+        /// What the sender has on disk.
+        seen: Box<Seen>,
+    },
 }
 
 /// A write with its key.
@@ -106,6 +120,8 @@ impl CausalMessage {
             Self::Copy { .. } => "causal_copy",
             Self::Page { .. } => "causal_page",
             Self::Stable(..) => "causal_stable",
+            Self::AskLatest { .. } => "causal_ask_latest",
+            Self::Latest { .. } => "causal_latest",
         }
     }
 }

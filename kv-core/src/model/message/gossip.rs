@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! member ───── Heartbeats ▶ member ── SettingsAre | Adopt ─▶ a member that is behind
+//! stopping ─── Heartbeats ▶ member ── Released ────────────▶ stopping
 //! ```
 
 use alloc::vec::Vec;
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
 use crate::model::settings::SettingsDocument;
-use crate::model::time::Micros;
+use crate::model::time::{Micros, Wall};
 
 /// A message of the gossip protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +28,8 @@ pub enum GossipMessage {
         allowed: Micros,
         /// The sender's [`SettingsDocument::digest`].
         settings: u64,
+        /// The time of the sender's wall clock.
+        wall: Wall,
     },
     /// To a node with other settings: these are mine.
     SettingsAre {
@@ -35,6 +38,8 @@ pub enum GossipMessage {
         /// Whether the sender wants the receiver's settings in return.
         answer: bool,
     },
+    /// To a member that is stopping: I wait for none of your answers, and will send you no more requests.
+    Released,
 }
 
 /// A member's sign of life. Of two, the one with the higher `boot` is newer, then the higher `version`.
@@ -48,6 +53,44 @@ pub struct Heartbeat {
     pub boot: BootCount,
     /// How many heartbeats the member has sent since then.
     pub version: u64,
+    /// What work the member can take.
+    pub condition: Condition,
+}
+
+/// What a running member says about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Condition {
+    /// It takes any work.
+    #[default]
+    Working,
+    /// Its disk is full. It still reads and deletes.
+    Full,
+    /// Its disk does not finish a sync, so it can confirm nothing.
+    Stalled,
+    /// It is about to stop.
+    Stopping,
+    /// It suspects all other members although it has links. If this arrives, it can send but not receive.
+    Isolated,
+}
+
+impl Condition {
+    /// Whether the member should get requests, and may lead Raft groups.
+    #[must_use]
+    pub fn takes_work(self) -> bool {
+        matches!(self, Self::Working | Self::Full)
+    }
+
+    /// The name of the condition in a status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Working => "working",
+            Self::Full => "full",
+            Self::Stalled => "stalled",
+            Self::Stopping => "stopping",
+            Self::Isolated => "isolated",
+        }
+    }
 }
 
 impl GossipMessage {
@@ -57,6 +100,7 @@ impl GossipMessage {
         match self {
             Self::Heartbeats { .. } => "heartbeats",
             Self::SettingsAre { .. } => "settings_are",
+            Self::Released => "stop_released",
         }
     }
 }

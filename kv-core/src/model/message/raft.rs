@@ -108,6 +108,8 @@ pub enum RaftBody {
     Heartbeat {
         /// The commit index, at most the last entry that the receiver has acknowledged.
         commit: Index,
+        /// The leader's own commit index, which shows the receiver how far behind it is.
+        leader_commit: Index,
         /// The number of the latest round of reads, which the reply confirms.
         read: u64,
     },
@@ -167,6 +169,8 @@ pub enum RaftBody {
     Sleep {
         /// The commit index, at most the last entry that the receiver has acknowledged.
         commit: Index,
+        /// The leader's own commit index, which shows the receiver how far behind it is.
+        leader_commit: Index,
         /// The number of the latest round of reads, which the reply confirms.
         read: u64,
     },

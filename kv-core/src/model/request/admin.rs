@@ -1,4 +1,4 @@
-//! The requests that change the cluster itself: its settings, members, users and roles.
+//! The requests that change the cluster itself: its settings, members, users and roles, or a node's disk.
 
 use alloc::vec::Vec;
 
@@ -31,4 +31,7 @@ pub enum AdminRequest {
     },
     /// Changes users and roles.
     ChangeAuth(AuthChange),
+    /// Frees the disk space of deleted and replaced data on the node that gets the request. It is answered when
+    /// that is done.
+    Compact,
 }

@@ -22,7 +22,7 @@ pub enum CausalRequest {
         /// What the client has seen.
         context: CausalContext,
     },
-    /// Lists some keys as one replica has them, regardless of any context.
+    /// Lists some keys, regardless of any context.
     Scan(CausalScan),
     /// Divides the nodes of the view among this many shards. It is answered when they serve their partitions.
     Reshard(u32),
@@ -52,6 +52,8 @@ pub struct CausalScan {
     pub limit: u32,
     /// Whether the values are wanted. Otherwise, they are empty.
     pub values: bool,
+    /// Which replicas must have a say.
+    pub coverage: super::Coverage,
 }
 
 /// A position among the keys.

@@ -98,7 +98,7 @@ pub struct QuorumOptions {
 pub struct ScanRequest {
     /// Only keys with this prefix are listed.
     pub prefix: Bytes,
-    /// The last key of the previous page.
+    /// Where the previous page has ended.
     pub after: Option<Bytes>,
     /// The maximum number of records. A page may have fewer.
     pub limit: u32,
@@ -106,6 +106,8 @@ pub struct ScanRequest {
     pub values: bool,
     /// Whether to list only what the node itself stores, whoever owns it.
     pub local: bool,
+    /// Which replicas must answer, unless the scan is local.
+    pub coverage: super::Coverage,
     /// R for this request. If `None`, the setting applies.
     pub read_quorum: Option<u32>,
     /// How long to wait. If `None`, the setting applies.

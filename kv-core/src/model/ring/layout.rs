@@ -20,9 +20,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::sharding::{Sharding, ShardingChange};
-use super::{PARTITIONS, Placement, Ring};
+use super::{PARTITIONS, Placement, Ring, position_of};
 use crate::collections::{self, Map, Set};
-use crate::hash;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Auth;
 use crate::model::error::RequestError;
 use crate::model::id::{
@@ -234,6 +234,12 @@ impl Layout {
         self.members.get(&node).is_some_and(|member| member.incarnation == incarnation)
     }
 
+    /// Whether a member was admitted in this epoch. It drops requests until it learns of that.
+    #[must_use]
+    pub fn is_newcomer(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.since == self.epoch)
+    }
+
     /// The members that are not being removed.
     pub fn staying(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.iter().filter(|(_, member)| !member.leaving).map(|(node, _)| *node)
@@ -242,6 +248,44 @@ impl Layout {
     /// The members that are being removed.
     pub fn leaving(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.iter().filter(|(_, member)| member.leaving).map(|(node, _)| *node)
+    }
+
+    /// Whether two members are in the same zone. A member without a zone shares it with nobody.
+    #[must_use]
+    pub fn share_zone(&self, one: NodeId, other: NodeId) -> bool {
+        let zone = |node| self.members.get(&node).map(|member| member.placement.zone.as_str());
+        zone(one).is_some_and(|own| !own.is_empty() && zone(other) == Some(own))
+            && !is_injected(Bug::ZonesIgnored)
+    }
+
+    /// The weight of a member; 1 for any other node.
+    #[must_use]
+    pub fn weight(&self, node: NodeId) -> u64 {
+        self.members.get(&node).map_or(1, |member| member.placement.weight.max(1).into())
+    }
+
+    /// For each shard of the strong keyspace, the replica that should lead it, so that the members lead about as
+    /// many shards as their weights ask for.
+    #[must_use]
+    pub fn preferred_leaders(&self) -> Vec<Option<NodeId>> {
+        // For each member: how many shards it leads so far, and of how many more it is a replica.
+        let mut counts: Map<NodeId, (u64, u64)> = Map::new();
+        for node in self.shards.iter().flat_map(|shard| &shard.replicas) {
+            counts.entry(*node).or_default().1 += 1;
+        }
+        let choose = |shard: &Shard| {
+            let load = |node: &&NodeId| {
+                let (led, chances) = counts.get(*node).copied().unwrap_or_default();
+                ((led << 16) / self.weight(**node), chances)
+            };
+            let leader = shard.replicas.iter().min_by_key(load).copied();
+            for node in &shard.replicas {
+                let (led, chances) = counts.entry(*node).or_default();
+                (*led, *chances) = (*led + u64::from(leader == Some(*node)), *chances - 1);
+            }
+            leader
+        };
+        self.shards.iter().map(choose).collect()
     }
 
     /// What would be lost if a member vanished now and only these nodes could be reached: the number of
@@ -275,6 +319,17 @@ impl Layout {
         self.causal.after(change, &self.staying().collect())
     }
 
+    /// The sharding of the causal keyspace after a node was admitted or removed.
+    #[must_use]
+    pub fn sharding_after_change_of(&self, node: NodeId) -> Sharding {
+        let mut members: Vec<NodeId> = self.staying().collect();
+        // The newest member is most likely the one that was started to replace another.
+        collections::sort_by_key(&mut members, |node| core::cmp::Reverse(self.members[node].since));
+        let mut sharding = self.causal.clone();
+        sharding.member_changed(node, &members, |one, other| self.share_zone(one, other));
+        sharding
+    }
+
     /// The view: the members that stay, are up, and were not deleted from it. Those that were listed come
     /// first, then the others in the order of their admission.
     #[must_use]
@@ -298,11 +353,12 @@ impl Layout {
         self.members.len() > SMALL_MAX
     }
 
-    /// The shard of a key in the strong keyspace, or `None` if there are no shards.
+    /// The shard of a key in the strong keyspace, or `None` if there are no shards. Keys that begin with the same
+    /// tag in braces share a shard.
     #[must_use]
     pub fn shard_of(&self, key: &[u8]) -> Option<ShardId> {
         let shards = u128::try_from(self.shards.len()).ok().filter(|shards| *shards > 0)?;
-        Some(ShardId(((u128::from(hash::of(key)) * shards) >> 64) as u32))
+        Some(ShardId(((u128::from(position_of(key)) * shards) >> 64) as u32))
     }
 
     /// The members that are assigned a shard. There are none if the shard does not exist.

@@ -1,10 +1,12 @@
-//! The weight and the zone of a member.
+//! The weight and the zone of a member, and the one rule by which all replicas are placed.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::model::error::Invalid;
+use crate::model::id::NodeId;
 
 /// The greatest weight of a member.
 pub const WEIGHT_MAX: u8 = 16;
@@ -40,5 +42,37 @@ impl Placement {
             });
         }
         Ok(())
+    }
+}
+
+/// Chooses up to `count` different nodes, in as many zones as possible. `candidates` come in order of preference,
+/// and may repeat. A node is passed over while its zone has been used more often than another one with candidates.
+///
+/// Partitions, the shards of both keyspaces, and the voters of the metadata group are all placed by this rule.
+pub fn spread(
+    candidates: &(impl Iterator<Item = NodeId> + Clone),
+    count: usize,
+    share_zone: impl Fn(NodeId, NodeId) -> bool,
+) -> Vec<NodeId> {
+    let mut chosen: Vec<NodeId> = Vec::with_capacity(count.min(8));
+    loop {
+        // Each round adds at most one node of each zone.
+        let (round, mut has_passed_over) = (chosen.len(), false);
+        for candidate in candidates.clone() {
+            if chosen.len() >= count {
+                return chosen;
+            }
+            if chosen.contains(&candidate) {
+                continue;
+            }
+            if chosen[round..].iter().any(|other| share_zone(*other, candidate)) {
+                has_passed_over = true;
+            } else {
+                chosen.push(candidate);
+            }
+        }
+        if !has_passed_over {
+            return chosen;
+        }
     }
 }

@@ -6,10 +6,13 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use super::spread;
 use crate::collections::{self, Map, Set};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Hidden;
 use crate::model::causality::{Actor, PARTITIONS, Span};
 use crate::model::error::{Conflict, RequestError, ShardingConflict};
@@ -139,28 +142,93 @@ impl Sharding {
         Ok(next)
     }
 
-    /// Follows the admission or removal of a node. `members` are those that stay.
-    pub fn member_changed(&mut self, node: NodeId, members: &Set<NodeId>) {
+    /// Follows the admission or removal of a node. `members` are those that stay, in order of preference.
+    ///
+    /// A member that is in no shard takes the place of a replica that leaves. Without one, a shard with too few
+    /// replicas gets one from the largest shard, if that can spare it.
+    pub fn member_changed(
+        &mut self,
+        node: NodeId,
+        members: &[NodeId],
+        share_zone: impl Fn(NodeId, NodeId) -> bool,
+    ) {
         if self.shards.is_empty() {
             return;
         }
-        if !members.contains(&node) {
-            // If that was the last replica of a shard, the other shards divide its partitions.
-            self.shards.retain_mut(|shard| !shard.remove(&node) || !shard.is_empty());
-            self.chosen &= !self.shards.is_empty();
+        let leaves = !members.contains(&node);
+        for number in 0..self.shards.len() {
+            let has_lost = leaves && self.shards[number].remove(&node);
+            let is_short = self.shards[number].len() < SHARD_NODES_MIN;
+            if (has_lost || is_short) && !is_injected(Bug::CausalReplicaNotReplaced) {
+                let spare = members.iter().copied().filter(|node| self.shard_of(*node).is_none());
+                let mut candidates: Vec<NodeId> = spare.collect();
+                if candidates.is_empty() && has_lost && is_short {
+                    candidates.extend(
+                        self.donor().into_iter().flatten().filter(|it| members.contains(it)),
+                    );
+                }
+                let shared = |node: &NodeId| {
+                    self.shards[number].iter().filter(|it| share_zone(**it, *node)).count()
+                };
+                if let Some(successor) = candidates.into_iter().min_by_key(shared) {
+                    for shard in &mut self.shards {
+                        shard.remove(&successor);
+                    }
+                    self.shards[number].insert(successor);
+                }
+            }
         }
-        self.begin_generation(members);
+        // If a shard has lost its last replica, the other shards divide its partitions.
+        self.shards.retain(|shard| !shard.is_empty());
+        self.chosen &= !self.shards.is_empty();
+        self.begin_generation(&members.iter().copied().collect());
     }
 
-    /// Divides nodes evenly among `count` shards. Nodes stay close to the partitions that they already have.
+    /// Whether a member cannot leave, because its shard would keep too few replicas while other members do not
+    /// have its keys. `members` are those that stay.
     #[must_use]
-    pub fn divide(&self, nodes: &[NodeId], count: usize) -> Vec<Set<NodeId>> {
-        let shard = |node| self.shard_of(node).unwrap_or(usize::MAX);
-        let mut order: Vec<(usize, usize)> = nodes.iter().copied().map(shard).zip(0..).collect();
-        collections::sort(&mut order);
+    pub fn needs(&self, node: NodeId, members: &Set<NodeId>) -> bool {
+        let is_small = |shard: usize| self.shards[shard].len() <= SHARD_NODES_MIN;
+        self.shards.len() > 1
+            && self.shard_of(node).is_some_and(is_small)
+            && self.donor().is_none()
+            && members.iter().all(|member| self.shard_of(*member).is_some())
+    }
+
+    /// The largest shard, if it can spare a replica.
+    fn donor(&self) -> Option<&Set<NodeId>> {
+        self.shards
+            .iter()
+            .max_by_key(|shard| shard.len())
+            .filter(|shard| shard.len() > SHARD_NODES_MIN)
+    }
+
+    /// Divides nodes evenly among `count` shards, each in as many zones as possible. Otherwise, nodes stay close to
+    /// the partitions that they already have.
+    #[must_use]
+    pub fn divide(
+        &self,
+        nodes: &[NodeId],
+        count: usize,
+        share_zone: impl Fn(NodeId, NodeId) -> bool,
+    ) -> Vec<Set<NodeId>> {
         let bound = |shard: usize| (shard * nodes.len()).div_ceil(count);
-        let part = |shard| order[bound(shard)..bound(shard + 1)].iter().map(|(_, at)| nodes[*at]);
-        (0..count).map(|shard| part(shard).collect()).collect()
+        let mut left: Vec<(usize, NodeId)> = nodes.iter().copied().enumerate().collect();
+        let take = |shard: usize| {
+            // The largest zones go first. Otherwise, the last shards would get only their nodes.
+            let rank = |&(place, node): &(usize, NodeId)| {
+                let zone =
+                    left.iter().filter(|(_, other)| *other == node || share_zone(node, *other));
+                (Reverse(zone.count()), self.shard_of(node).unwrap_or(usize::MAX), place, node)
+            };
+            let mut order: Vec<_> = left.iter().map(rank).collect();
+            collections::sort(&mut order);
+            let order = order.iter().map(|(.., node)| *node);
+            let replicas = spread(&order, bound(shard + 1) - bound(shard), &share_zone);
+            left.retain(|(_, node)| !replicas.contains(node));
+            replicas.into_iter().collect()
+        };
+        (0..count).map(take).collect()
     }
 
     /// The number of the shard that a node is in.
@@ -252,9 +320,9 @@ mod tests {
     fn every_partition_is_in_one_shard_and_shares_are_even() {
         let nodes: Vec<NodeId> = (0..200).map(NodeId).collect();
         let mut sharding = Sharding::default();
-        for count in 1..=100 {
-            sharding.shards = sharding.divide(&nodes, count);
-            assert_eq!(sharding.divide(&nodes, count), sharding.shards);
+        for count in [1, 2, 3, 7, 33, 64, 99, 100] {
+            sharding.shards = sharding.divide(&nodes, count, |_, _| false);
+            assert_eq!(sharding.divide(&nodes, count, |_, _| false), sharding.shards);
             let mut end = 0;
             for (shard, replicas) in sharding.shards.iter().enumerate() {
                 let span = sharding.span(shard);

@@ -27,7 +27,7 @@ pub struct GroupStatus {
     pub commit: u64,
     /// The index of the last entry that it has applied.
     pub applied: u64,
-    /// The number of committed entries that it has not applied yet.
+    /// The number of entries that the leader has committed and this replica has not applied yet.
     pub lag: u64,
     /// The index of the last entry that is durable on its disk.
     pub durable: u64,

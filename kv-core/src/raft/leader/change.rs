@@ -216,6 +216,13 @@ impl Leader {
         });
     }
 
+    /// Gives up a change in which no vote has changed yet, so that the leadership can be transferred.
+    pub(in crate::raft) fn cancel_change(&mut self, core: &mut Core) {
+        if self.change.take_if(|change| matches!(change.stage, Stage::CatchUp { .. })).is_some() {
+            core.event(RaftEvent::ChangeFailed);
+        }
+    }
+
     /// Gives up a change whose newcomers make no progress. They remain learners.
     pub(super) fn give_up_change(&mut self, core: &mut Core, now: Mono) {
         let timeout = core.limits.election_timeout.0.saturating_mul(STALLED_TIMEOUTS);

@@ -1,13 +1,12 @@
 //! Sleep: a group with nothing to do sends heartbeats only rarely.
 //!
-//! The leader sends [`RaftBody::Sleep`] instead of a heartbeat, and the election timeouts of the followers
+//! The leader sends `Sleep` instead of a heartbeat, and the election timeouts of the followers
 //! begin only after the pause that it announces. Any work wakes the group. Only timers change, so safety is
 //! not affected. No replica waits without a timer, so a leader that dies unnoticed is still replaced, at most
 //! one pause later than usual.
 
 use super::Leader;
 use crate::model::id::Replica;
-use crate::model::message::raft::RaftBody;
 use crate::model::time::Mono;
 use crate::raft::core::Core;
 use crate::raft::progress::Progress;
@@ -25,7 +24,7 @@ impl Leader {
         if self.has_work(core, since) || !self.has_heard_quorum(core, since) {
             return false;
         }
-        self.send_to_peers(core, |commit, read| RaftBody::Sleep { commit, read });
+        self.send_to_peers(core, true);
         self.asleep_since = Some(now);
         self.heartbeat_at = now + core.sleep_pause();
         self.quorum_at = self.heartbeat_at + timeout;

@@ -1,9 +1,9 @@
 //! The background work of the store: which jobs are due, and how their results are applied.
 //!
 //! ```text
-//! frozen memtable ── Flush ──▶ table ──┐
-//!                                      ├─▶ edit ── Install ──▶ root ── Remove ──▶ files are gone
-//! tables ────────── Compact ─▶ tables ─┘
+//! frozen memtable ──── Flush ──▶ table ──┐
+//!                                        ├─▶ edit ── Install ──▶ root ── Remove ──▶ files are gone
+//! tables ─── Compact or Sweep ─▶ tables ─┘
 //! ```
 //!
 //! At most one job of each kind runs at a time. An edit takes effect when both slots of the root are
@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use super::super::compaction::{self, Compaction, Pick};
 use super::super::job::{Job, JobResult};
 use super::super::root::{Edit, LEVELS, Root, Suspect};
+use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
 use super::{FlushState, Store};
 use crate::collections::Map;
@@ -58,6 +59,7 @@ pub(super) struct Work {
 enum Running {
     Flush,
     Compact(Compaction),
+    Sweep(Sweep),
     Install { root: Root, edits: usize, garbage: Vec<FileId> },
     Remove,
     Verify(FileId),
@@ -118,6 +120,7 @@ impl Store {
             .or_else(|| self.flush_frozen())
             .or_else(|| self.remove_garbage())
             .or_else(|| self.compact())
+            .or_else(|| self.sweep())
             .or_else(|| self.verify())?;
         self.work.jobs += 1;
         let id = JobId(self.work.jobs);
@@ -144,6 +147,9 @@ impl Store {
             }
             (Running::Compact(from), Ok(JobResult::Compacted { tables, lost })) => {
                 Some(self.compacted(&from, tables, lost))
+            }
+            (Running::Sweep(sweep), result @ (Ok(_) | Err(DiskError::Full))) => {
+                self.swept(&sweep, result, disk)
             }
             (Running::Install { root, edits, garbage }, Ok(JobResult::Installed)) => {
                 self.publish(root, edits, garbage, &*disk);
@@ -237,7 +243,8 @@ impl Store {
         let installs = !work.pending.is_empty() || work.repair_slots;
         let verifies = !self.log.unverified.is_empty() || work.scrub.1;
         let removes = !work.garbage.is_empty();
-        !(installs || verifies || removes || work.may_compact()) && self.frozen.is_empty()
+        let rewrites = work.may_compact() || self.reclaim.is_active();
+        !(installs || verifies || removes || rewrites) && self.frozen.is_empty()
     }
 
     fn install(&mut self) -> Option<(Job, Running)> {
@@ -280,8 +287,7 @@ impl Store {
     }
 
     fn remove_garbage(&mut self) -> Option<(Job, Running)> {
-        let removing = self.work.running.values().any(|r| matches!(r, Running::Remove));
-        if self.work.garbage.is_empty() || removing {
+        if self.work.garbage.is_empty() || self.work.runs_removal() {
             return None;
         }
         let files = core::mem::take(&mut self.work.garbage);
@@ -335,6 +341,39 @@ impl Store {
                 Some((Job::Compact(compaction.clone()), Running::Compact(compaction)))
             }
         }
+    }
+
+    fn sweep(&mut self) -> Option<(Job, Running)> {
+        // The files of the last sweep must be gone first, because the next one may need their space.
+        if self.work.compacting || self.work.starved || self.work.is_removing() {
+            return None;
+        }
+        let sweep = self.next_sweep(FileId::table(self.work.next_table))?;
+        self.work.next_table += 1;
+        self.work.compacting = true;
+        Some((Job::Sweep(sweep.clone()), Running::Sweep(sweep)))
+    }
+
+    fn swept(
+        &mut self,
+        sweep: &Sweep,
+        result: Result<JobResult, DiskError>,
+        disk: &mut impl Disk,
+    ) -> Option<Outcome> {
+        self.work.compacting = false;
+        if result.is_err() {
+            self.reclaim.on_full(sweep.table.file, self.reserved);
+            self.use_reserve(disk);
+        }
+        let Ok(JobResult::Compacted { mut tables, .. }) = result else { return None };
+        let (old, new) = (sweep.table.file, tables.pop());
+        let written = new.as_ref().map_or((0, 0), |table| (1, table.bytes));
+        self.counts.table_bytes += written.1;
+        self.reclaim.on_freed();
+        let replace = new.map(|table| (old, table));
+        self.edit_tables(Edit { remove: alloc::vec![old], replace, ..Edit::default() });
+        let read = (1, sweep.table.bytes);
+        Some(Outcome::Compacted { level: sweep.level, read, written, lost: Vec::new() })
     }
 
     /// Tables whose whole content is hidden by newer removals of ranges.
@@ -420,6 +459,7 @@ impl Store {
         };
         let (read, written) = (sum(&mut from.inputs()), sum(&mut tables.iter()));
         self.counts.table_bytes += written.1;
+        self.reclaim.on_compacted(from, &tables);
         self.edit_tables(Edit {
             remove: from.inputs().map(|table| table.file).collect(),
             add: tables.into_iter().map(|table| (from.level, table)).collect(),
@@ -437,6 +477,9 @@ impl Store {
 
     /// Makes a root current after both slots have become durable.
     fn publish(&mut self, root: Root, edits: usize, garbage: Vec<FileId>, disk: &impl Disk) {
+        if self.work.pending.iter().take(edits).any(|pending| pending.edit.flushed.is_some()) {
+            self.repay();
+        }
         for pending in self.work.pending.drain(..edits) {
             if pending.edit.flushed.is_some() {
                 self.frozen.pop_front();
@@ -461,7 +504,7 @@ impl Store {
         if let Some(frozen) = self.frozen.iter_mut().find(flushed) {
             frozen.state = FlushState::Waiting;
         }
-        self.work.compacting &= !matches!(running, Running::Compact(_));
+        self.work.compacting &= !matches!(running, Running::Compact(_) | Running::Sweep(_));
     }
 
     /// Gives the space of the reserve to the jobs. If they already have it, they must wait.
@@ -496,6 +539,15 @@ impl Work {
 
     fn may_compact(&self) -> bool {
         !(self.compacted || self.compacting || self.starved || self.compaction_starved)
+    }
+
+    /// Whether files are being removed, or wait for that.
+    pub(super) fn is_removing(&self) -> bool {
+        !self.garbage.is_empty() || self.runs_removal()
+    }
+
+    fn runs_removal(&self) -> bool {
+        self.running.values().any(|running| matches!(running, Running::Remove))
     }
 
     pub(super) fn running(&self) -> u64 {

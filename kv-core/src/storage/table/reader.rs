@@ -74,6 +74,12 @@ impl Table {
         })
     }
 
+    /// Whether the table may have a version of a key, judging by its filter. `hash` is the hash of the key.
+    pub(in super::super) fn may_contain(&self, key: &[u8], hash: u64) -> bool {
+        let passes = |parts: &Parts| parts.filter.may_contain(hash);
+        self.meta.properties.spans(key) && self.parts.as_ref().ok().is_none_or(passes)
+    }
+
     /// Finds the newest version of a key whose serial number is at most `upto`. `hash` is the hash of the key.
     pub(in super::super) fn find(
         &self,

@@ -6,15 +6,18 @@
 use bytes::Bytes;
 
 use super::{Draft, State};
+use crate::model::error::ReadFault;
 use crate::model::id::Index;
 use crate::model::request::strong::KeyChange;
 use crate::model::time::LogTime;
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Unreadable};
 use crate::strong::store_key;
 
 /// How many expired keys one entry removes. The next entries remove the rest.
 const EXPIRED_PER_ENTRY: usize = 64;
+
+const UNDECODABLE: ReadFault = ReadFault::Undecodable("an expiry of a shard");
 
 impl State {
     /// Adds the removal of expired keys to the batch, at most [`EXPIRED_PER_ENTRY`] of them.
@@ -24,7 +27,7 @@ impl State {
         draft: &mut Draft,
         store: &Store,
         disk: &impl Disk,
-    ) -> Result<(), Unreadable> {
+    ) -> Result<(), ReadFault> {
         if self.next_expiry.is_none_or(|at| draft.clock < at) {
             return Ok(());
         }
@@ -33,12 +36,16 @@ impl State {
         while draft.applied.changes.len() < EXPIRED_PER_ENTRY
             && let Some(item) = scan.next(disk)?
         {
-            let Some((at, key)) = store_key::parse_expiring(item.key) else { continue };
+            let (at, key) = store_key::parse_expiring(item.key).ok_or(UNDECODABLE)?;
             if draft.clock < at {
                 break;
             }
             draft.batch.remove(item.key);
-            draft.batch.remove(store_key::data(self.shard, key));
+            let data = store_key::data(self.shard, key);
+            // The size only decides when space is reclaimed, so a fault here changes nothing.
+            let value = store.peek(&data, disk).ok().flatten().unwrap_or_default();
+            draft.applied.freed += (data.len() + value.len()) as u64;
+            draft.batch.remove(data);
             let key = Bytes::copy_from_slice(key);
             draft.applied.changes.push(KeyChange { revision: index, key, record: None });
         }
@@ -51,10 +58,10 @@ impl State {
         &self,
         store: &Store,
         disk: &impl Disk,
-    ) -> Result<Option<LogTime>, Unreadable> {
+    ) -> Result<Option<LogTime>, ReadFault> {
         let prefix = store_key::kind(self.shard, store_key::EXPIRING);
         let mut scan = store.scan_prefix(&prefix, &prefix);
-        let first = scan.next(disk)?;
-        Ok(first.and_then(|item| store_key::parse_expiring(item.key)).map(|(at, _)| at))
+        let Some(first) = scan.next(disk)? else { return Ok(None) };
+        store_key::parse_expiring(first.key).map(|(at, _)| Some(at)).ok_or(UNDECODABLE)
     }
 }

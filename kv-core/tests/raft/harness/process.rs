@@ -273,7 +273,7 @@ impl Process {
                 out.events.push((*id, event));
             }
             member.serve_snapshots(self.config.chunk_bytes);
-            member.group.compact(now, member.saved);
+            member.group.compact(now, member.saved, false);
             while let Some((to, at, message)) = member.group.next_message() {
                 self.held.push((at, to, message));
             }

@@ -48,8 +48,8 @@ fn body(body: &RaftBody) -> String {
         RaftBody::AppendReply(Appended::Missing { prev, hint }) => {
             format!("{kind} {} is missing, hint {hint}", prev.0)
         }
-        RaftBody::Heartbeat { commit, read: 0 } => format!("{kind} commit {}", commit.0),
-        RaftBody::Heartbeat { commit, read } | RaftBody::Sleep { commit, read } => {
+        RaftBody::Heartbeat { commit, read: 0, .. } => format!("{kind} commit {}", commit.0),
+        RaftBody::Heartbeat { commit, read, .. } | RaftBody::Sleep { commit, read, .. } => {
             format!("{kind} commit {}, read round {read}", commit.0)
         }
         RaftBody::HeartbeatReply { read: 0 } => kind.into(),

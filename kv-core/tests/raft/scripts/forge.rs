@@ -89,7 +89,8 @@ pub(super) fn body(
         }
         "append_reply" => RaftBody::AppendReply(Appended::UpTo(index("upto")?)),
         "heartbeat" => {
-            RaftBody::Heartbeat { commit: index("commit")?, read: number(pairs, "read")? }
+            let commit = index("commit")?;
+            RaftBody::Heartbeat { commit, leader_commit: commit, read: number(pairs, "read")? }
         }
         "heartbeat_reply" => RaftBody::HeartbeatReply { read: number(pairs, "read")? },
         "commit" => RaftBody::Commit { commit: index("commit")? },

@@ -212,6 +212,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         | Code::NoLeader
         | Code::DependenciesMissing
         | Code::Moving
+        | Code::CatchingUp
         | Code::NotMember
         | Code::NodeStopped
         | Code::NodeUnreachable

@@ -7,6 +7,7 @@ use axum::http::Uri;
 use axum::http::request::Parts;
 use bytes::Bytes;
 use kv_core::model::error::Code;
+use kv_core::model::request::Coverage;
 use kv_core::model::request::strong::PAGE_MAX;
 use kv_core::model::time::Micros;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
@@ -79,6 +80,16 @@ impl Query {
             }
             (cursor, after) => Ok(cursor.map(Bytes::from).or(after)),
         }
+    }
+
+    /// The option `read` of a scan in `eventual` or `causal`.
+    pub(crate) fn coverage(&self) -> Result<Coverage, Failure> {
+        let coverage = self.parsed("read", "complete or stale", |text| match text {
+            "complete" => Some(Coverage::Complete),
+            "stale" => Some(Coverage::Reachable),
+            _ => None,
+        });
+        Ok(coverage?.unwrap_or_default())
     }
 
     /// The option `limit` of a scan, or its default.

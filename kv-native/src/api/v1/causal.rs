@@ -109,14 +109,14 @@ async fn serve(app: App, request: Request) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// Lists keys with their values, page by page, from one replica of each shard.
+/// Lists keys with their values, page by page.
 #[utoipa::path(
     get, path = "/v1/causal/keys", operation_id = "causal_scan", tag = "causal",
-    params(params::Scan, params::Timeout),
+    params(params::Scan, params::Coverage, params::Timeout),
     responses(ReadErrors, (status = 200, body = CausalPage, description = "One page")),
 )]
 async fn scan(app: App, uri: Uri) -> Result<Json<CausalPage>, Failure> {
-    let query = Query::parse(&uri, &["prefix", "cursor", "after", "limit", "timeout_ms"])?;
+    let query = Query::parse(&uri, &["prefix", "cursor", "after", "limit", "read", "timeout_ms"])?;
     let (prefix, after) = (query.bytes("prefix").unwrap_or_default(), query.scan_position()?);
     let (limit, timeout) = (query.limit()?, query.millis("timeout_ms")?);
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
@@ -124,7 +124,7 @@ async fn scan(app: App, uri: Uri) -> Result<Json<CausalPage>, Failure> {
         let message = "cursor or after must be the previous page's `next` field";
         Failure::new(Code::InvalidOption, message)
     })?;
-    let scan = CausalScan { prefix, start, limit, values: true };
+    let scan = CausalScan { prefix, start, limit, values: true, coverage: query.coverage()? };
     let page = app.service.causal().scan(scan, timeout).await?;
     let Cursor { partition, key } = page.next;
     let next = (partition < PARTITIONS)

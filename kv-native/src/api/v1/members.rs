@@ -29,7 +29,7 @@ pub(super) fn routes() -> Routes {
     get, path = "/v1/members", operation_id = "list_members", tag = "cluster",
     responses((status = 200, body = MemberList, description = "Their state as this node sees it")),
 )]
-pub(crate) async fn list(app: App) -> Result<Json<MemberList>, Failure> {
+pub(crate) async fn list(app: App, _: NoOptions) -> Result<Json<MemberList>, Failure> {
     let view = app.service.view().await?;
     Ok(Json(MemberList::of(&view)))
 }

@@ -10,6 +10,7 @@ use super::status::status;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
+use crate::api::http::query::NoOptions;
 use crate::service::metrics::{MEDIA_TYPE, encode};
 
 /// The operations of this module.
@@ -24,7 +25,7 @@ pub(super) fn routes() -> Routes {
         content((String = "text/plain"), (String = "application/openmetrics-text")))),
 )]
 async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
-    let Json(status) = status(app).await?;
+    let Json(status) = status(app, NoOptions).await?;
     let text = encode(status).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
         Failure::new(Code::Internal, message)

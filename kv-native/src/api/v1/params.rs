@@ -55,6 +55,10 @@ groups! {
     Freshness {
         Query "read": one_of(["linearizable", "stale"]), "`linearizable` if omitted. With `stale`, any replica responds, and values may be outdated.";
     }
+    Coverage {
+        Query "read": one_of(["complete", "stale"]), "With `complete`, the scan reflects everything that was acknowledged before it began, or fails and names a missing replica. With `stale`, it lists what can be reached.";
+    }
+    End { Query "end": text(), "Only keys before this one."; }
     IfMatch { Header "If-Match": text(), "Only if the value has this entity tag; `*` for any value."; }
     IfAbsent { Header "If-None-Match": text(), "`*`: only if the key has no value."; }
     IfChanged { Header "If-None-Match": text(), "The entity tags of values that the client already has."; }

@@ -1,4 +1,4 @@
-//! `/ready`: whether requests can succeed on this node now.
+//! `/ready`: whether this node should get clients.
 
 use axum::Json;
 use utoipa_axum::routes;
@@ -13,13 +13,13 @@ pub(super) fn routes() -> Routes {
     Routes::default().routes(routes!(ready))
 }
 
-/// Checks that requests through this node can succeed now, for load balancers.
+/// Checks that this node should get clients, for load balancers and rolling restarts.
 #[utoipa::path(
     get, path = "/ready", operation_id = "get_readiness", tag = "node",
     responses(
         (status = 200, body = Healthy,
-            description = "It reaches a quorum for every key, and knows the leaders of its shards"),
-        (status = 503, description = "Requests may fail; the error says why"),
+            description = "It is a member, its disk works, it reaches at least half of the members, and it has caught up"),
+        (status = 503, description = "Use another node; the error says why"),
     ),
 )]
 async fn ready(app: App) -> Result<Json<Healthy>, Failure> {

@@ -25,7 +25,7 @@ pub(super) fn routes() -> Routes {
     get, path = "/v1/settings", operation_id = "get_settings", tag = "cluster",
     responses((status = 200, body = SettingsTable, description = "The current settings")),
 )]
-async fn table(app: App) -> Result<Json<SettingsTable>, Failure> {
+async fn table(app: App, _: NoOptions) -> Result<Json<SettingsTable>, Failure> {
     let view = app.service.view().await?;
     let status = app.service.status();
     let settings = TABLE
@@ -72,5 +72,5 @@ async fn patch(
     body: Body,
 ) -> Result<Response, Failure> {
     let progress = change(&app, &headers, body).await?;
-    Ok((status_of(progress), table(app).await?).into_response())
+    Ok((status_of(progress), table(app, NoOptions).await?).into_response())
 }

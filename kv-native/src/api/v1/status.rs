@@ -9,6 +9,7 @@ use super::bodies::cluster::Healthy;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
+use crate::api::http::query::NoOptions;
 use crate::service::status::{Ring, ServerStatus, Status};
 
 /// The operations of this module.
@@ -25,7 +26,7 @@ async fn view(app: &App) -> Result<NodeView, Failure> {
     get, path = "/v1/status", operation_id = "get_status", tag = "node",
     responses((status = 200, body = Status, description = "Its cluster, peers, Raft groups, repairs and storage")),
 )]
-pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
+pub(super) async fn status(app: App, _: NoOptions) -> Result<Json<Status>, Failure> {
     let core = view(&app).await?.status();
     let dormant = app.service.status().dormant;
     let server =
@@ -38,7 +39,7 @@ pub(super) async fn status(app: App) -> Result<Json<Status>, Failure> {
     get, path = "/v1/ring", operation_id = "get_ring", tag = "cluster",
     responses((status = 200, body = Ring, description = "The ring as this node knows it")),
 )]
-async fn ring(app: App) -> Result<Json<Ring>, Failure> {
+async fn ring(app: App, _: NoOptions) -> Result<Json<Ring>, Failure> {
     Ok(Json(Ring::of(&view(&app).await?)))
 }
 

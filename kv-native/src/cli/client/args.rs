@@ -79,9 +79,12 @@ pub(crate) struct ScanArgs {
     /// Keyspace to use
     #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = one_of(&[Eventual, Causal, Strong]))]
     pub(crate) keyspace: KeyspaceName,
-    /// Read from any replica, which may return stale values (strong only)
+    /// Read from the replicas that can be reached; values may be stale, and keys may be missing
     #[arg(long)]
     pub(crate) stale: bool,
+    /// Print only the keys before this one (strong only)
+    #[arg(long, value_name = "KEY")]
+    pub(crate) end: Option<OsString>,
     /// Print only the keys that this node stores (eventual only)
     #[arg(long)]
     pub(crate) local: bool,

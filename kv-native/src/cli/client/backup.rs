@@ -40,6 +40,9 @@ struct Manifest {
     format: u32,
     /// When the backup was started, in seconds since 1970.
     started_s: u64,
+    /// Whether it was made with `--stale`, so that acknowledged writes may be missing.
+    #[serde(default)]
+    stale: bool,
     eventual: Summary,
     strong: Summary,
     /// Absent in backups from before this keyspace existed.
@@ -106,6 +109,15 @@ impl Manifest {
         let causal =
             causal.map(|file| format!(", {} in causal", HumanCount(file.keys))).unwrap_or_default();
         format!("{eventual} {noun} in eventual{causal} and {strong} in strong")
+    }
+
+    /// What to add to a message about this backup.
+    fn warning(&self) -> &'static str {
+        if self.stale {
+            "; the backup is marked as stale, because acknowledged writes may be missing"
+        } else {
+            ""
+        }
     }
 }
 
@@ -263,7 +275,8 @@ mod tests {
             file.finish().unwrap()
         };
         let (eventual, strong) = (save("eventual", &[EVENTUAL]), save("strong", &STRONG));
-        let manifest = Manifest { format: FORMAT, started_s: 1, eventual, strong, causal: None };
+        let manifest =
+            Manifest { format: FORMAT, started_s: 1, stale: false, eventual, strong, causal: None };
         manifest.write(folder.path()).unwrap();
         (folder, manifest)
     }

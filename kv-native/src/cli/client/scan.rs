@@ -7,7 +7,6 @@ use serde_json::json;
 use super::args::{ScanArgs, check_options};
 use super::record::Record;
 use super::{Client, Request, encoded};
-use crate::api::http::query;
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
 use crate::api::v1::bodies::causal::CausalPage;
 use crate::api::v1::bodies::eventual::EventualPage;
@@ -18,7 +17,7 @@ use crate::cli::{Exit, is_json, json_line, output, report};
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     check_options(
         args.keyspace,
-        &[("--stale", args.stale, &[Strong]), ("--local", args.local, &[Eventual])],
+        &[("--end", args.end.is_some(), &[Strong]), ("--local", args.local, &[Eventual])],
     )?;
     if args.local && args.at.addr.len() > 1 {
         return Err(Exit::misuse(
@@ -27,6 +26,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     }
     let first = Request::get(format!("/v1/{}/keys", args.keyspace.name()))
         .option("prefix", Some(encoded(args.prefix.as_encoded_bytes())))
+        .option("end", args.end.as_ref().map(|end| encoded(end.as_encoded_bytes())))
         .option("read", args.stale.then_some("stale"))
         .option("local", args.local.then_some(true))
         .option("values", (args.count && args.keyspace == Eventual).then_some(false));
@@ -71,16 +71,21 @@ pub(crate) fn each_page(
     }
 }
 
-/// One line for each value of a key. The key is percent-encoded, and a value that is not one line of text is
-/// printed as base64.
+/// One line for each value of a key. A key that is a line of text is printed as other commands take it, and so is a
+/// value. Anything else is printed as base64.
 fn lines(record: &Record) -> String {
     if is_json() {
         return json_line(record);
     }
-    let key = query::encoded(&record.key);
-    let lines = record.values.iter().map(|value| match str::from_utf8(value) {
-        Ok(text) if !text.contains(char::is_control) => format!("{key}\t{text}\n"),
-        _ => format!("{key}\tbase64:{}\n", STANDARD.encode(value)),
-    });
-    lines.collect()
+    let key = printed(&record.key);
+    record.values.iter().map(|value| format!("{key}\t{}\n", printed(value))).collect()
+}
+
+fn printed(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains(char::is_control) && !text.starts_with("base64:") => {
+            text.to_owned()
+        }
+        _ => format!("base64:{}", STANDARD.encode(bytes)),
+    }
 }

@@ -61,6 +61,9 @@ fn status_text(status: &Status, members: &MemberList) -> String {
     let mut text = format!("node     {name} at {address}, boot {boot}, version {version}\n");
     text.extend(core.cluster.as_ref().map(cluster_text));
     text.extend(core.waits_for.iter().map(|why| format!("cluster  not a member yet; {why}\n")));
+    let not_ready = core.not_ready.iter().filter(|_| core.waits_for.is_none());
+    text.extend(not_ready.map(|why| format!("ready    NO; {why}\n")));
+    text.extend(core.clock_error_ms.map(clock_text));
     let SettingsStatus { version, digest } = &core.settings;
     text += &format!("settings version {version}, digest {digest}\n");
     text += &keys_text(server);
@@ -71,9 +74,21 @@ fn status_text(status: &Status, members: &MemberList) -> String {
     text + "\n" + &members_text(members)
 }
 
+fn clock_text(error_ms: i64) -> String {
+    let direction = if error_ms < 0 { "behind" } else { "ahead of" };
+    format!(
+        "clock    WRONG, {} s {direction} the other members; correct it\n",
+        error_ms.unsigned_abs() / 1_000
+    )
+}
+
 fn member_cells(member: &MemberStatus) -> Vec<String> {
     let state = match (member.alive, member.linked) {
         _ if member.this_node => "this node",
+        (true, true) if member.condition == "stalled" => "disk hangs",
+        (true, true) if member.condition == "full" => "disk full",
+        (true, true) if member.condition == "stopping" => "stopping",
+        (true, true) if member.condition == "isolated" => "hears nobody",
         (true, true) => "up",
         (true, false) => "no link",
         (false, _) => "suspected",
@@ -124,7 +139,9 @@ fn group_text(group: &GroupStatus) -> String {
 fn causal_text(causal: &CausalStatus) -> String {
     let note = if causal.settled { "" } else { "; not settled yet" };
     let shards = causal.shards.iter().map(|names| names.join(", ")).enumerate();
-    shards.map(|(number, names)| format!("causal   shard {number} on {names}{note}\n")).collect()
+    let lines = shards.map(|(number, names)| format!("causal   shard {number} on {names}{note}\n"));
+    let lag = (causal.lag > 0).then(|| format!("causal   this node lacks {} writes\n", causal.lag));
+    lines.chain(lag).collect()
 }
 
 /// What owners of keys in `eventual` still lack, and the traffic of repairs. Empty if there is nothing to say.

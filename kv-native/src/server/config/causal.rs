@@ -60,7 +60,7 @@ impl CausalArgs {
         }
         let nodes: Vec<NodeId> = listed.iter().map(|(name, _)| NodeId::of_name(name)).collect();
         let first_shards = count.filter(|_| !nodes.is_empty()).map(|count| ShardingChange::Begin {
-            shards: Sharding::default().divide(&nodes, count),
+            shards: Sharding::default().divide(&nodes, count, |_, _| false),
             view: listed.iter().map(|(_, address)| address.to_string()).collect(),
         });
         Ok(CausalConfig {

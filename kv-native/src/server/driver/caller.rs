@@ -97,6 +97,7 @@ fn describe_change(request: &Request) -> Option<String> {
                 let changes = changes.iter().map(|(of, to)| format!("{} = {to}", of.spec().name));
                 Some(format!("set {}", changes.collect::<Vec<_>>().join(", ")))
             }
+            AdminRequest::Compact => Some("compact".into()),
             AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
             AdminRequest::RemoveMember { node, force } => {
                 Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))

@@ -35,6 +35,9 @@ const REQUEST_BYTES: usize = 16 << 10;
 /// The pause before a request with unreachable replicas is retried, unless a link comes up earlier.
 const RETRY: Duration = Duration::from_millis(100);
 
+/// How long a stopping node waits for the other members to take over.
+const HAND_OVER_MAX: Duration = Duration::from_secs(2);
+
 /// The sending ends of the node's queues, on behalf of one caller. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Handle {
@@ -246,6 +249,14 @@ impl Handle {
         // The node may have joined a cluster with users meanwhile.
         self.check_view()?;
         Ok(view)
+    }
+
+    /// Lets the other members take over before a stop. The node serves its clients meanwhile.
+    pub(crate) async fn hand_over(&self) {
+        let (done, is_done) = oneshot::channel();
+        self.control(Control::HandOver(done));
+        // The others also cope with a node that just disappears.
+        let _ = timeout(HAND_OVER_MAX, is_done).await;
     }
 
     /// What the node last published about itself. This does not wait for the node.

@@ -25,6 +25,8 @@ pub(crate) enum Control {
     Unlink(NodeId),
     /// Requests the state of the node.
     View(oneshot::Sender<NodeView>),
+    /// Hand over to the other members before a stop, and report when that is done.
+    HandOver(oneshot::Sender<()>),
     /// Stop once everything open is done.
     Stop,
     /// Stop at once: the node must not serve, for this reason.

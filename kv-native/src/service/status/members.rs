@@ -39,6 +39,11 @@ pub(crate) struct MemberStatus {
     pub(crate) linked: bool,
     /// False while it is suspected to be down.
     pub(crate) alive: bool,
+    /// What it has last said about itself: `working`, `full`, `stalled` (its disk hangs), `stopping`, or
+    /// `isolated` (it hears nobody). Empty for
+    /// the node that answers.
+    #[serde(default)]
+    pub(crate) condition: String,
     /// Milliseconds since its heartbeat last increased, if it ever did and is another node.
     pub(crate) silent_ms: Option<u64>,
     /// Whether it is being removed.
@@ -60,7 +65,10 @@ impl MemberList {
     /// The members that a node knows.
     pub(crate) fn of(view: &NodeView) -> Self {
         let Some(layout) = &view.layout else { return Self::default() };
-        let reachable = view.peers.iter().filter(|peer| peer.linked && peer.alive);
+        let reachable = view
+            .peers
+            .iter()
+            .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
         let reachable = reachable.map(|peer| peer.node).chain([view.node]).collect();
         let members = layout.members.iter().map(|(node, member)| {
             let peer = view.peers.iter().find(|peer| peer.node == *node);
@@ -77,6 +85,7 @@ impl MemberList {
                 this_node,
                 linked: this_node || peer.is_some_and(|peer| peer.linked),
                 alive: this_node || peer.is_some_and(|peer| peer.alive),
+                condition: peer.map(|peer| peer.condition.name().to_owned()).unwrap_or_default(),
                 silent_ms: peer.and_then(|peer| peer.silent).map(|silent| silent.as_millis()),
                 leaving: member.leaving,
                 sole_holder_of: DataAtRisk { partitions, shards },

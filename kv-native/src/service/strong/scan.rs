@@ -1,18 +1,22 @@
 //! Scans across all shards, page by page.
 //!
-//! Records are ordered by shard, then by key. The last key of a page determines its shard, so a client
-//! needs only this key to continue. Pages are read one after the other, so together they are not a
-//! snapshot.
+//! Records are ordered by key, but keys are spread over the shards by their hashes. So each page asks all shards,
+//! and merges their answers up to the key that all of them have reached. Pages are read one after the other, so
+//! together they are not a snapshot.
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use kv_core::model::request::strong::{Freshness, Record, StrongReply, StrongRequest};
 use kv_core::model::time::Micros;
 
-use super::Strong;
+use super::{SHARDS_AT_ONCE, Strong};
 use crate::service::Error;
 
 /// A page ends once its keys and values have this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
+
+/// How many records a shard is asked for beyond its share of a page, because keys are not spread evenly.
+const EXTRA_RECORDS: u32 = 32;
 
 /// Asks for one page.
 pub(crate) struct Scan {
@@ -20,6 +24,8 @@ pub(crate) struct Scan {
     pub(crate) prefix: Bytes,
     /// [`Page::next`] of the previous page.
     pub(crate) after: Option<Bytes>,
+    /// Only keys before this one are listed.
+    pub(crate) end: Option<Bytes>,
     /// The most records, at least 1. A page may have fewer although more follow.
     pub(crate) limit: u32,
     /// Whether the records may be stale.
@@ -30,39 +36,60 @@ pub(crate) struct Scan {
 
 /// Some keys with their records.
 pub(crate) struct Page {
-    /// Ordered by shard, then by key.
+    /// Ordered by key.
     pub(crate) records: Vec<(Bytes, Record)>,
     /// The key after which to continue; `None` on the last page.
     pub(crate) next: Option<Bytes>,
 }
 
 impl Strong<'_> {
-    /// Reads one shard after the other, until a page is full.
+    /// Reads one page.
     pub(crate) async fn scan(self, scan: Scan) -> Result<Page, Error> {
-        let Scan { prefix, mut after, limit, freshness, timeout } = scan;
-        let first = after.as_deref().map(|key| self.shard_of(key)).transpose()?;
-        let mut shards =
-            self.shards()?.into_iter().skip_while(|shard| Some(*shard) < first).peekable();
-        let (mut found, mut bytes) = (Vec::<(Bytes, Record)>::new(), 0);
-        while let Some(&shard) = shards.peek() {
-            let limit = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
-            if limit == 0 || PAGE_BYTES <= bytes {
-                let next = after.or_else(|| found.last().map(|(key, _)| key.clone()));
-                return Ok(Page { records: found, next });
-            }
-            let prefix = prefix.clone();
-            let request = StrongRequest::Scan { shard, prefix, after, limit, freshness };
-            let (records, next) = match self.request(request, timeout).await? {
-                StrongReply::Page { records, next, .. } => (records, next),
+        let Scan { prefix, after, end, limit, freshness, timeout } = scan;
+        let shards = self.shards()?;
+        let share = limit.min(limit / shards.len().max(1) as u32 * 5 / 4 + EXTRA_RECORDS);
+        let ask = |shard| {
+            let (prefix, after) = (prefix.clone(), after.clone());
+            self.request(
+                StrongRequest::Scan { shard, prefix, after, limit: share, freshness },
+                timeout,
+            )
+        };
+        let mut answers = stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE);
+        let mut page = Page { records: Vec::new(), next: None };
+        while let Some(answer) = answers.next().await {
+            match answer? {
+                StrongReply::Page { records, next, .. } => {
+                    page.merge(records, next, limit as usize)
+                }
                 other => return Err(Error::unexpected(&other)),
-            };
-            bytes += records.iter().map(|(key, it)| key.len() + it.value.len()).sum::<usize>();
-            found.extend(records);
-            after = next;
-            if after.is_none() {
-                shards.next();
             }
         }
-        Ok(Page { records: found, next: None })
+        if let Some(end) = end {
+            page.records.retain(|(key, _)| *key < end);
+            page.next.take_if(|next| *next >= end);
+        }
+        Ok(page)
+    }
+}
+
+impl Page {
+    /// Adds the page of a shard. Drops the records that do not fit, and those that may follow a gap.
+    fn merge(&mut self, records: Vec<(Bytes, Record)>, next: Option<Bytes>, limit: usize) {
+        self.next = self.next.take().into_iter().chain(next).min();
+        self.records.extend(records);
+        self.records.retain(|(key, _)| self.next.as_ref().is_none_or(|next| key <= next));
+        self.records.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let mut bytes = 0;
+        let has_room = |(key, record): &&(Bytes, Record)| {
+            let before = bytes;
+            bytes += key.len() + record.value.len();
+            before < PAGE_BYTES
+        };
+        let fitting = self.records.iter().take(limit).take_while(has_room).count();
+        if fitting < self.records.len() {
+            self.records.truncate(fitting);
+            self.next = self.records.last().map(|(key, _)| key.clone());
+        }
     }
 }

@@ -17,7 +17,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{Index, ShardId};
-use kv_core::model::request::strong::{KeyChange, StrongReply, StrongRequest};
+use kv_core::model::request::strong::{Freshness, KeyChange, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use tokio::time::{Interval, MissedTickBehavior, interval};
@@ -79,15 +79,36 @@ impl Strong<'_> {
             None => vec![None; shards.len()],
             Some(text) => parse_position(text, shards.len())?.into_iter().map(Some).collect(),
         };
-        let begin = |(shard, after): (ShardId, Option<Index>)| {
-            // With a limit of 0 changes, the answer comes at once.
-            let answer = ask(self.0.clone(), shard, prefix.clone(), after, 0, timeout);
-            answer.map(move |answer| answer.map(|answer| after.unwrap_or(answer.upto)))
-        };
+        let begin = |(shard, after)| start(self.0.clone(), shard, prefix.clone(), after, timeout);
         let each = stream::iter(shards.into_iter().zip(given)).map(begin);
         let position = each.buffered(SHARDS_AT_ONCE).try_collect().await?;
         Ok(StrongWatch::new(self.0.clone(), prefix, position))
     }
+}
+
+/// The revision after which the watch of a shard begins.
+async fn start(
+    service: Service,
+    shard: ShardId,
+    prefix: Bytes,
+    after: Option<Index>,
+    timeout: Option<Micros>,
+) -> Result<Index, Error> {
+    // With a limit of 0 changes, the answers come at once.
+    let latest = ask(service.clone(), shard, prefix.clone(), None, 0, timeout).await?.upto;
+    let Some(after) = after else { return Ok(latest) };
+    if after > latest {
+        // Either that replica lags, or the id is from another cluster, and the watch would be deaf until the shard
+        // reaches it. A linearizable read tells which.
+        let (prefix, freshness) = (prefix.clone(), Freshness::Linearizable);
+        let scan = StrongRequest::Scan { shard, prefix, after: None, limit: 1, freshness };
+        match service.strong().request(scan, timeout).await? {
+            StrongReply::Page { revision, .. } if after <= revision => {}
+            StrongReply::Page { .. } => return Err(Error::InvalidPosition),
+            other => return Err(Error::unexpected(&other)),
+        }
+    }
+    ask(service, shard, prefix, Some(after), 0, timeout).await.map(|_| after)
 }
 
 impl Watch for StrongWatch {

@@ -55,6 +55,8 @@ pub struct ScanRange {
     pub values: bool,
     /// Whether to leave out what is damaged. Otherwise, the node refuses to answer.
     pub salvages: bool,
+    /// Whether to return the partitions that the node does not own, instead of those that it owns.
+    pub unowned: bool,
 }
 
 /// What a node holds in a [`ScanRange`], from its start on.

@@ -44,7 +44,7 @@ pub(super) struct KeyResult<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) replaced: Option<bool>,
-    pub(super) shard_id: Identifier,
+    pub(super) shard_id: String,
     /// Identifies the write.
     #[schema(required)]
     pub(super) version: Option<String>,
@@ -89,7 +89,7 @@ pub(super) struct ShardIds {
 #[serde(rename_all = "kebab-case")]
 pub(super) struct NodeShard {
     pub(super) message: &'static str,
-    pub(super) shard_id: Identifier,
+    pub(super) shard_id: String,
 }
 
 /// The nodes of a shard.
@@ -116,39 +116,18 @@ pub(super) struct View {
     pub(super) view: Identifiers,
 }
 
-/// An address, or the id of a shard. Ids are numbers only with `SHARD_FORMAT=json`.
-#[derive(Serialize, ToSchema)]
-#[serde(untagged)]
-pub(super) enum Identifier {
-    Text(String),
-    Number(usize),
-}
-
 /// A string with commas, or a list with `SHARD_FORMAT=json`.
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
 pub(super) enum Identifiers {
     Joined(String),
-    List(Vec<Identifier>),
-}
-
-impl Identifier {
-    pub(super) fn of_shard(format: ShardFormat, shard: usize) -> Self {
-        match format {
-            ShardFormat::Text => Self::Text(shard.to_string()),
-            ShardFormat::Json => Self::Number(shard),
-        }
-    }
+    List(Vec<String>),
 }
 
 impl Identifiers {
-    pub(super) fn new(format: ShardFormat, items: impl Iterator<Item = Identifier>) -> Self {
-        let text = |item| match item {
-            Identifier::Text(text) => text,
-            Identifier::Number(number) => number.to_string(),
-        };
+    pub(super) fn new(format: ShardFormat, items: impl Iterator<Item = String>) -> Self {
         match format {
-            ShardFormat::Text => Self::Joined(items.map(text).collect::<Vec<_>>().join(",")),
+            ShardFormat::Text => Self::Joined(items.collect::<Vec<_>>().join(",")),
             ShardFormat::Json => Self::List(items.collect()),
         }
     }

@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 use utoipa_axum::routes;
 
 use super::bodies::{
-    ChangeMessage, Identifier, Identifiers, KeyCount, NodeShard, ShardCount, ShardIds,
-    ShardMembers, SocketAddress, View,
+    ChangeMessage, Identifiers, KeyCount, NodeShard, ShardCount, ShardIds, ShardMembers,
+    SocketAddress, View,
 };
 use super::store::{WAIT, bad_request};
 use crate::api::http::app::App;
@@ -62,7 +62,7 @@ pub(super) fn routes() -> Routes {
     responses((status = 200, body = ShardIds, description = "Their ids")),
 )]
 async fn shard_ids(call: Call) -> Result<Json<ShardIds>, Failure> {
-    let ids = (0..call.shards.count()).map(Identifier::Number);
+    let ids = (0..call.shards.count()).map(|shard| shard.to_string());
     Ok(Json(ShardIds {
         message: "Shard IDs retrieved successfully",
         shard_ids: Identifiers::new(call.app.shard_format, ids),
@@ -83,7 +83,7 @@ async fn own_shard(call: Call) -> Result<Json<NodeShard>, Failure> {
         .ok_or_else(|| Failure::new(Code::MemberNotFound, "Node does not belong to any shard"))?;
     Ok(Json(NodeShard {
         message: "Shard ID of the node retrieved successfully",
-        shard_id: Identifier::of_shard(call.app.shard_format, shard),
+        shard_id: shard.to_string(),
     }))
 }
 
@@ -248,7 +248,7 @@ impl Call {
 
     fn addresses(&self, is_wanted: impl Fn(NodeId) -> bool) -> Identifiers {
         let wanted = self.shards.view.iter().filter(|(node, _)| is_wanted(*node));
-        let addresses = wanted.map(|(_, address)| Identifier::Text(address.clone()));
+        let addresses = wanted.map(|(_, address)| address.clone());
         Identifiers::new(self.app.shard_format, addresses)
     }
 }

@@ -14,13 +14,13 @@ use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
 use utoipa_axum::routes;
 
-use super::bodies::{Dependencies, Identifier, KeyResult, NewValue};
+use super::bodies::{Dependencies, KeyResult, NewValue};
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::{body, query};
-use crate::service::causal::{CONTEXT_BYTES_MAX, dot_text};
+use crate::service::causal::CONTEXT_BYTES_MAX;
 
 /// The most characters in a key.
 const KEY_CHARACTERS_MAX: usize = 50;
@@ -136,13 +136,14 @@ fn absent() -> Failure {
 }
 
 fn success(app: &App, reply: &KeyReply, message: &'static str) -> KeyResult<'static> {
-    let version = reply.version.as_ref();
+    // The context of a write includes the write itself, so it also serves as its version.
+    let context =
+        reply.version.as_ref().map(|version| app.service.causal().encode_context(&version.context));
     KeyResult {
         message,
-        version: version.map(|version| dot_text(version.dot)),
-        causal_metadata: version
-            .map(|version| app.service.causal().encode_context(&version.context)),
-        shard_id: Identifier::of_shard(app.shard_format, reply.shard as usize),
+        version: context.clone(),
+        causal_metadata: context,
+        shard_id: reply.shard.to_string(),
         does_exist: None,
         replaced: None,
         value: None,

@@ -62,3 +62,14 @@ pub(crate) struct PlannedMember {
     #[schema(required)]
     pub(crate) keys_to_copy: Option<u64>,
 }
+
+/// The result of a compaction.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Compacted {
+    /// The name of the node.
+    pub(crate) node: String,
+    /// The size of its tables and its log before.
+    pub(crate) bytes_before: u64,
+    /// Their size now.
+    pub(crate) bytes_after: u64,
+}

@@ -26,7 +26,7 @@ pub(super) fn routes() -> Routes {
 #[utoipa::path(
     get, path = "/v1/eventual/keys", operation_id = "eventual_scan", tag = "eventual",
     params(
-        params::Scan, params::Timeout,
+        params::Scan, params::Coverage, params::Timeout,
         ("values" = Option<bool>, Query, description = "If false, list only keys."),
         ("local" = Option<bool>, Query, description = "List only what this node stores itself."),
         ("r" = Option<u32>, Query, minimum = 1, description = "How many replicas of each key must respond."),
@@ -45,7 +45,7 @@ async fn scan(app: App, uri: Uri) -> Result<Json<EventualPage>, Failure> {
 fn request_of(uri: &Uri) -> Result<ScanRequest, Failure> {
     let query = Query::parse(
         uri,
-        &["prefix", "cursor", "after", "limit", "values", "local", "r", "timeout_ms"],
+        &["prefix", "cursor", "after", "limit", "values", "local", "r", "read", "timeout_ms"],
     )?;
     Ok(ScanRequest {
         prefix: query.bytes("prefix").unwrap_or_default(),
@@ -53,6 +53,7 @@ fn request_of(uri: &Uri) -> Result<ScanRequest, Failure> {
         limit: query.limit()?,
         values: query.flag("values")?.unwrap_or(true),
         local: query.flag("local")?.unwrap_or(false),
+        coverage: query.coverage()?,
         read_quorum: query.count("r")?,
         timeout: query.millis("timeout_ms")?,
     })

@@ -23,6 +23,8 @@ pub(super) struct Options {
     pub(super) prefix: Bytes,
     /// The key after which a scan continues.
     pub(super) after: Option<Bytes>,
+    /// The key before which a scan ends.
+    pub(super) end: Option<Bytes>,
     /// The most records to return.
     pub(super) limit: u32,
 }
@@ -43,6 +45,7 @@ impl Options {
             ttl: query.millis("ttl_ms")?,
             prefix: query.bytes("prefix").unwrap_or_default(),
             after: query.scan_position()?,
+            end: query.bytes("end"),
             limit: query.limit()?,
         })
     }

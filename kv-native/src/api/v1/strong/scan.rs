@@ -19,17 +19,18 @@ pub(super) fn routes() -> Routes {
     Routes::default().routes(routes!(scan))
 }
 
-/// Lists keys with their values, page by page.
+/// Lists keys in ascending order with their values, page by page.
 #[utoipa::path(
     get, path = "/v1/strong/keys", operation_id = "strong_scan", tag = "strong",
-    params(params::Scan, params::Freshness, params::Timeout),
+    params(params::Scan, params::End, params::Freshness, params::Timeout),
     responses(ReadErrors, (status = 200, body = StrongPage, description = "One page")),
 )]
 async fn scan(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<StrongPage>, Failure> {
     header::refuse(&headers, &header::OF_READS)?;
-    let Options { prefix, after, limit, freshness, timeout, .. } =
-        Options::of(&uri, &["prefix", "cursor", "after", "limit", "read", "timeout_ms"])?;
-    let page = app.service.strong().scan(Scan { prefix, after, limit, freshness, timeout }).await?;
+    let Options { prefix, after, end, limit, freshness, timeout, .. } =
+        Options::of(&uri, &["prefix", "cursor", "after", "end", "limit", "read", "timeout_ms"])?;
+    let page =
+        app.service.strong().scan(Scan { prefix, after, end, limit, freshness, timeout }).await?;
     let records = page.records.into_iter().map(Into::into).collect();
     Ok(Json(StrongPage { records, next: page.next.map(|key| query::encoded(&key)) }))
 }

@@ -1,5 +1,6 @@
 //! `kv backup`: saves all keys of a cluster, page by page.
 //!
+//! Its scans are complete: they reflect everything that was acknowledged before they began, or they fail.
 //! Clients can write meanwhile, so a backup is not a snapshot: if a key changes while the backup is made, it
 //! contains the old or the new value.
 
@@ -18,21 +19,25 @@ use crate::cli::{Exit, Kind, confirm};
 use crate::server::disk::{make_folder, sync_folder};
 
 /// Runs `kv backup`.
-pub(crate) fn backup(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
+pub(crate) fn backup(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
     Client::run(at, |client| {
         prepare(folder)?;
         let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved");
-        let saved = save(client, folder, &bar);
+        let saved = save(client, folder, stale, &bar);
         bar.finish_and_clear();
         let name = folder.to_string_lossy();
+        let saved = saved.map_err(|exit| match exit.kind() {
+            Kind::Unavailable if !stale => exit.also("--stale saves what can be reached"),
+            _ => exit,
+        });
         let manifest = saved.map_err(|exit| match prepare(folder) {
             Ok(()) => exit.also("nothing was saved"),
             Err(_) => exit.into_kind(Kind::Partial).also(&format!(
                 "the backup is incomplete; delete {name} before you run the command again"
             )),
         })?;
-        let message = format!("saved {} in {name}", manifest.totals());
-        confirm(&json!({ "folder": name, "keys": manifest.counts() }), &message)
+        let message = format!("saved {} in {name}{}", manifest.totals(), manifest.warning());
+        confirm(&json!({ "folder": name, "keys": manifest.counts(), "stale": stale }), &message)
     })
 }
 
@@ -49,14 +54,18 @@ fn prepare(folder: &Path) -> Result<(), Exit> {
 }
 
 /// Saves all keyspaces, and then the manifest.
-fn save(client: &Client, folder: &Path, bar: &ProgressBar) -> Result<Manifest, Exit> {
+fn save(client: &Client, folder: &Path, stale: bool, bar: &ProgressBar) -> Result<Manifest, Exit> {
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let save = |keyspace, fresh| {
+        save_keys(client, folder, (keyspace, if stale { "stale" } else { fresh }), bar)
+    };
     let manifest = Manifest {
         format: FORMAT,
         started_s: started.as_secs(),
-        eventual: save_keys(client, folder, "eventual", bar)?,
-        strong: save_keys(client, folder, "strong", bar)?,
-        causal: Some(save_keys(client, folder, "causal", bar)?),
+        stale,
+        eventual: save("eventual", "complete")?,
+        strong: save("strong", "linearizable")?,
+        causal: Some(save("causal", "complete")?),
     };
     let written = manifest.write(folder).and_then(|()| sync_folder(folder));
     written.map_err(|error| cannot_write(folder, &error))?;
@@ -66,13 +75,15 @@ fn save(client: &Client, folder: &Path, bar: &ProgressBar) -> Result<Manifest, E
 fn save_keys(
     client: &Client,
     folder: &Path,
-    keyspace: &str,
+    (keyspace, read): (&str, &str),
     bar: &ProgressBar,
 ) -> Result<Summary, Exit> {
     let path = file_of(folder, keyspace);
     let failed = |error: io::Error| cannot_write(&path, &error);
     let read_page = |after: Option<String>| {
-        let request = Request::get(format!("/v1/{keyspace}/keys")).option("after", after);
+        let request = Request::get(format!("/v1/{keyspace}/keys"))
+            .option("read", Some(read))
+            .option("after", after);
         client.call_with_retries(&request)?.parse::<Page>()
     };
     // Read before the file is created: if the node cannot be asked at all, the folder stays empty.

@@ -58,8 +58,11 @@ fn run(client: &Client, folder: &Path) -> Result<(), Exit> {
     });
     let exit = match (written, in_doubt) {
         (Ok(()), None) => {
-            let message = format!("restored {}", manifest.totals());
-            return confirm(&json!({ "keys": manifest.counts() }), &message);
+            let message = format!("restored {}{}", manifest.totals(), manifest.warning());
+            return confirm(
+                &json!({ "keys": manifest.counts(), "stale": manifest.stale }),
+                &message,
+            );
         }
         (Ok(()), Some(exit)) | (Err(exit), None) => exit,
         (Err(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),

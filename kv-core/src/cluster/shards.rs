@@ -1,0 +1,218 @@
+//! Places the shards of the strong keyspace on members: first in as many zones as possible, then by weight.
+//!
+//! A shard that lacks replicas or has too many is corrected at once. All other improvements wait until the shard
+//! has settled, and then exchange a single replica. So most replicas that a layout names have the data.
+
+use alloc::vec::Vec;
+
+use crate::collections::{self, Map, Set};
+use crate::model::id::{Epoch, NodeId, ShardId};
+use crate::model::ring::layout::{Layout, Shard};
+use crate::model::ring::spread;
+
+/// Brings each shard one step closer to its best placement. `before` is the layout before the current command.
+/// Returns whether any shard must move.
+pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
+    let members: Set<NodeId> = layout.staying().collect();
+    let count = usize::try_from(layout.replicas).unwrap_or(usize::MAX).min(members.len());
+    let mut shards = layout.shards.clone();
+    let mut loads = Loads { layout, replicas: members.iter().map(|node| (*node, 0)).collect() };
+    for shard in &mut shards {
+        shard.replicas.retain(|node| members.contains(node));
+        loads.add(&shard.replicas);
+    }
+    for (id, shard) in (0..).map(ShardId).zip(&mut shards) {
+        let is_intact =
+            shard.replicas.len() == count && layout.replicas_of(id) == before.replicas_of(id);
+        if shard.replicas.len() != count || (is_intact && shard.settled) {
+            loads.remove(&shard.replicas);
+            shard.replicas = match is_intact {
+                true => loads.improved(shard),
+                false => loads.corrected(shard, count),
+            };
+            loads.add(&shard.replicas);
+        }
+    }
+    layout.shards = shards;
+    let mut moves = false;
+    for number in 0..layout.shards.len() {
+        let id = ShardId(number as u32);
+        let stays = layout.replicas_of(id) == before.replicas_of(id);
+        if let Some(shard) = layout.shards.get_mut(number).filter(|_| !stays) {
+            shard.since = Epoch(before.epoch.0 + 1);
+            shard.settled = false;
+            moves = true;
+        }
+    }
+    moves
+}
+
+/// How many replicas each member that stays has.
+struct Loads<'a> {
+    layout: &'a Layout,
+    replicas: Map<NodeId, u64>,
+}
+
+impl Loads<'_> {
+    fn add(&mut self, nodes: &Set<NodeId>) {
+        nodes.iter().for_each(|node| *self.replicas.entry(*node).or_default() += 1);
+    }
+
+    fn remove(&mut self, nodes: &Set<NodeId>) {
+        nodes.iter().for_each(|node| *self.replicas.entry(*node).or_default() -= 1);
+    }
+
+    /// The cost of giving a member one more replica. Always choosing the lowest cost divides the replicas in
+    /// proportion to the weights (the Sainte-Laguë method).
+    fn cost(&self, node: NodeId) -> u64 {
+        let replicas = self.replicas.get(&node).copied().unwrap_or_default();
+        ((2 * replicas + 1) << 16) / self.layout.weight(node)
+    }
+
+    /// The number of pairs of these nodes that share a zone.
+    fn crowding(&self, nodes: &Set<NodeId>) -> usize {
+        let after = |one: &NodeId| {
+            nodes
+                .iter()
+                .filter(|other| one < *other && self.layout.share_zone(*one, **other))
+                .count()
+        };
+        nodes.iter().map(after).sum()
+    }
+
+    /// The replicas of a shard with their number corrected. As many of the current ones as possible stay.
+    fn corrected(&self, shard: &Shard, count: usize) -> Set<NodeId> {
+        let mut members: Vec<NodeId> = self.replicas.keys().copied().collect();
+        collections::sort_by_key(&mut members, |node| {
+            (!shard.replicas.contains(node), self.cost(*node), *node)
+        });
+        let share_zone = |one, other| self.layout.share_zone(one, other);
+        // The rule orders all members, so the best ones to add or to keep come first.
+        let wanted = (count + shard.replicas.len()).min(members.len());
+        let mut order = spread(&members.iter().copied(), wanted, share_zone);
+        order
+            .extend(shard.replicas.iter().filter(|node| !order.contains(node)).collect::<Vec<_>>());
+        let (current, others): (Vec<NodeId>, Vec<NodeId>) =
+            order.into_iter().partition(|node| shard.replicas.contains(node));
+        current.into_iter().chain(others).take(count).collect()
+    }
+
+    /// The replicas of a shard after the best exchange of one of them, if any exchange helps.
+    fn improved(&self, shard: &Shard) -> Set<NodeId> {
+        let rate = |nodes: &Set<NodeId>| {
+            (self.crowding(nodes), nodes.iter().map(|node| self.cost(*node)).sum::<u64>())
+        };
+        let mut best = (rate(&shard.replicas), shard.replicas.clone());
+        for leaving in &shard.replicas {
+            let others = self.replicas.keys().filter(|node| !shard.replicas.contains(node));
+            let shared = |node: NodeId| {
+                shard
+                    .replicas
+                    .iter()
+                    .filter(|stays| *stays != leaving && self.layout.share_zone(**stays, node))
+                    .count()
+            };
+            let Some(joining) = others.min_by_key(|node| (shared(**node), self.cost(**node)))
+            else {
+                break;
+            };
+            let mut nodes = shard.replicas.clone();
+            nodes.remove(leaving);
+            nodes.insert(*joining);
+            if rate(&nodes) < best.0 {
+                best = (rate(&nodes), nodes);
+            }
+        }
+        best.1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::string::String;
+
+    use super::*;
+    use crate::cluster::change;
+    use crate::model::id::{ClusterId, Incarnation};
+    use crate::model::message::cluster::ClusterCommand;
+    use crate::model::ring::Placement;
+    use crate::model::ring::layout::Member;
+
+    fn node(number: usize) -> NodeId {
+        NodeId::of_name(&format!("n{number}"))
+    }
+
+    /// A cluster that has grown member by member, each with a weight and a zone, after its shards have settled.
+    fn grown(shards: u32, members: &[(u8, &str)]) -> Layout {
+        let placement = |at: usize| Placement { weight: members[at].0, zone: members[at].1.into() };
+        let (incarnation, address) = (Incarnation(1), String::new);
+        let founder = Member {
+            name: "n0".into(),
+            incarnation,
+            address: address(),
+            since: Epoch(1),
+            leaving: false,
+            placement: placement(0),
+        };
+        let mut layout = change::found(ClusterId(1), node(0), founder, 8, 3, shards);
+        for at in 1..members.len() {
+            let name = format!("n{at}");
+            let command = ClusterCommand::AddMember {
+                name,
+                incarnation,
+                address: address(),
+                placement: placement(at),
+            };
+            layout = change::apply(&layout, &command).unwrap().unwrap();
+        }
+        while let Some(shard) = layout.unsettled() {
+            let since = layout.shards[shard.0 as usize].since;
+            let next = change::apply(&layout, &ClusterCommand::ShardSettled { shard, since })
+                .unwrap()
+                .unwrap();
+            for (before, after) in layout.shards.iter().zip(&next.shards) {
+                assert!(
+                    after.replicas.difference(&before.replicas).count() <= 1,
+                    "one replica moves at a time"
+                );
+            }
+            layout = next;
+        }
+        layout
+    }
+
+    fn replicas(layout: &Layout) -> Vec<usize> {
+        let count =
+            |at| layout.shards.iter().filter(|shard| shard.replicas.contains(&node(at))).count();
+        (0..layout.members.len()).map(count).collect()
+    }
+
+    #[test]
+    fn new_members_take_their_share_of_replicas_and_leaders() {
+        let layout = grown(12, &[(1, ""); 6]);
+        assert_eq!(replicas(&layout), [6; 6]);
+        let leaders = layout.preferred_leaders();
+        for at in 0..6 {
+            let led = leaders.iter().filter(|leader| **leader == Some(node(at))).count();
+            assert!((1..=3).contains(&led), "n{at} leads {led} of 12 shards");
+        }
+    }
+
+    #[test]
+    fn twice_the_weight_gives_twice_the_replicas() {
+        let members = [(1, ""), (1, ""), (1, ""), (1, ""), (1, ""), (1, ""), (2, "")];
+        assert_eq!(replicas(&grown(16, &members)), [6, 6, 6, 6, 6, 6, 12]);
+    }
+
+    #[test]
+    fn members_that_join_zone_by_zone_get_one_replica_in_each_zone() {
+        let members = ["a", "a", "a", "b", "b", "b", "c", "c", "c"].map(|zone| (1, zone));
+        let layout = grown(6, &members);
+        for shard in &layout.shards {
+            let zone = |node| layout.members[node].placement.zone.as_str();
+            assert_eq!(shard.replicas.iter().map(zone).collect::<Set<_>>().len(), 3);
+        }
+        assert_eq!(replicas(&layout), [2; 9]);
+    }
+}

@@ -1,0 +1,94 @@
+//! Readiness: whether this node should get clients, and whether the next node of a rolling restart may stop.
+//!
+//! Readiness is about this node alone. If other members are down, some keys may be unavailable, but no node would
+//! serve them better. A load balancer that dropped all nodes would turn a partial outage into a total one.
+
+use alloc::boxed::Box;
+
+use thiserror::Error;
+
+use super::Node;
+use crate::model::error::Code;
+use crate::model::id::ShardId;
+use crate::raft::Group;
+
+/// Why a node is not ready.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[allow(missing_docs, reason = "each message describes its variant and the fields")]
+pub enum NotReady {
+    #[error("this node is not a member of a cluster yet; {waits_for}")]
+    Joining { waits_for: Box<str> },
+    #[error("this node was removed from its cluster; use another node")]
+    Removed,
+    #[error("this node is stopping; use another node")]
+    Stopping,
+    #[error(
+        "the disk of this node does not finish its writes; check the disk, and use another node"
+    )]
+    DiskStalled,
+    #[error(
+        "this node reaches only {reached} of {members} members, including itself; check the network and the other nodes"
+    )]
+    Disconnected { reached: usize, members: usize },
+    #[error("this node is catching up with the metadata group; try again shortly")]
+    MetadataBehind,
+    #[error("this node is catching up with shard {} of the strong keyspace; try again shortly", .0.0)]
+    ShardBehind(ShardId),
+    #[error("this node is catching up with its shard of the causal keyspace; try again shortly")]
+    CausalBehind,
+}
+
+impl NotReady {
+    /// The stable name of the cause.
+    #[must_use]
+    pub fn code(&self) -> Code {
+        match self {
+            Self::Joining { .. } | Self::Removed => Code::NotMember,
+            Self::Stopping | Self::DiskStalled => Code::NodeStopped,
+            Self::Disconnected { .. } => Code::NoQuorum,
+            Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
+        }
+    }
+}
+
+impl Node {
+    /// Checks that this node is a member, that its disk works, that it reaches at least half of the members, and
+    /// that it has caught up.
+    pub fn readiness(&self) -> Result<(), NotReady> {
+        let Some(layout) = self.cluster.membership() else {
+            return Err(match self.cluster.layout() {
+                None => NotReady::Joining { waits_for: self.cluster.waits_for().into() },
+                Some(_) => NotReady::Removed,
+            });
+        };
+        if self.released_by.is_some() || self.halted.is_some() {
+            return Err(NotReady::Stopping);
+        }
+        if self.stalled {
+            return Err(NotReady::DiskStalled);
+        }
+        let reachable = self.gossip.reachable();
+        let (reached, members) = (reachable.len(), layout.members.len());
+        if 2 * reached < members {
+            return Err(NotReady::Disconnected { reached, members });
+        }
+        if let Some(group) = self.groups.iter().find(|group| self.is_behind(group)) {
+            return Err(ShardId::of_group(group.id())
+                .map_or(NotReady::MetadataBehind, NotReady::ShardBehind));
+        }
+        if self.causal.is_behind(layout, |node| self.gossip.is_trusted(node)) {
+            return Err(NotReady::CausalBehind);
+        }
+        Ok(())
+    }
+
+    /// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica
+    /// without a vote does not count: the nodes of a growing cluster may all be copying some shard.
+    fn is_behind(&self, group: &Group) -> bool {
+        let voters = &group.membership().voters;
+        // After a start, the links come up one by one. So a member counts until it is suspected.
+        let up = voters.iter().filter(|voter| self.gossip.is_trusted(voter.node));
+        let may_have_leader = group.leader().is_some() || 2 * up.count() > voters.len();
+        !group.is_caught_up() && voters.contains(&group.me()) && may_have_leader
+    }
+}

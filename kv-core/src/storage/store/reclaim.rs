@@ -1,0 +1,207 @@
+//! Reclaims the disk space of deleted data.
+//!
+//! Compactions follow the sizes of levels, and deletes add almost nothing to these. So the callers report how many
+//! bytes they have made dead. Once that is enough, the store flushes its memtable and starts a *pass*: it
+//! [sweeps](crate::storage::sweep) each table, the oldest first, so that removals outlive what they hide.
+
+use alloc::vec::Vec;
+
+use super::super::compaction::Compaction;
+use super::super::sweep::Sweep;
+use super::super::table::TableMeta;
+use super::{LEVEL_0_MAX, Store};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::FileId;
+use crate::storage::disk::Disk;
+
+/// An ordinary pass leaves a table alone unless more than this percentage of it is dead.
+const DEAD_PERCENT: u64 = 10;
+
+/// A pass reads all tables, so it waits until their size divided by this is dead.
+const TABLES_PER_DEAD: u64 = 16;
+
+/// How many tables beyond its limit level 0 may get from the flushes that free a full disk.
+pub(super) const LEVEL_0_EXTRA: usize = 4;
+
+/// What is known about dead data, and the progress of removing it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reclaim {
+    /// The bytes that have become dead since the last pass began.
+    dead_bytes: u64,
+    /// Whether an unknown amount has.
+    has_dead_range: bool,
+    pass: Option<Pass>,
+}
+
+#[derive(Clone, Debug)]
+struct Pass {
+    /// The changes up to this serial number must be in tables first.
+    after: u64,
+    /// The tables that are left, the oldest last. `None` until those changes are in tables.
+    tables: Option<Vec<FileId>>,
+    dead_percent: u64,
+    /// Whether a sweep has found no room for its output.
+    lacked_room: bool,
+    /// Whether a sweep has freed some space.
+    freed: bool,
+}
+
+impl Reclaim {
+    /// The state of a store that has just been opened, which does not know what was deleted before.
+    pub(super) fn new(has_tables: bool) -> Self {
+        Self { has_dead_range: has_tables, ..Self::default() }
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.pass.is_some()
+    }
+
+    /// Whether the sweeps need the space of the reserve.
+    pub(super) fn needs_reserve(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.lacked_room)
+    }
+
+    /// Notes that a sweep has found no room. With `repeats`, it is tried again at once.
+    pub(super) fn on_full(&mut self, table: FileId, repeats: bool) {
+        if let Some(pass) = &mut self.pass {
+            pass.lacked_room = true;
+            pass.tables.iter_mut().filter(|_| repeats).for_each(|tables| tables.push(table));
+        }
+    }
+
+    /// Notes that a sweep has freed some space.
+    pub(super) fn on_freed(&mut self) {
+        self.pass.iter_mut().for_each(|pass| pass.freed = true);
+    }
+
+    /// Lets the outputs of a compaction take the place of its inputs, if the pass had yet to visit one of these.
+    pub(super) fn on_compacted(&mut self, compaction: &Compaction, outputs: &[TableMeta]) {
+        if let Some(Pass { tables: Some(left), .. }) = &mut self.pass
+            && compaction.inputs().any(|input| left.contains(&input.file))
+        {
+            left.extend(outputs.iter().map(|output| output.file));
+        }
+    }
+}
+
+impl Store {
+    /// Reports that a batch has deleted this many bytes, or has replaced them by shorter values.
+    pub fn note_dead(&mut self, bytes: u64) {
+        self.reclaim.dead_bytes = self.reclaim.dead_bytes.saturating_add(bytes);
+    }
+
+    /// Reports that a batch removes a range of keys that may be large.
+    pub fn note_dead_range(&mut self) {
+        self.reclaim.has_dead_range = true;
+    }
+
+    /// Whether this many dead bytes justify a flush and a pass over all tables.
+    #[must_use]
+    pub fn is_worth_reclaiming(&self, dead_bytes: u64) -> bool {
+        let tables = || self.tables.root.tables().map(|(_, table)| table.bytes).sum::<u64>();
+        self.options.memtable_bytes / 4 <= dead_bytes
+            && (self.is_full() || tables() / TABLES_PER_DEAD <= dead_bytes)
+    }
+
+    /// Starts to reclaim space if enough data is dead, or if any is and the disk is full. Call this every few
+    /// seconds.
+    pub fn reclaim_if_due(&mut self) {
+        let Reclaim { dead_bytes, has_dead_range, .. } = self.reclaim;
+        // Each pass adds a table to level 0, which a full disk may be unable to compact. So if that level is crowded,
+        // a few deletes must not use up the flushes that many deletes will need.
+        let is_crowded = LEVEL_0_MAX / 2 <= self.tables.root.levels[0].len();
+        let is_urgent =
+            dead_bytes > 0 && self.is_full() && (!is_crowded || !self.can_lend_for_deletes());
+        let is_due = has_dead_range || self.is_worth_reclaiming(dead_bytes) || is_urgent;
+        // A snapshot holds on to the dead data, so only a full disk cannot wait for its release.
+        let may_begin = !self.reclaim.is_active() && (self.snapshots.is_empty() || self.is_full());
+        if is_due && may_begin && !is_injected(Bug::DeadDataKept) {
+            self.begin_pass(if is_crowded && self.is_full() { 0 } else { DEAD_PERCENT });
+        }
+    }
+
+    /// Starts to reclaim the space of all dead data. Unlike [`Self::compact_everything`], this needs little free
+    /// space.
+    pub fn reclaim_everything(&mut self) {
+        self.begin_pass(0);
+    }
+
+    /// Continues the log in a new segment, so that the next flush frees the current one. Does nothing on a full disk.
+    pub fn end_segment(&mut self, disk: &mut impl Disk) {
+        if self.reserved && !self.is_full() && self.failure.is_none() {
+            let begun = self.log.begin_next(
+                (self.serial + 1, self.serial),
+                self.options.segment_bytes,
+                disk,
+            );
+            // After an error, the log continues in the current segment, or the store has failed for good.
+            let _ = self.note_append(begun);
+        }
+    }
+
+    /// Whether space is being reclaimed, or files wait to be removed.
+    #[must_use]
+    pub fn is_reclaiming(&self) -> bool {
+        self.reclaim.is_active() || self.work.is_removing()
+    }
+
+    fn begin_pass(&mut self, dead_percent: u64) {
+        let has_room =
+            self.tables.root.levels[0].len() + self.frozen.len() < LEVEL_0_MAX + LEVEL_0_EXTRA;
+        let is_thorough = dead_percent == 0 && !self.is_full();
+        if has_room && (self.frozen.is_empty() || is_thorough) {
+            self.flush();
+        }
+        // What stays in the active memtable needs another pass.
+        let dead_bytes = if self.active.is_empty() { 0 } else { self.reclaim.dead_bytes };
+        let has_dead_range = self.reclaim.has_dead_range && !self.active.is_empty();
+        let pass = Pass {
+            after: self.serial,
+            tables: None,
+            dead_percent,
+            lacked_room: false,
+            freed: false,
+        };
+        self.reclaim = Reclaim { dead_bytes, has_dead_range, pass: Some(pass) };
+    }
+
+    /// The next sweep of the pass, if there is one. Its output will be this file.
+    pub(super) fn next_sweep(&mut self, output: FileId) -> Option<Sweep> {
+        let pass = self.reclaim.pass.as_mut()?;
+        if self.frozen.front().is_some_and(|frozen| frozen.flushed.serial <= pass.after) {
+            return None;
+        }
+        let root = &self.tables.root;
+        let left =
+            pass.tables.get_or_insert_with(|| root.tables().map(|(_, it)| it.file).collect());
+        // A table that is gone was merged into others.
+        while let Some(file) = left.pop() {
+            let Some((level, table)) = root.tables().find(|(_, table)| table.file == file) else {
+                continue;
+            };
+            let span = &table.properties;
+            let mut others = root.tables().map(|(_, other)| other);
+            let overlaps = |other: &&TableMeta| other.properties.overlaps(&span.first, &span.end);
+            return Some(Sweep {
+                newer: others
+                    .by_ref()
+                    .take_while(|other| other.file != file)
+                    .filter(overlaps)
+                    .cloned()
+                    .collect(),
+                older: others.filter(overlaps).cloned().collect(),
+                table: table.clone(),
+                level: level as u64,
+                seen_by_all: self.snapshots.first().copied().unwrap_or(u64::MAX),
+                keeps_removals: !root.suspects.is_empty(),
+                dead_percent: pass.dead_percent,
+                output,
+                form: self.options.form(level as u64),
+            });
+        }
+        // The tables that found no room may fit now.
+        self.reclaim.has_dead_range |= pass.lacked_room && pass.freed;
+        self.reclaim.pass = None;
+        None
+    }
+}

@@ -1,0 +1,57 @@
+//! Removes log entries and received snapshot chunks once the state that they produce is in tables.
+
+use super::{Env, Strong};
+use crate::model::id::{Index, ShardId};
+
+/// How large the logs of all shards may grow for replicas that are catching up, in bytes.
+const CATCH_UP_BYTES_MAX: u64 = 512 << 20;
+
+/// Unless the disk is full, a log is emptied only once its size divided by this has been deleted.
+const LOG_PER_DEAD: u64 = 8;
+
+impl Strong {
+    /// Compacts the log of a shard if it is long, or holds many values that have been deleted since.
+    pub(super) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let shards = self.replicas.len() as u64;
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        let (is_long, bytes) = (group.log_is_long(), group.log().bytes());
+        // Replicas that are down may need a snapshot afterwards, so a few deletes are no reason.
+        let is_worthwhile = env.store.is_worth_reclaiming(replica.freed * shards)
+            && (bytes / LOG_PER_DEAD <= replica.freed || env.store.is_full());
+        if is_worthwhile && replica.empty_log_at.is_none() {
+            (replica.freed, replica.empty_log_at) = (0, Some(replica.state.applied()));
+        }
+        if !is_long && !group.has_installed_chunks() && replica.empty_log_at.is_none() {
+            return;
+        }
+        let in_tables =
+            Index(env.store.flushed_position(replica.state.stream()).unwrap_or_default());
+        let empties = replica.empty_log_at.take_if(|at| *at <= in_tables).is_some();
+        if !is_long && !group.has_installed_chunks() && !empties {
+            return;
+        }
+        let has_memory = is_long && env.groups.log_bytes() < CATCH_UP_BYTES_MAX;
+        let Some(group) = env.groups.touch(shard.group()) else { return };
+        if group.has_installed_chunks()
+            && group.to_install().is_none()
+            && group.log().base().index <= in_tables
+        {
+            group.forget_chunks();
+            env.store.note_dead_range();
+        }
+        if empties {
+            group.compact_fully(env.now.mono, in_tables);
+            env.store.note_dead(bytes - group.log().bytes());
+        } else if is_long {
+            group.compact(env.now.mono, in_tables, has_memory);
+            // Request only one flush for each position at which compaction is held up.
+            let needs_flush = in_tables < replica.state.applied()
+                && !group.keeps_log_for_others(env.now.mono, in_tables)
+                && replica.flush_requested_at.replace(in_tables) != Some(in_tables);
+            if needs_flush && group.log_is_long() {
+                env.store.flush();
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! `kv compact`: frees the disk space of deleted and replaced data on one node.
+
+use std::time::Duration;
+
+use ureq::http::Method;
+
+use super::args::AtArgs;
+use super::{Client, Request};
+use crate::api::v1::bodies::cluster::Compacted;
+use crate::cli::table::format_bytes;
+use crate::cli::{Exit, confirm};
+
+/// A compaction reads all tables, which can take long.
+const WAIT: Duration = Duration::from_secs(24 * 3_600);
+
+/// Runs `kv compact`.
+pub(crate) fn compact(at: &AtArgs) -> Result<(), Exit> {
+    if at.addr.len() > 1 {
+        return Err(Exit::misuse("kv compact works on one node; give --addr only one address"));
+    }
+    Client::run(at, |client| {
+        let done: Compacted =
+            client.fetch(&Request::new(Method::POST, "/v1/compact").wait(WAIT))?;
+        let [before, after] = [done.bytes_before, done.bytes_after].map(format_bytes);
+        confirm(&done, &format!("compacted {} from {before} to {after}", done.node))
+    })
+}
