@@ -64,6 +64,8 @@ pub(crate) enum Purpose {
     FirstSettings,
     /// An action removes a node from the cluster. `force` skips the move of its data.
     Removal { node: u16, force: bool },
+    /// A drill has sent the request, and finds its outcome under this number.
+    Drill(u64),
 }
 
 /// The operations and the open requests of all clients.
@@ -77,6 +79,8 @@ pub(crate) struct Clients {
     pub(crate) causal: Map<u16, CausalClient>,
     /// Whether any operation has used the `causal` keyspace.
     pub(crate) uses_causal: bool,
+    /// The outcomes that a drill has not taken yet.
+    pub(crate) of_drill: Map<u64, Outcome>,
 }
 
 /// A request that has not been answered yet.
@@ -101,6 +105,7 @@ impl Clients {
             contexts: Map::new(),
             causal: Map::new(),
             uses_causal: false,
+            of_drill: Map::new(),
         }
     }
 

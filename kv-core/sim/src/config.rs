@@ -109,6 +109,8 @@ pub(crate) enum RandomSource {
     Nemesis,
     /// The changes of shards that the nemesis chooses.
     Sharding,
+    /// The shape of the cluster in a drill, and what the drill does to it.
+    Drill,
 }
 
 impl RandomSource {
@@ -121,6 +123,7 @@ impl RandomSource {
             Self::Client(client) => (4, client, 0),
             Self::Nemesis => (5, 0, 0),
             Self::Sharding => (6, 0, 0),
+            Self::Drill => (7, 0, 0),
         };
         Rng::stream(seed, kind << 32 | u64::from(first) << 16 | u64::from(second))
     }

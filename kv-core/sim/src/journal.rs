@@ -194,6 +194,7 @@ fn describe(step: &Step) -> String {
             Input::Synced { .. } => String::from("the end of a sync"),
             Input::JobDone { id, .. } => format!("the end of job {}", id.0),
             Input::Timer => String::from("a deadline"),
+            Input::Stopping => String::from("the request to stop"),
         },
     }
 }

@@ -39,6 +39,8 @@ pub mod clock;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod config;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod drill;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod fault;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod journal;

@@ -32,6 +32,7 @@ const RECORDS: bool = cfg!(feature = "journals");
 pub(crate) struct Machine {
     pub(crate) id: NodeId,
     name: String,
+    pub(crate) placement: Placement,
     pub(crate) state: State,
     pub(crate) disk: MemoryDisk,
     /// How long each sync and each job takes.
@@ -65,6 +66,7 @@ impl Machine {
         Self {
             id: NodeId::of_name(&name),
             name,
+            placement: Placement::default(),
             state: State::Down,
             disk: MemoryDisk::default(),
             disk_delay: config.sync,
@@ -99,7 +101,7 @@ impl Machine {
             partitions: config.partitions,
             shards: config.shards,
             founding: Founding::Listed { nodes },
-            placement: Placement::default(),
+            placement: self.placement.clone(),
             storage: StoreOptions::SIMULATED,
         };
         if let Some(journals) = self.journals.as_mut().filter(|_| RECORDS) {

@@ -64,6 +64,8 @@ pub struct World {
     hash: Rolling,
     pub(crate) queue: Queue<Scheduled>,
     pub(crate) machines: Vec<Machine>,
+    /// The number of nodes that found the cluster. The others join it when they are started.
+    founders: u16,
     indices: Map<NodeId, u16>,
     pub(crate) network: Network,
     pub(crate) clients: Clients,
@@ -108,6 +110,19 @@ impl World {
     }
 
     fn create(config: SimConfig, recorded: bool) -> Result<Self, ActionRefused> {
+        let founders = config.nodes;
+        let mut world = Self::switched_off(config, founders, recorded)?;
+        (0..founders).for_each(|node| world.start(node));
+        world.generate(world.config.workload);
+        Ok(world)
+    }
+
+    /// Creates the machines, but starts none of them.
+    pub(crate) fn switched_off(
+        config: SimConfig,
+        founders: u16,
+        recorded: bool,
+    ) -> Result<Self, ActionRefused> {
         config.check()?;
         let machines: Vec<Machine> =
             (0..config.nodes).map(|index| Machine::new(index, &config, recorded)).collect();
@@ -115,13 +130,14 @@ impl World {
         indices.extend((0..).zip(&machines).map(|(index, machine)| (machine.id, index)));
         let first_settings =
             if config.settings.is_empty() { FirstSettings::Done } else { FirstSettings::Waiting };
-        let mut world = Self {
+        Ok(Self {
             now: Mono::default(),
             steps: 0,
             hash: Rolling::default(),
             queue: Queue::default(),
             indices,
             machines,
+            founders,
             network: Network::new(config.seed, config.network),
             clients: Clients::new(),
             generators: Generators::new(config.seed, config.workload),
@@ -133,12 +149,7 @@ impl World {
             disk_losses: Vec::new(),
             durability: None,
             config,
-        };
-        for node in 0..world.config.nodes {
-            world.start(node);
-        }
-        world.generate(world.config.workload);
-        Ok(world)
+        })
     }
 
     /// The configuration that the run began with.
@@ -545,7 +556,8 @@ impl World {
     }
 
     pub(crate) fn start(&mut self, node: u16) {
-        let names = self.machines.iter().map(|machine| machine.name().into()).collect();
+        let listed = self.machines.iter().take(usize::from(self.founders.max(node + 1)));
+        let names = listed.map(|machine| machine.name().into()).collect();
         let now = self.now;
         self.mark(&(now, node, "start"));
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {

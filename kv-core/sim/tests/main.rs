@@ -5,6 +5,7 @@
 mod bugs;
 mod checker;
 mod disk_faults;
+mod drills;
 mod fault_kinds;
 mod gossip;
 mod journal;

@@ -58,6 +58,7 @@ impl World {
             Purpose::Session { .. }
             | Purpose::Settings
             | Purpose::FirstSettings
+            | Purpose::Drill(_)
             | Purpose::Removal { .. } => None,
         };
         self.clients.open(id, Open { node, purpose, gives_up });
@@ -147,6 +148,7 @@ impl World {
                     self.queue.enter(at, Scheduled::Begin { client });
                 }
             }
+            Purpose::Drill(number) => drop(self.clients.of_drill.insert(number, outcome)),
             Purpose::FirstSettings => self.first_settings_ended(outcome.is_ok()),
             Purpose::Session { client, shard } => self.sessions.opened(client, shard, &outcome),
             // A node removed by force has lost its disk, and may be a new member by the time of this answer.

@@ -1,0 +1,86 @@
+//! Drills: simulated incidents that check what a cluster promises beyond correct reads.
+//!
+//! A [trial](crate::trial) attacks at random, and asks whether any answer was wrong. A cluster that serves nothing
+//! passes that. A drill stages one incident, and requires that the cluster keeps serving, keeps its copies, cleans up,
+//! and tells the truth about itself. Its seed chooses the number of nodes, their zones and weights, the shards, the
+//! latency and the victim.
+
+mod answers;
+mod cleanup;
+mod cluster;
+mod copies;
+mod keyspace;
+mod progress;
+mod status;
+mod time;
+
+use alloc::format;
+use alloc::string::String;
+
+use cluster::{Cluster, Shape};
+
+use crate::TraceEntry;
+
+/// One incident, with the checks that follow it.
+#[derive(Clone, Copy, Debug)]
+pub struct Drill {
+    /// The promise that it checks.
+    pub promise: &'static str,
+    /// What happens.
+    pub name: &'static str,
+    stage: fn(&mut Cluster) -> Verdict,
+}
+
+/// All drills.
+pub const DRILLS: [Drill; 16] = [
+    Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
+    Drill {
+        promise: "answers",
+        name: "scan past tombstones",
+        stage: answers::scan_past_tombstones,
+    },
+    Drill { promise: "progress", name: "hung disk", stage: progress::hung_disk },
+    Drill { promise: "progress", name: "lost zone", stage: progress::lost_zone },
+    Drill { promise: "progress", name: "one-way link", stage: progress::one_way_link },
+    Drill { promise: "progress", name: "rolling restart", stage: progress::rolling_restart },
+    Drill { promise: "progress", name: "removal under load", stage: progress::removal_under_load },
+    Drill { promise: "copies", name: "replacement", stage: copies::replacement },
+    Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
+    Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
+    Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
+    Drill {
+        promise: "clean-up",
+        name: "delete after replacement",
+        stage: cleanup::after_replacement,
+    },
+    Drill { promise: "status", name: "catching up", stage: status::catching_up },
+    Drill { promise: "status", name: "backup", stage: status::backup },
+    Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },
+    Drill { promise: "time", name: "lifetime across leaders", stage: time::across_leaders },
+];
+
+/// The outcome of a check. The error says how the promise was broken.
+pub type Verdict<T = ()> = Result<T, String>;
+
+impl Drill {
+    /// Runs the drill. The same seed gives the same run. If it fails, `trace` gets the latest events of all nodes.
+    pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Verdict {
+        let shape = Shape::of(seed);
+        let failed = |why: String| format!("{}, {shape:?}: {why}", self.name);
+        let mut cluster = Cluster::found(shape.clone()).map_err(failed)?;
+        (self.stage)(&mut cluster).map_err(|why| {
+            cluster.world.trace_since(0).for_each(trace);
+            failed(format!("at {} ms, {why}", cluster.world.now().0 / 1_000))
+        })
+    }
+}
+
+/// Ends a check with a message, unless a condition holds.
+macro_rules! require {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err(alloc::format!($($message)+));
+        }
+    };
+}
+use require;

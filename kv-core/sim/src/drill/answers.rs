@@ -1,0 +1,361 @@
+//! Answers: `strong` equals a sequential model in the order of its revisions, and scans always advance.
+//!
+//! A watch records every change of a shard. These changes are the model: each answer must agree with the state that
+//! they produce at its revision, and each change must have a cause.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Set;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Index, ShardId};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
+use kv_core::model::request::strong::{
+    Action as Change, Condition, Freshness, KeyChange, StrongReply, StrongRequest, WriteOperation,
+};
+use kv_core::model::request::{Coverage, Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+
+use super::cluster::Cluster;
+use super::keyspace::{Keyspace, strong};
+use super::{Verdict, require};
+use crate::Action;
+use crate::clients::Outcome;
+
+/// All keys have this tag, so they share a shard.
+const TAG: &str = "{model}";
+const KEYS: u64 = 5;
+const ROUNDS: u64 = 40;
+
+/// More keys than a shard removes in one entry when they expire together.
+const MANY_KEYS: u64 = 600;
+
+/// Clients send conditional batches, deletes, lifetimes and reads, while the leader crashes and returns.
+pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
+    let shard = cluster.layout()?.shard_of(TAG.as_bytes()).ok_or("there are no shards")?;
+    let mut model = Model { shard, upto: None, changes: Vec::new(), calls: Vec::new() };
+    let mut crashed = None;
+    for round in 0..ROUNDS {
+        model.follow(cluster)?;
+        let (floor, called) = (model.upto.unwrap_or_default(), cluster.world.now());
+        let mut sent = Vec::new();
+        for _ in 0..4 {
+            let (node, request) = (cluster.any_node(), model.draw(cluster));
+            sent.push((cluster.send(node, strong(request.clone())), request));
+        }
+        if round == ROUNDS / 3 {
+            let delay = Micros(cluster.rng.below(cluster.span(4, 4).0));
+            cluster.run_for(delay);
+            crashed = cluster.leader(shard.group());
+            crashed.map_or(Ok(()), |node| cluster.act(Action::Crash { node }))?;
+        } else if round == 2 * ROUNDS / 3 {
+            crashed.map_or(Ok(()), |node| cluster.act(Action::Restart { node }))?;
+        }
+        model.collect(cluster, sent, floor, called)?;
+    }
+    cluster.settle()?;
+    model.expire_many(cluster)?;
+    // All lifetimes end, and the shard removes their values.
+    cluster.run_for(cluster.span(15_000, 10));
+    model.follow(cluster)?;
+    let found = cluster
+        .scan(0, Keyspace::Strong, Coverage::Usual)?
+        .map_err(|error| format!("a scan fails: {error}"))?;
+    let expected: Set<Bytes> =
+        (0..MANY_KEYS).map(tagged).filter(|key| model.at(key, Index(u64::MAX)).is_some()).collect();
+    require!(found == expected, "the shard has {found:?}, but the watch has reported {expected:?}");
+    model.calls.iter().try_for_each(|call| model.check(call))?;
+    model.changes.iter().try_for_each(|change| model.check_cause(change))
+}
+
+/// A scan of `eventual` meets more tombstones than it can pass within its timeout.
+pub(super) fn scan_past_tombstones(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::AntiEntropyIntervalMs, 3_600_000)?;
+    cluster.run_for(Micros::from_millis(11_000));
+    cluster.for_keys(800, 32, |_, key| Keyspace::Eventual.delete(key))?;
+    let (node, timeout) = (cluster.any_node(), Some(cluster.span(1, 3)));
+    let mut after = None;
+    for _ in 0..100 {
+        let scan = ScanRequest { after, limit: 1, timeout, ..ScanRequest::default() };
+        match cluster
+            .call_all([(node, Request::Eventual(EventualRequest::Scan(scan)))].into())?
+            .pop()
+        {
+            Some(Reply::Eventual(EventualReply::Page { records, next })) if records.is_empty() => {
+                after = next
+            }
+            other => return Err(format!("a scan of deleted keys gives {other:?}")),
+        }
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+    Err("a scan of deleted keys does not end".into())
+}
+
+fn tagged(number: u64) -> Bytes {
+    format!("{TAG}{number}").into()
+}
+
+/// What the watch has reported, and what the clients were told.
+struct Model {
+    shard: ShardId,
+    upto: Option<Index>,
+    changes: Vec<KeyChange>,
+    calls: Vec<Call>,
+}
+
+struct Call {
+    request: StrongRequest,
+    /// A revision that the shard had reached before the call.
+    floor: Index,
+    called: Mono,
+    /// The answer arrived at this time or earlier.
+    answered: Mono,
+    outcome: Outcome,
+}
+
+impl Model {
+    /// Asks for changes until there are no more.
+    fn follow(&mut self, cluster: &mut Cluster) -> Verdict {
+        for _ in 0..100 {
+            let request = StrongRequest::Watch {
+                shard: self.shard,
+                prefix: TAG.into(),
+                after: self.upto,
+                limit: 100,
+            };
+            let (node, timeout) = (cluster.any_node(), Some(cluster.span(20, 8)));
+            match cluster.call(node, Request::Strong { request, timeout })? {
+                Ok(Reply::Strong(StrongReply::Changes { changes, upto })) => {
+                    require!(
+                        changes
+                            .iter()
+                            .all(|it| self.upto < Some(it.revision) && it.revision <= upto),
+                        "a watch after {:?} gives {changes:?}",
+                        self.upto
+                    );
+                    self.upto = Some(upto);
+                    if changes.is_empty() {
+                        return Ok(());
+                    }
+                    self.changes.extend(changes);
+                }
+                Err(RequestError::Unavailable(_)) => cluster.run_for(Micros::from_millis(100)),
+                other => return Err(format!("a watch gives {other:?}")),
+            }
+        }
+        Err("a watch neither delivers nor ends".into())
+    }
+
+    /// Deletes keys just after they have expired, while the shard still stores some of them.
+    fn expire_many(&mut self, cluster: &mut Cluster) -> Verdict {
+        self.follow(cluster)?;
+        let leader = cluster.leader(self.shard.group()).ok_or("the shard has no leader")?;
+        let (floor, called) = (self.upto.unwrap_or_default(), cluster.world.now());
+        let mut sent = Vec::new();
+        for action in
+            [Change::Put { value: Bytes::new(), ttl: Some(Micros(1_000)) }, Change::Delete]
+        {
+            let operation = |number| WriteOperation {
+                key: tagged(number),
+                condition: Condition::Any,
+                action: action.clone(),
+            };
+            let request = StrongRequest::Write {
+                operations: (KEYS..MANY_KEYS).map(operation).collect(),
+                session: None,
+            };
+            sent.push((cluster.send(leader, strong(request.clone())), request));
+            cluster.run_for(Micros(1_500));
+        }
+        self.collect(cluster, sent, floor, called)
+    }
+
+    /// Waits for the outcomes of requests, and records them.
+    fn collect(
+        &mut self,
+        cluster: &mut Cluster,
+        sent: Vec<(u64, StrongRequest)>,
+        floor: Index,
+        called: Mono,
+    ) -> Verdict {
+        for (number, request) in sent {
+            let outcome = cluster.outcome(number)?;
+            self.calls.push(Call {
+                request,
+                floor,
+                called,
+                answered: cluster.world.now(),
+                outcome,
+            });
+        }
+        Ok(())
+    }
+
+    /// Chooses a read, or a write of one or two keys. Each value is unique.
+    fn draw(&self, cluster: &mut Cluster) -> StrongRequest {
+        let first = cluster.rng.below(KEYS);
+        if cluster.rng.below(4) == 0 {
+            return StrongRequest::Get { key: tagged(first), freshness: Freshness::Linearizable };
+        }
+        let mut operations = Vec::new();
+        for key in (first..first + cluster.rng.between(1, 2)).map(|number| tagged(number % KEYS)) {
+            let known =
+                self.at(&key, Index(u64::MAX)).map(|change| Condition::Revision(change.revision));
+            let conditions = [
+                Condition::Any,
+                Condition::Any,
+                Condition::Any,
+                Condition::Absent,
+                Condition::Present,
+                known.unwrap_or_default(),
+            ];
+            let ttl = Micros(cluster.rng.between(1_000, cluster.span(100, 20).0));
+            let action = match cluster.rng.below(6) {
+                0 | 1 => Change::Delete,
+                2 => Change::Check,
+                choice => Change::Put { value: cluster.value(8), ttl: (choice > 3).then_some(ttl) },
+            };
+            operations.push(WriteOperation {
+                key,
+                condition: conditions[cluster.rng.below(6) as usize],
+                action,
+            });
+        }
+        StrongRequest::Write { operations, session: None }
+    }
+
+    /// The change that has written the value of a key at a revision.
+    fn at(&self, key: &Bytes, revision: Index) -> Option<&KeyChange> {
+        let last =
+            self.changes.iter().rfind(|change| change.key == *key && change.revision <= revision);
+        last.filter(|change| change.record.is_some())
+    }
+
+    /// The revisions that a call may find under a key at a revision. A value whose lifetime may be over can be
+    /// hidden before it is removed.
+    fn visible(&self, key: &Bytes, revision: Index, call: &Call) -> Vec<Option<Index>> {
+        let change = self.at(key, revision);
+        let end = change
+            .and_then(|change| self.writer(change))
+            .and_then(|(writer, ttl)| Some(writer.called + ttl?));
+        let mut visible = Vec::from([change.map(|change| change.revision)]);
+        visible.extend(end.filter(|end| *end <= call.answered).map(|_| None));
+        visible
+    }
+
+    /// The call that has sent the value of a change, and the lifetime that it asked for.
+    fn writer(&self, change: &KeyChange) -> Option<(&Call, Option<Micros>)> {
+        let written = &change.record.as_ref()?.value;
+        self.calls.iter().find_map(|call| {
+            call.operations().iter().find_map(|operation| match &operation.action {
+                Change::Put { value, ttl } if value == written && operation.key == change.key => {
+                    Some((call, *ttl))
+                }
+                _ => None,
+            })
+        })
+    }
+
+    fn check(&self, call: &Call) -> Verdict {
+        let Ok(Reply::Strong(reply)) = &call.outcome else { return Ok(()) };
+        let is_right = match (reply, &call.request) {
+            (StrongReply::Value { record, revision }, StrongRequest::Get { key, .. }) => {
+                let stored = self.at(key, *revision).and_then(|change| change.record.as_ref());
+                call.floor <= *revision
+                    && self
+                        .visible(key, *revision, call)
+                        .contains(&record.as_ref().map(|it| it.revision))
+                    && record
+                        .as_ref()
+                        .is_none_or(|it| stored.is_some_and(|stored| stored.value == it.value))
+            }
+            (StrongReply::Written { revision, replaced }, _) => {
+                call.floor < *revision
+                    && call.operations().iter().zip(replaced).all(|(operation, found)| {
+                        let after = self
+                            .at(&operation.key, *revision)
+                            .and_then(|change| change.record.as_ref());
+                        let is_applied = match &operation.action {
+                            Change::Put { value, .. } => after
+                                .is_some_and(|it| it.value == value && it.revision == *revision),
+                            Change::Delete => after.is_none(),
+                            Change::Check => true,
+                        };
+                        is_applied
+                            && holds(operation.condition, *found)
+                            && self
+                                .visible(&operation.key, revision.previous(), call)
+                                .contains(found)
+                    })
+            }
+            (StrongReply::Unmet { operation, found }, _) => {
+                call.operations().get(*operation as usize).is_some_and(|operation| {
+                    let later = self
+                        .changes
+                        .iter()
+                        .map(|change| change.revision)
+                        .filter(|at| call.floor < *at);
+                    let was_there =
+                        |revision| self.visible(&operation.key, revision, call).contains(found);
+                    !holds(operation.condition, *found) && later.chain([call.floor]).any(was_there)
+                })
+            }
+            _ => false,
+        };
+        require!(
+            is_right,
+            "{:?} is answered with {reply:?}, which the watch contradicts",
+            call.request
+        );
+        Ok(())
+    }
+
+    /// Requires that a change comes from a write that may have taken effect at its revision, or ends a lifetime.
+    fn check_cause(&self, change: &KeyChange) -> Verdict {
+        let may_be_it = |call: &Call| match &call.outcome {
+            Ok(Reply::Strong(StrongReply::Written { revision, .. })) => {
+                *revision == change.revision
+            }
+            outcome => matches!(outcome, Err(RequestError::Unknown(_))),
+        };
+        let has_cause = match (self.writer(change), &change.record) {
+            (Some((call, _)), _) => may_be_it(call),
+            (None, Some(_)) => false,
+            (None, None) => {
+                let before =
+                    self.at(&change.key, change.revision.previous()).and_then(|it| self.writer(it));
+                let deletes = |call: &&Call| {
+                    call.operations()
+                        .iter()
+                        .any(|it| it.key == change.key && it.action == Change::Delete)
+                };
+                before.is_some_and(|(_, ttl)| ttl.is_some())
+                    || self.calls.iter().filter(deletes).any(may_be_it)
+            }
+        };
+        require!(has_cause, "the watch reports {change:?}, which nobody has caused");
+        Ok(())
+    }
+}
+
+impl Call {
+    fn operations(&self) -> &[WriteOperation] {
+        match &self.request {
+            StrongRequest::Write { operations, .. } => operations,
+            _ => &[],
+        }
+    }
+}
+
+fn holds(condition: Condition, found: Option<Index>) -> bool {
+    match condition {
+        Condition::Any => true,
+        Condition::Absent => found.is_none(),
+        Condition::Present => found.is_some(),
+        Condition::Revision(revision) => found == Some(revision),
+    }
+}

@@ -1,0 +1,87 @@
+//! Clean-up: after keys are deleted, their tombstones and their disk space go away.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use kv_core::model::request::Request;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::storage::disk::memory::MemoryDisk;
+
+use super::cluster::Cluster;
+use super::keyspace::{Keyspace, key};
+use super::{Verdict, require};
+use crate::Action;
+
+/// How long the nodes may take to free the space.
+const LIMIT: Micros = Micros::from_millis(90_000);
+
+/// All keys of a keyspace are deleted. Four fifths of their space must be free again.
+pub(super) fn mass_delete(cluster: &mut Cluster) -> Verdict {
+    let keyspace = Keyspace::ALL[cluster.rng.below(3) as usize];
+    let (keys, empty) = (50 * u64::from(cluster.shape.nodes), used(cluster));
+    cluster.fill(keyspace, keys, 8_000)?;
+    let filled = used(cluster);
+    cluster.for_keys(keys, 32, |_, key| keyspace.delete(key))?;
+    let what = format!("80 % of the space in {keyspace:?} is free again");
+    cluster.wait(LIMIT, &what, |cluster| used(cluster) <= empty + (filled - empty) / 5)
+}
+
+/// Clients write until the disks are full. Deletes must succeed, and then writes again.
+pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
+    let keyspace = Keyspace::ALL[cluster.rng.below(3) as usize];
+    for node in cluster.running() {
+        cluster.act(Action::Fill { node, free: 500_000 })?;
+    }
+    let mut keys = 0;
+    loop {
+        let (node, value) = (cluster.any_node(), cluster.value(4_000));
+        keys += 1;
+        if cluster.call(node, keyspace.put(key(keys - 1), value))?.is_err() {
+            break;
+        }
+        require!(keys < 10_000, "the disks never get full");
+    }
+    for number in 0..keys {
+        // A full disk has little room for deletes between two flushes, so a client may have to wait for the next.
+        repeat_while_full(cluster, &keyspace.delete(key(number)))?;
+    }
+    cluster.run_for(Micros::from_millis(30_000));
+    cluster.fill(keyspace, 8, 4_000)
+}
+
+/// Keys are deleted after the member that wrote some of them has been replaced.
+pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::AntiEntropyIntervalMs, 2_000)?;
+    cluster.fill(Keyspace::Eventual, 100, 20)?;
+    let old = cluster.any_node();
+    cluster.replace(old)?;
+    cluster.for_keys(100, 32, |_, key| Keyspace::Eventual.delete(key))?;
+    let left = |cluster: &Cluster| -> Vec<(u64, u64)> {
+        let views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
+        views.map(|view| (view.repairs.tombstones, view.repairs.unowned_keys)).collect()
+    };
+    let is_clean = |cluster: &Cluster| left(cluster).iter().all(|left| *left == (0, 0));
+    let waited = cluster.wait(LIMIT, "all tombstones and former copies are gone", is_clean);
+    waited.map_err(|why| format!("{why}: {:?}", left(cluster)))
+}
+
+fn repeat_while_full(cluster: &mut Cluster, request: &Request) -> Verdict {
+    let limit = cluster.world.now() + Micros::from_millis(30_000);
+    loop {
+        let node = cluster.any_node();
+        let Err(error) = cluster.call(node, request.clone())? else { return Ok(()) };
+        require!(cluster.world.now() < limit, "full disks refuse {request:?} for good: {error}");
+        cluster.run_for(Micros::from_millis(500));
+    }
+}
+
+/// The bytes on the disks of all running nodes.
+fn used(cluster: &Cluster) -> u64 {
+    cluster
+        .running()
+        .into_iter()
+        .filter_map(|node| cluster.world.disk(node))
+        .map(MemoryDisk::used)
+        .sum()
+}

@@ -1,0 +1,101 @@
+//! Runs every drill with several seeds, and checks that the drills find the bugs that break a promise.
+//!
+//! `DRILL=NAME` selects the drills whose names contain this text, and `SEEDS=FIRST..END` other seeds. `TRACE=1`
+//! prints the events of the runs that fail.
+
+use std::env;
+use std::ops::Range;
+
+use kv_core::injected_bugs::{Bug, inject};
+use kv_sim::TraceEntry;
+use kv_sim::drill::DRILLS;
+
+use crate::test_or_soak;
+
+/// The number of seeds within which a bug must be found.
+const SEEDS_MAX: u64 = 30;
+
+fn seeds() -> Range<u64> {
+    let Ok(text) = env::var("SEEDS") else { return test_or_soak(0..6, 0..200) };
+    let (first, end) = text.split_once("..").expect("SEEDS is FIRST..END");
+    first.parse().expect("FIRST is a number")..end.parse().expect("END is a number")
+}
+
+#[expect(clippy::print_stdout, reason = "a test shows its output if it fails")]
+fn trace(entry: &TraceEntry) {
+    if env::var_os("TRACE").is_some() {
+        println!("{} ms, n{}: {:?}", entry.at.0 / 1_000, entry.node + 1, entry.event.kind);
+    }
+}
+
+fn check(promise: &str) {
+    let wanted = env::var("DRILL").unwrap_or_default();
+    let drills =
+        DRILLS.iter().filter(|drill| drill.promise == promise && drill.name.contains(&wanted));
+    let broken: Vec<String> =
+        drills.flat_map(|drill| seeds().filter_map(|seed| drill.run(seed, trace).err())).collect();
+    assert!(broken.is_empty(), "{} runs break the promise:\n{}", broken.len(), broken.join("\n"));
+}
+
+#[test]
+fn answers_agree_with_a_model() {
+    check("answers");
+}
+
+#[test]
+fn healthy_nodes_make_progress() {
+    check("progress");
+}
+
+#[test]
+fn everything_keeps_its_copies() {
+    check("copies");
+}
+
+#[test]
+fn deleted_data_is_cleaned_up() {
+    check("clean-up");
+}
+
+#[test]
+fn the_status_is_honest() {
+    check("status");
+}
+
+#[test]
+fn lifetimes_end_on_time() {
+    check("time");
+}
+
+#[test]
+fn every_bug_that_breaks_a_promise_is_found() {
+    let escapes = |bug: &Bug| {
+        let drill =
+            DRILLS.iter().find(|drill| drill.name == drill_for(*bug)).expect("the drill exists");
+        inject(Some(*bug));
+        let found = (0..SEEDS_MAX).find_map(|seed| Some((seed, drill.run(seed, |_| ()).err()?)));
+        inject(None);
+        println!("{bug:?}: {found:?}");
+        found.is_none_or(|(seed, _)| drill.run(seed, |_| ()).is_err())
+    };
+    let escaped: Vec<Bug> = Bug::PROMISES.into_iter().filter(escapes).collect();
+    assert_eq!(escaped, [], "no seed fails with these bugs and passes without them");
+}
+
+fn drill_for(bug: Bug) -> &'static str {
+    match bug {
+        Bug::ExpiredDeleteUnreported => "strong model",
+        Bug::LateAnswerIgnored => "lost zone",
+        Bug::HungDiskIgnored => "hung disk",
+        Bug::StopWithoutHandOver => "rolling restart",
+        Bug::ZonesIgnored | Bug::CausalReplicaNotReplaced => "replacement",
+        Bug::UnconfirmedCopyForgotten => "unconfirmed copies",
+        Bug::OwnWritesNotHandedOver => "delete after replacement",
+        Bug::DeadDataKept => "mass delete",
+        Bug::ReadyWhileBehind => "catching up",
+        Bug::IncompleteScan => "backup",
+        Bug::OwnClockTrusted => "wrong clock",
+        Bug::LogClockLags => "lifetime across leaders",
+        other => panic!("no drill is meant to find {other:?}"),
+    }
+}
