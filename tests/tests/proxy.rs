@@ -134,12 +134,49 @@ fn keys_move_to_a_new_server_when_they_are_read() {
     let moved = stored(&cluster.nodes[2]);
     assert!((140..260).contains(&moved.len()), "{}", moved.len());
     for old in &cluster.nodes[..2] {
-        let left = stored(old);
-        assert!(moved.intersection(&left).all(|key| expected(key) == "new"), "{}", old.name);
+        assert!(moved.is_disjoint(&stored(old)), "{} has kept old copies", old.name);
     }
     assert_eq!(ask(&proxy, "/fetch", &keys), (200, read));
     let absent = ask(&proxy, "/query", &["nothing".to_owned()]);
     assert_eq!(absent, (200, [("nothing".to_owned(), json!(false))].into()));
+}
+
+#[test]
+fn a_key_on_several_former_homes_is_listed_once_and_is_unknown_while_they_are_down() {
+    let mut cluster = Cluster::start_separately(3);
+    let keys = keys(100);
+    for server in &cluster.nodes[..2] {
+        set(server, &keys, &server.name).is(200).unwrap();
+    }
+    let proxy = proxy(&cluster, &[0, 1, 2]);
+    let listed = proxy.get("/fetch").is(200).unwrap().json();
+    assert_eq!(listed.as_array().map(Vec::len), Some(100));
+
+    cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
+    let (status, values) = ask(&proxy, "/fetch", &keys);
+    assert!(status == 206 || status == 503, "{status}");
+    assert!(values.values().all(Value::is_null), "{values:?}");
+}
+
+#[test]
+fn a_write_survives_if_its_servers_share_their_keys_without_the_proxy_knowing() {
+    let cluster = Cluster::start_separately(1);
+    let server = &cluster.nodes[0];
+    let target = server.address.clone();
+    let relay = serve(move |mut from| {
+        let mut to = TcpStream::connect(&target)?;
+        let (mut answers, mut back) = (to.try_clone()?, from.try_clone()?);
+        thread::spawn(move || io::copy(&mut answers, &mut back));
+        io::copy(&mut from, &mut to).map(drop)
+    });
+    let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&server.address, &relay]);
+    proxy.start().wait_healthy();
+    let keys = keys(20);
+    for value in ["old", "new"] {
+        set(&proxy, &keys, value).is(200).unwrap();
+    }
+    let (status, values) = ask(server, "/fetch", &keys);
+    assert!(status == 200 && values.values().all(|value| value == "new"), "{values:?}");
 }
 
 #[test]

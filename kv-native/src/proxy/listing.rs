@@ -1,7 +1,5 @@
 //! Lists the pairs on all servers, page by page.
 
-use std::collections::BTreeMap;
-
 use axum::http::Method;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -61,14 +59,14 @@ impl RemotePairs {
             Failure::new(Code::BadPeer, message)
         })?;
         let pairs = page.records.iter().filter_map(pair).collect();
-        let pairs = self.at_home(pairs, &placement, from.part).await?;
+        let pairs = self.newest(pairs, &placement, from.part).await?;
         let after = page.next.and_then(|key| query::decoded(&key)).map(Bytes::from);
         let next = after.map(|key| Position { part: from.part, after: Some(key) });
         Ok(Page { pairs, next })
     }
 
-    /// Leaves out pairs that are also on the home of their key, where they are newer.
-    async fn at_home(
+    /// Leaves out pairs that are also on a server that comes earlier in the order of their key, where they are newer.
+    async fn newest(
         &self,
         pairs: Vec<Pair>,
         placement: &Placement,
@@ -76,20 +74,21 @@ impl RemotePairs {
     ) -> Result<Vec<Pair>, Failure> {
         let Placement::Separate(servers) = placement else { return Ok(pairs) };
         let own = servers.get(part).map(|server| server.hash);
-        let is_home = |key: &Element| {
-            placement.servers_of(&key.to_key(), 0).first().map(|home| home.hash) == own
-        };
-        let (mut pairs, elsewhere): (Vec<Pair>, Vec<Pair>) =
-            pairs.into_iter().partition(|pair| is_home(&pair.key));
-        let mut elsewhere: BTreeMap<Element, Element> =
-            elsewhere.into_iter().map(|Pair { key, value }| (key, value)).collect();
-        let at_home = self.send(elsewhere.keys().collect(), placement, 0).await;
-        if let Some(failure) = at_home.values().find_map(|value| value.as_ref().err()) {
-            return Err(failure.clone());
+        let (mut newest, mut left) = (Vec::new(), pairs);
+        for position in 0..servers.len() {
+            let is_own = |pair: &Pair| {
+                placement.servers_of(&pair.key.to_key(), position).first().map(|server| server.hash)
+                    == own
+            };
+            newest.extend(left.extract_if(.., |pair| is_own(pair)));
+            let earlier =
+                self.send(left.iter().map(|pair| &pair.key).collect(), placement, position).await;
+            if let Some(failure) = earlier.values().find_map(|value| value.as_ref().err()) {
+                return Err(failure.clone());
+            }
+            left.retain(|pair| !earlier.contains_key(&pair.key));
         }
-        elsewhere.retain(|key, _| !at_home.contains_key(key));
-        pairs.extend(elsewhere.into_iter().map(|(key, value)| Pair { key, value }));
-        Ok(pairs)
+        Ok(newest)
     }
 
     /// Sends a read to the servers of a part, one after the other, until one of them can answer it.

@@ -3,8 +3,11 @@
 //! After a server has been added, some keys are still on their old home, which now comes second in the order
 //! of each of these keys. A key is written at its new home before it is deleted elsewhere, so it is never
 //! lost. If somebody writes it at the same time, their value stays. A proxy may therefore die at any step.
+//!
+//! A write removes the copies on former homes. They would otherwise return once the new value is deleted or expires.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
@@ -14,7 +17,7 @@ use tracing::debug;
 
 use super::placement::Placement;
 use super::remote::RemotePairs;
-use super::server::Server;
+use super::server::{Answer, Server};
 use crate::api::compat::pairs::{Element, Found};
 use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
@@ -26,6 +29,13 @@ const NEXT_SERVERS: usize = 4;
 
 /// How many keys move at the same time.
 const MOVES_AT_ONCE: usize = 64;
+
+/// A value on a former home of its key.
+pub(super) struct OldCopy {
+    pub(super) key: Element,
+    server: Arc<Server>,
+    read: Answer,
+}
 
 impl RemotePairs {
     /// Looks for the keys that `found` does not contain on the next servers, and moves those that are there.
@@ -39,16 +49,13 @@ impl RemotePairs {
             keys.iter().filter(|key| !found.contains_key(*key)).collect()
         };
         let missing = absent(found);
-        let next = 1..placement.positions().min(NEXT_SERVERS + 1);
-        let searches = next.clone().map(|position| self.send(missing.clone(), placement, position));
         let (mut moves, mut unsure) = (Vec::new(), BTreeMap::new());
-        for (position, others) in next.zip(join_all(searches).await) {
+        for (position, others) in self.search(missing, placement).await {
             for (key, value) in others {
                 if found.contains_key(&key) {
                     continue;
                 }
                 match (value, unsure.get(&key)) {
-                    // If no other server has the key, the answer of the home counts.
                     (Err(failure), _) => {
                         unsure.entry(key).or_insert(failure);
                     }
@@ -66,11 +73,59 @@ impl RemotePairs {
         // A read by another client may have moved a key home after this one had looked there.
         let arrived = self.send(absent(found), placement, 0).await;
         found.extend(arrived);
+        // A server that cannot be asked may have a key that no other one has.
+        for (key, failure) in unsure {
+            found.entry(key).or_insert(Err(failure));
+        }
         stream::iter(moves)
             .for_each_concurrent(MOVES_AT_ONCE, |(key, position)| {
                 self.move_home(key.to_key(), placement, position)
             })
             .await;
+    }
+
+    /// What the next servers have under some keys, each answer with the position of its servers.
+    async fn search(&self, keys: Vec<&Element>, placement: &Placement) -> Vec<(usize, Found)> {
+        let next = 1..placement.positions().min(NEXT_SERVERS + 1);
+        let searches = next.clone().map(|position| self.send(keys.clone(), placement, position));
+        next.zip(join_all(searches).await).collect()
+    }
+
+    /// Reads the copies of some keys on their former homes, before the keys are written.
+    pub(super) async fn find_copies(
+        &self,
+        keys: Vec<&Element>,
+        placement: &Placement,
+    ) -> Vec<OldCopy> {
+        let mut places = Vec::new();
+        for (position, found) in self.search(keys, placement).await {
+            let keys = found.into_iter().filter(|(_, value)| value.is_ok());
+            places.extend(keys.filter_map(|(key, _)| {
+                Some((placement.servers_of(&key.to_key(), position).pop()?, key))
+            }));
+        }
+        let read = |(server, key): (Arc<Server>, Element)| async move {
+            let read = self.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
+            Some(OldCopy { key, server, read: read.ok()? })
+        };
+        let copies: Vec<_> =
+            stream::iter(places).map(read).buffer_unordered(MOVES_AT_ONCE).collect().await;
+        copies.into_iter().flatten().collect()
+    }
+
+    /// Deletes copies whose keys have been written at home. Each delete covers only what was read before that write,
+    /// because two servers may have joined one cluster without the proxy knowing.
+    pub(super) async fn remove_copies(&self, copies: Vec<OldCopy>) {
+        let remove = |OldCopy { key, server, read }| async move {
+            let path = path_of(&key.to_key());
+            if let Err(failure) =
+                self.replace(&read, &server, Method::DELETE, &path, Bytes::new()).await
+            {
+                // The value at home hides the copy, and the next write tries again.
+                debug!("cannot remove an old copy from {}: {}", server.address, failure.message());
+            }
+        };
+        stream::iter(copies).for_each_concurrent(MOVES_AT_ONCE, remove).await;
     }
 
     async fn move_home(&self, key: Bytes, placement: &Placement, position: usize) {
@@ -83,7 +138,7 @@ impl RemotePairs {
     }
 
     async fn move_key(&self, key: &[u8], from: &Server, home: &Server) -> Result<(), Failure> {
-        let path = format!("/v1/eventual/keys/{}", query::encoded(key));
+        let path = path_of(key);
         // The home is read first, so that its context covers nothing that is newer than the value that moves.
         let at_home = self.call(home, Method::GET, &path, Bytes::new()).await?;
         let old = self.call(from, Method::GET, &path, Bytes::new()).await?;
@@ -98,4 +153,8 @@ impl RemotePairs {
         self.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
         self.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
     }
+}
+
+fn path_of(key: &[u8]) -> String {
+    format!("/v1/eventual/keys/{}", query::encoded(key))
 }

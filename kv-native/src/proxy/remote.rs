@@ -71,8 +71,21 @@ impl RemotePairs {
 impl PairStore for RemotePairs {
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let placement = self.proxy.placement().await;
+        let mut copies = Vec::new();
+        if placement.positions() > 1 {
+            copies = Box::pin(
+                self.find_copies(pairs.iter().map(|pair| &pair.key).collect(), &placement),
+            )
+            .await;
+        }
         let outcomes = self.send(pairs.iter().collect(), &placement, 0).await.into_iter();
-        outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))).collect()
+        let failed: BTreeMap<Element, Failure> =
+            outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))).collect();
+        copies.retain(|copy| !failed.contains_key(&copy.key));
+        if !copies.is_empty() {
+            Box::pin(self.remove_copies(copies)).await;
+        }
+        failed
     }
 
     async fn get(&self, keys: Vec<Element>) -> Found {
