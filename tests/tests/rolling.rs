@@ -1,0 +1,128 @@
+//! Rolling restarts and replacements, under load on all keyspaces. No request to a ready node may fail.
+
+use std::sync::RwLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kv_tests::cluster::Cluster;
+use kv_tests::http::Client;
+use kv_tests::process::{NodeProcess, command, eventually};
+
+use crate::test_or_soak;
+
+#[test]
+fn a_rolling_restart_fails_no_request() {
+    for &size in test_or_soak(&[3][..], &[3, 9, 16]) {
+        under_load(size, |cluster, balancer, index| {
+            let node = &mut cluster.nodes[index];
+            balancer.remove(node);
+            assert!(node.stop("TERM").success());
+            balancer.wait_for_writes();
+            balancer.add(node.start());
+        });
+    }
+}
+
+#[test]
+fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
+    for &size in test_or_soak(&[3][..], &[3, 9, 16]) {
+        under_load(size, |cluster, balancer, index| {
+            let (name, through) =
+                (format!("n{}", size + index + 1), cluster.nodes[index].address.clone());
+            let mut new = NodeProcess::new(cluster.folder.path(), &name, &["--join", &through]);
+            balancer.add(new.start());
+            let old = &mut cluster.nodes[index];
+            balancer.remove(old);
+            let replace = ["members", "replace", &old.name, &name, "--addr", &new.address];
+            let output = command(&replace).output().unwrap();
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            old.kill();
+            let shards = &new.get("/v1/status").json()["causal"]["shards"];
+            assert_eq!(shards[0].as_array().map(Vec::len), Some(size), "{shards}");
+            cluster.nodes[index] = new;
+        });
+    }
+}
+
+/// Starts a cluster, and calls `change` for each of its nodes while clients write.
+fn under_load(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
+    let mut cluster = Cluster::start(&(0..size).collect::<Vec<_>>());
+    let balancer = Balancer::default();
+    eventually("causal has begun", || cluster.nodes[0].put("/v1/causal/keys/first", b"v").is(200));
+    cluster.nodes.iter().for_each(|node| balancer.add(node));
+    thread::scope(|scope| {
+        let balancer = &balancer;
+        let clients = ["eventual", "causal", "strong"]
+            .map(|keyspace| scope.spawn(move || balancer.write(keyspace)));
+        let stop = StopOnDrop(&balancer.stopped);
+        for index in 0..size {
+            change(&mut cluster, balancer, index);
+            balancer.wait_for_writes();
+        }
+        drop(stop);
+        let failures: Vec<String> =
+            clients.into_iter().flat_map(|client| client.join().unwrap()).collect();
+        assert!(failures.is_empty(), "{size} nodes: {failures:#?}");
+    });
+}
+
+/// Spreads writes over the nodes that are ready.
+#[derive(Default)]
+struct Balancer {
+    /// A client holds the lock during its request, so that a node is drained before it is removed.
+    urls: RwLock<Vec<String>>,
+    writes: AtomicU64,
+    stopped: AtomicBool,
+}
+
+impl Balancer {
+    fn add(&self, node: &NodeProcess) {
+        node.wait_healthy();
+        eventually(&format!("{} is ready", node.name), || node.get("/ready").is(200));
+        self.urls.write().unwrap().push(node.url(""));
+    }
+
+    fn remove(&self, node: &NodeProcess) {
+        self.urls.write().unwrap().retain(|url| *url != node.url(""));
+    }
+
+    fn wait_for_writes(&self) {
+        let wanted = self.writes.load(Relaxed) + 60;
+        eventually("clients have written", || {
+            (self.writes.load(Relaxed) >= wanted).then_some(()).ok_or_else(String::new)
+        });
+    }
+
+    /// Writes until the test ends. Returns the failures.
+    #[expect(clippy::print_stdout, reason = "the times are for people; the test asserts none")]
+    fn write(&self, keyspace: &str) -> Vec<String> {
+        let client = Client::new(Duration::from_secs(30));
+        let (mut failures, mut slowest) = (Vec::new(), Duration::ZERO);
+        while !self.stopped.load(Relaxed) {
+            let (urls, number) =
+                (self.urls.read().unwrap(), self.writes.fetch_add(1, Relaxed) as usize);
+            let url = format!("{}/v1/{keyspace}/keys/k{}", urls[number % urls.len()], number % 500);
+            let start = Instant::now();
+            failures.extend(
+                client
+                    .call("PUT", &url, &[], Some(b"v"))
+                    .is(200)
+                    .err()
+                    .map(|why| format!("{url}: {why}")),
+            );
+            slowest = slowest.max(start.elapsed());
+        }
+        println!("the slowest write to {keyspace} took {slowest:?}");
+        failures
+    }
+}
+
+/// Stops the clients even if the test fails.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
