@@ -40,7 +40,7 @@ const CORE: [Level; 8] = [
         "request",
         "message",
     ]),
-    Ordered(&["timers", "requests"]),
+    Ordered(&["timers", "requests", "catch_up"]),
     Ordered(&["storage"]),
     Ordered(&["io", "outbox"]),
     Ordered(&["raft"]),
