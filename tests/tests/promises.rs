@@ -100,6 +100,10 @@ fn kv_compact_frees_the_space_of_replaced_values() {
         "{done}"
     );
     assert_eq!(node.get("/v1/eventual/keys/k").body.len(), 500_000);
+    // Now there is nothing to flush, but the log must not grow.
+    assert_eq!(kv(node, &["compact"]).0, Some(0));
+    let segments = &node.get("/v1/status").json()["storage"]["segments"];
+    assert_eq!(segments.as_array().map(Vec::len), Some(1), "{segments}");
 }
 
 #[test]

@@ -126,7 +126,7 @@ impl Store {
         self.begin_pass(0);
     }
 
-    /// Continues the log in a new segment, so that the next flush frees the current one. Does nothing on a full disk.
+    /// Continues the log in a new segment, and schedules a flush that frees the current one. Does nothing on a full disk.
     pub fn end_segment(&mut self, disk: &mut impl Disk) {
         if self.reserved && !self.is_full() && self.failure.is_none() {
             let begun = self.log.begin_next(
@@ -135,7 +135,10 @@ impl Store {
                 disk,
             );
             // After an error, the log continues in the current segment, or the store has failed for good.
-            let _ = self.note_append(begun);
+            if self.note_append(begun).is_ok() && self.frozen.is_empty() {
+                // Even an empty memtable must be flushed, because only that releases segments.
+                self.freeze();
+            }
         }
     }
 
