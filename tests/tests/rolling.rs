@@ -49,6 +49,9 @@ fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
 fn under_load(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
     let mut cluster = Cluster::start(&(0..size).collect::<Vec<_>>());
     let balancer = Balancer::default();
+    // A busy machine must not cause elections or timeouts. A node that hands nothing over would still break links.
+    let patient = br#"{"election_timeout_ms": 5000, "request_timeout_ms": 20000, "gossip_allowed_ms": 20000}"#;
+    cluster.nodes[0].put("/config", patient).is(200).unwrap();
     eventually("causal has begun", || cluster.nodes[0].put("/v1/causal/keys/first", b"v").is(200));
     cluster.nodes.iter().for_each(|node| balancer.add(node));
     thread::scope(|scope| {

@@ -37,6 +37,9 @@ use crate::server::secure::{Key, tls_error};
 const DIAL_WAIT: Duration = Duration::from_secs(3);
 /// The pause before the first dial of an address.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The same pause if the other node is about to dial, too, and its connection would replace this one. Requests that
+/// were forwarded on a replaced connection have an unknown outcome.
+const YIELDING_PAUSE: Duration = Duration::from_millis(250);
 /// The pause after the first failed dial.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause between two dials.
@@ -194,6 +197,7 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
     let mut status = transport.handle.status_watch();
     let mut targets: BTreeMap<String, Target> = BTreeMap::new();
     let mut dials = JoinSet::new();
+    let mut is_starting = true;
     loop {
         let now = Instant::now();
         let current = Arc::clone(&status.borrow_and_update());
@@ -203,7 +207,10 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
             // Nodes that start together should not dial each other at the same moment, but messages that wait
             // for a dormant link are urgent.
             let is_urgent = expected.is_some_and(|node| current.waking.contains(&node));
-            let first = || if is_urgent { now } else { now + with_jitter(FIRST_PAUSE) };
+            // Two running nodes learn of each other, or of a lost link, at the same moment.
+            let yields = !is_starting && expected.is_some_and(|node| node < current.hello.node);
+            let pause = if yields { YIELDING_PAUSE } else { FIRST_PAUSE };
+            let first = || if is_urgent { now } else { now + with_jitter(pause) };
             let target = targets
                 .entry(address.clone())
                 .or_insert_with(|| Target::new(seeds.contains(&address), first()));
@@ -214,6 +221,7 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
             let dial = dials.spawn(async move { transport.dial(&address, expected).await });
             target.dial = Some(dial.id());
         }
+        is_starting = false;
         let next = targets.values().filter(|target| target.dial.is_none() && target.next > now);
         let next = next.map(|target| target.next).min().unwrap_or_else(|| now + PAUSE_MAX);
         tokio::select! {
