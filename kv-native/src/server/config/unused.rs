@@ -7,7 +7,7 @@ use kv_core::io::Founding;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::ring::sharding::ShardingChange;
 
-use super::{ALIASES, NodeArgs, NodeConfig};
+use super::{ALIASES, NodeArgs, NodeConfig, listed};
 use crate::server::secure::Reach;
 
 impl NodeConfig {
@@ -45,6 +45,12 @@ impl NodeConfig {
         }
         if args.access.insecure && self.access.plain_from != Reach::Any {
             warnings.push("--insecure does not open this node to everyone, because --plain-http-from takes precedence".into());
+        }
+        let mut entries = listed(&args.cluster).unwrap_or_default().into_iter();
+        if let Some((_, own)) = entries.find(|(name, _)| Some(name) == self.name.as_ref())
+            && let Some(advertised) = self.advertise.as_ref().filter(|address| **address != own)
+        {
+            warnings.push(format!("--advertise takes precedence over this node's address in --cluster, so other members will dial {advertised} instead of {own}"));
         }
         warnings.extend(args.access.clients.unused_option(&self.listen));
         warnings
@@ -137,6 +143,7 @@ mod tests {
         for (options, expected) in [
             ("--join localhost:1 --partitions 128", "--partitions"),
             ("--join localhost:1 --shards 2", "--shards"),
+            ("--name a --cluster a@localhost:1 --advertise localhost:2", "--advertise"),
             ("--causal-shards 1", "--causal-shards"),
             ("--insecure --plain-http-from loopback", "--insecure"),
             ("--plain-http-from private", "--plain-http-from"),
