@@ -308,10 +308,6 @@ impl Trial {
         if Nemesis::readmit(&mut self.world) {
             self.pass(RECOVERY);
         }
-        if end_state::healthy(&self.world).is_err() {
-            // A leader may be handing over just now, to spread the leaders.
-            self.pass(GRACE);
-        }
         let mut recovered = end_state::healthy(&self.world);
         if recovered.is_ok() && end_state::idle(&self.world).is_err() {
             // A node scans its disk for damage in the background, and may have found some only now.

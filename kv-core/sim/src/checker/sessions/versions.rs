@@ -36,10 +36,8 @@ pub(super) fn check(key: &Bytes, operations: &[&Operation]) -> Verdict {
             });
             verdict = missed.fold(verdict, |verdict, next| verdict.and(Verdict::Wrong(next)));
             if writes {
-                let follows = vectors.followed_by(versions);
-                before.extend(
-                    versions.dots.iter().map(|dot| (*dot, (follows.clone(), at, operation))),
-                );
+                let dots = versions.dots.iter();
+                before.extend(dots.map(|dot| (*dot, (vectors.clone(), at, operation))));
             }
             vectors.add(versions, writes, operation);
         }
@@ -94,15 +92,6 @@ impl<'a> Vectors<'a> {
                 *known = (dot.counter, operation);
             }
         }
-    }
-
-    /// What a write must follow. One that asks no quorum follows only the reads that its client has put in its context.
-    fn followed_by(&self, write: &Versions) -> Self {
-        let mut vectors = self.clone();
-        vectors.read.retain(|&actor, &mut (counter, _)| {
-            write.is_latest || write.context.covers(Dot { actor, counter })
-        });
-        vectors
     }
 
     /// The latest write of the client, if the read still returns its value.
