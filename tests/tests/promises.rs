@@ -72,8 +72,9 @@ fn deleted_data_leaves_the_disk() {
             eventually("a delete succeeds", || node.delete(&path).is(200));
         }
         let deleted = Instant::now();
-        // The current segment of the log has a fixed size, however much of it is dead.
-        let allowed = (mebibytes << 20) / 5 + StoreOptions::SERVER.segment_bytes;
+        // The current segment of the log has a fixed size, however much of it is dead. That matters
+        // only for the small amount of data.
+        let allowed = ((mebibytes << 20) / 5).max(StoreOptions::SERVER.segment_bytes * 3 / 2);
         eventually("four fifths of the space are free", || {
             let storage = &node.get("/v1/status").json()["storage"];
             let used =
