@@ -228,8 +228,10 @@ pub(super) struct SegmentStart {
     pub(super) previous: LogPosition,
 }
 
-/// The version of the log format that this release writes, and the only one that it reads.
-pub(super) const FORMAT: u32 = 1;
+/// The version of the log format that this release writes, and the only one that it reads. Every data
+/// folder has a log, so this also changes with the meaning of the stored data: in format 1, a tag did not decide the
+/// shard of a strong key.
+pub(super) const FORMAT: u32 = 2;
 
 const MAGIC: &[u8; 8] = b"kv log\r\n";
 

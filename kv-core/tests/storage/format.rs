@@ -18,10 +18,10 @@ fn the_bytes_of_a_small_log_never_change() {
     let image = image_of(&history.disk);
 
     let lines = [
-        // The header of segment 1: magic, format 1, no previous segment.
-        "96d2877e1c000000 0100000000000000 0500000000000000 000000006b76206c",
+        // The header of segment 1: magic, format 2, no previous segment.
+        "5c9f2ed11c000000 0100000000000000 0500000000000000 000000006b76206c",
         // After 24 more bytes of the header: batch 1 with two changes.
-        "6f670d0a01000000 0000000000000000 0000000000000000 320e505110000000",
+        "6f670d0a02000000 0000000000000000 0000000000000000 320e505110000000",
         "0100000000000000 0100020000000000 0000000001036b65 790576616c756502",
         // After 8 more bytes of batch 1: batch 2 without changes, which states that batch 1 is durable.
         "036f6c6400000000 aab94e1f00000000 0200000000000000 0100000001000000",
@@ -30,8 +30,8 @@ fn the_bytes_of_a_small_log_never_change() {
     assert_eq!(hex_lines(&image, FileId::log(1)), lines);
     let lines = [
         // The header of segment 2: the previous one is segment 1, which ends at 0x88.
-        "237864111c000000 0300000000000000 0500000001000000 000000006b76206c",
-        "6f670d0a01000000 0100000000000000 8800000000000000 b1f2d81503000000",
+        "e935cdbe1c000000 0300000000000000 0500000001000000 000000006b76206c",
+        "6f670d0a02000000 0100000000000000 8800000000000000 b1f2d81503000000",
         "0300000000000000 0100010001000000 0000000001000000 0000000000000000",
         // Preallocated space.
         "0000000000000000 0000000000000000 0000000000000000 0000000000000000",

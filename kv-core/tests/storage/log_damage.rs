@@ -271,16 +271,18 @@ fn a_batch_that_was_cut_off_does_not_return() {
 }
 
 #[test]
-fn a_later_format_is_refused_by_its_number() {
-    let history = closed_log(1 << 20, 3);
-    let mut image = image_of(&history.disk);
-    let bytes = image.get_mut(&FileId::log(1)).unwrap();
-    bytes[36..40].copy_from_slice(&2_u32.to_le_bytes());
-    seal(1, 0, &mut bytes[..56]);
-    let mut disk = disk_of(&image);
-    let error = Store::open(history.options, &mut disk).unwrap_err();
-    assert_eq!(error, OpenError::Format { file: FileId::log(1), found: 2 });
-    assert_eq!(image_of(&disk), image);
+fn an_earlier_or_later_format_is_refused_by_its_number() {
+    for found in [1_u32, 3] {
+        let history = closed_log(1 << 20, 3);
+        let mut image = image_of(&history.disk);
+        let bytes = image.get_mut(&FileId::log(1)).unwrap();
+        bytes[36..40].copy_from_slice(&found.to_le_bytes());
+        seal(1, 0, &mut bytes[..56]);
+        let mut disk = disk_of(&image);
+        let error = Store::open(history.options, &mut disk).unwrap_err();
+        assert_eq!(error, OpenError::Format { file: FileId::log(1), found });
+        assert_eq!(image_of(&disk), image);
+    }
 }
 
 /// Updates the checksum of a record.
