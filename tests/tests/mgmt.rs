@@ -252,10 +252,8 @@ fn a_foreign_node_can_be_joined_but_not_stopped() {
     // Another node takes over the address.
     let [process] = mgmt.processes()[..] else { panic!("one process") };
     send_signal(process, "KILL");
-    eventually("the node has ended", || match mgmt.processes()[..] {
-        [] => Ok(()),
-        ref other => Err(format!("{other:?}")),
-    });
+    // A process loses its command line before it closes its sockets, so only the port tells that it has ended.
+    eventually("the node has ended", || TcpListener::bind(own).map_err(|error| error.to_string()));
     let mut other_node = NodeProcess::at(folder.path(), "usurper", own, &["--listen", own]);
     other_node.start().wait_healthy();
     assert_eq!(mgmt.list()[own].health, "down");
