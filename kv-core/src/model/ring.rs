@@ -242,6 +242,27 @@ mod tests {
     }
 
     #[test]
+    fn a_member_with_twice_the_weight_stores_twice_as_many_partitions() {
+        // The heavy member is the last to join, the first, or in between.
+        for heavy in [7, 1, 4] {
+            let (mut ring, mut current) = (Ring::new(64, NodeId(1)), Map::new());
+            for node in 1..=7 {
+                let weight = if node == heavy { 2 } else { 1 };
+                current.insert(NodeId(node), Placement { weight, ..Placement::default() });
+                ring = ring.with_members(&current);
+            }
+            let stored = |node| {
+                let lists = (0..64).map(|at| ring.preference_list(PartitionId(at), 3));
+                lists.filter(|owners| owners.contains(&NodeId(node))).count()
+            };
+            let shares: Vec<usize> = (1..=7).map(stored).collect();
+            let expected: Vec<usize> =
+                (1..=7).map(|node| if node == heavy { 48 } else { 24 }).collect();
+            assert_eq!(shares, expected);
+        }
+    }
+
+    #[test]
     fn only_a_tag_at_the_start_of_a_key_counts() {
         assert_eq!(tag(b"{cart7}items}"), Some(&b"cart7"[..]));
         for key in ["a{cart7}", "{}a", "{cart7", r#"{"a":{},"b":1}"#] {

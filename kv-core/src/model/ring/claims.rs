@@ -10,9 +10,13 @@ use core::cmp::Reverse;
 use super::Placement;
 use crate::collections::{self, Map};
 use crate::model::id::NodeId;
+use crate::rng::Rng;
 
 /// How many partitions in a row should have different claimants, where that is possible.
 const SPREAD: usize = 3;
+
+/// How many swaps are tried for each partition that moves.
+const ATTEMPTS: usize = 512;
 
 /// Divides the partitions among these members. `before` contains the previous claimant of each partition.
 pub(super) fn divide(before: &[NodeId], members: &Map<NodeId, Placement>) -> Vec<NodeId> {
@@ -25,7 +29,52 @@ pub(super) fn divide(before: &[NodeId], members: &Map<NodeId, Placement>) -> Vec
     for (&member, &share) in &shares {
         claims.claim_free(member, share);
     }
-    claims.claimants.into_iter().flatten().collect()
+    let mut claimants: Vec<NodeId> = claims.claimants.into_iter().flatten().collect();
+    let mut weights = members.values().map(|placement| placement.weight);
+    if weights.next().is_some_and(|first| weights.any(|weight| weight != first)) {
+        separate(&mut claimants, before, members);
+    }
+    claimants
+}
+
+/// Swaps claims until those of each member lie apart, without moving more partitions than before.
+///
+/// A member stores the keys of the partitions that it claims and of those just before them. Where its claims lie
+/// close together, these overlap, and it stores less than its share. The heavier a member is, the more that matters.
+/// The search is random, but its seed is fixed. After Minton et al., "Minimizing Conflicts" (1992).
+fn separate(claimants: &mut [NodeId], before: &[NodeId], members: &Map<NodeId, Placement>) {
+    let count = claimants.len();
+    let mut moved: Vec<usize> = (0..count).filter(|&at| claimants[at] != before[at]).collect();
+    let zone = |node| members.get(&node).map(|it| &it.zone).filter(|zone| !zone.is_empty());
+    let closeness = |claimants: &[NodeId], at: usize| -> usize {
+        let cost = |other: usize| match (claimants[at], claimants[other % count]) {
+            (own, other) if own == other => SPREAD,
+            (own, other) => usize::from(zone(own).is_some() && zone(own) == zone(other)),
+        };
+        (1..SPREAD).map(|step| (SPREAD - step) * (cost(at + step) + cost(at + count - step))).sum()
+    };
+    let mut rng = Rng::new(0);
+    for _ in 0..moved.len() * ATTEMPTS {
+        let (place, other) =
+            (rng.below(moved.len() as u64) as usize, rng.below(count as u64) as usize);
+        let one = moved[place];
+        // Either the partition returns to its claimant, which gives up another one, or both have moved anyway.
+        let returns = claimants[other] == before[other];
+        let is_allowed = match returns {
+            true => claimants[other] == before[one],
+            false => claimants[other] != before[one] && claimants[one] != before[other],
+        };
+        if !is_allowed {
+            continue;
+        }
+        let until_now = closeness(claimants, one) + closeness(claimants, other);
+        claimants.swap(one, other);
+        if closeness(claimants, one) + closeness(claimants, other) > until_now {
+            claimants.swap(one, other);
+        } else if returns {
+            moved[place] = other;
+        }
+    }
 }
 
 /// The state of a division.
