@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kv_core::error::RequestError;
 use kv_core::id::{NodeId, RequestId};
+use kv_core::model::limit::Scale;
 use kv_core::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
@@ -87,6 +88,7 @@ impl Cluster {
             shards: 1,
             founding,
             placement: Placement::default(),
+            scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
         };
         let mut disk = MemoryDisk::default();

@@ -10,11 +10,12 @@
 //! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
 //!
 //! A complete scan waits for the writes of all replicas ([`barrier`]). A node knows how far it is behind ([`lag`]).
-//! Contexts drop what every replica has ([`stable`]). Shards change through the metadata group ([`changes`]).
-//! Until somebody uses the keyspace, it has no shards, no timers and no messages.
+//! Contexts drop what every replica has ([`stable`]), and stores drop the deletes among it ([`tombstones`]).
+//! Shards change through the metadata group ([`changes`]). Until somebody uses the keyspace, it has no shards,
+//! no timers and no messages.
 //!
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
-//! Settle for Eventual" (2011). Left out: removing tombstones.
+//! Settle for Eventual" (2011).
 
 mod barrier;
 mod broadcast;
@@ -26,6 +27,7 @@ mod serve;
 mod stable;
 mod state;
 pub mod stored;
+mod tombstones;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -33,7 +35,8 @@ use alloc::vec::Vec;
 
 use crate::collections::{Map, Set};
 use crate::model::causality::{Actor, Span};
-use crate::model::id::{BootCount, LogPosition, NodeId, RequestId};
+use crate::model::id::{BootCount, Generation, LogPosition, NodeId, RequestId};
+use crate::model::limit::Limit;
 use crate::model::message::Message;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::CausalRequest;
@@ -68,7 +71,7 @@ const TICK_TIMER: usize = 0;
 const TURN_TIMER: usize = 1;
 
 /// The size after which a list of writes continues in another message, in bytes.
-const MESSAGE_BYTES: u64 = 512 << 10;
+const MESSAGE_BYTES: Limit = Limit { usual: 512 << 10, lowest: 2 << 10 };
 
 /// The parts of the node that the causal keyspace uses during a call.
 pub struct Env<'a, D> {
@@ -117,6 +120,7 @@ pub struct Causal {
     /// The members from which this node is copying.
     copies: Map<NodeId, copy::Copying>,
     stability: stable::Stability,
+    tombstones: tombstones::Tombstones,
     lag: lag::Lag,
     timers: TimerTable<2>,
 }
@@ -181,7 +185,10 @@ impl Causal {
             CausalMessage::Stable(generation, writes) if Some(generation) == current => {
                 self.stability.note_stable(&writes);
             }
-            CausalMessage::AskLatest { correlation, generation } if Some(generation) == current => {
+            CausalMessage::AskLatest { correlation, generation }
+                if Some(generation) == current
+                    || generation.max(env.layout.causal.generation) == Generation(0) =>
+            {
                 let seen = Box::new(self.state.seen.clone());
                 send(env.out, from, self.state_at, CausalMessage::Latest { correlation, seen });
             }
@@ -226,6 +233,7 @@ impl Causal {
         self.apply_held(env);
         self.ask_for_missing(env);
         self.advance_stability(env);
+        let _ = self.remove_tombstones(env);
         self.expire(env);
         self.resume(env);
         self.answer_changes(env);

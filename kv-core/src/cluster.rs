@@ -39,6 +39,7 @@ use crate::model::ring::layout::{Layout, Stage};
 use crate::model::ring::sharding::ContextKey;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::ring::spread;
+use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::timers::TimerTable;
@@ -624,7 +625,7 @@ impl Cluster {
     }
 
     fn delay_report(&mut self, now: Mono) {
-        let large = self.layout.as_ref().filter(|layout| layout.is_large());
+        let large = self.layout.as_ref().filter(|layout| layout.is_large(&Settings::default()));
         let members = large.map_or(0, |layout| layout.members.len() as u64);
         self.report_at = now + Micros(members * REPORT_DELAY.0);
     }

@@ -252,6 +252,22 @@ impl Eventual {
         }
     }
 
+    /// Starts a write again if the message that forwarded it never left.
+    pub fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        peer: NodeId,
+        message: EventualMessage,
+    ) {
+        let EventualMessage::Forward { correlation, request, .. } = message else { return };
+        let operation = self.operations.get(&correlation);
+        if operation.is_some_and(|it| matches!(it.phase, Phase::Forward { to } if to == peer))
+            && let Some(operation) = self.operations.remove(&correlation)
+        {
+            self.start(env, operation.origin, *request, Some(operation.deadline - env.now.mono));
+        }
+    }
+
     /// Repeats to a peer what may have been lost with its previous link.
     pub fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         for correlation in self.operations.select(|operation| !operation.answered) {

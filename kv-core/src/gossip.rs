@@ -146,7 +146,7 @@ impl Gossip {
             self.peers.get_or_insert(node, Peer { latest, renewed, allowed, alive: true });
         }
         self.clocks.retain(|node| layout.members.contains_key(&node));
-        self.large = layout.is_large().then(|| layout.members.keys().copied().collect());
+        self.large = layout.is_large(settings).then(|| layout.members.keys().copied().collect());
         if !self.timers.is_set(HEARTBEAT_TIMER) {
             self.last_heartbeat = now.mono;
             let phase = self.rng.below(settings.span(Setting::GossipIntervalMs).0);

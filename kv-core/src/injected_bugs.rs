@@ -161,6 +161,18 @@ pub enum Bug {
     OwnClockTrusted,
     /// The leader of a shard moves the clock of an idle log only every ten seconds.
     LogClockLags,
+    /// A replica of `causal` never removes a tombstone.
+    CausalTombstonesKept,
+    /// A replica of `causal` removes a tombstone without having heard from the others.
+    CausalTombstoneRemovedEarly,
+    /// A replica of `causal` that is copying drops the new writes that it cannot hold back.
+    HeldWritesDropped,
+    /// A leader compacts the entries that a replica needs after its snapshot.
+    LogCompactedDuringTransfer,
+    /// A request that never left its node is reported with an unknown outcome.
+    UnsentReportedAsUnknown,
+    /// A watch of `eventual` never forgets a gap.
+    GapNeverForgotten,
 }
 
 impl Bug {
@@ -241,7 +253,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 13] = [
+    pub const PROMISES: [Self; 19] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -255,6 +267,12 @@ impl Bug {
         Self::IncompleteScan,
         Self::OwnClockTrusted,
         Self::LogClockLags,
+        Self::CausalTombstonesKept,
+        Self::CausalTombstoneRemovedEarly,
+        Self::HeldWritesDropped,
+        Self::LogCompactedDuringTransfer,
+        Self::UnsentReportedAsUnknown,
+        Self::GapNeverForgotten,
     ];
 }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::error::RequestError;
 use crate::model::event::Event;
 use crate::model::id::{JobId, LogPosition, RequestId};
+use crate::model::limit::Scale;
 use crate::model::message::{Envelope, Hello, Lane};
 use crate::model::request::{Reply, Request};
 use crate::model::ring::Placement;
@@ -45,6 +46,8 @@ pub struct Boot {
     pub placement: Placement,
     /// The sizes and limits of its store.
     pub storage: StoreOptions,
+    /// How far the built-in limits are lowered. Only simulations do that.
+    pub scale: Scale,
 }
 
 /// How a node with a new data folder finds its cluster. A node that is already a member stays in its
@@ -108,6 +111,9 @@ pub enum Input {
     /// The process is going to stop. The node hands its work over to others, but still serves requests. The
     /// shell should wait for [`Node::has_handed_over`](crate::node::Node::has_handed_over), within a time limit.
     Stopping,
+    /// A message never left this node, because no connection could be opened for it. The link must go down next.
+    /// Without this input, the node assumes that the message may have arrived.
+    Unsent(Box<Envelope>),
 }
 
 /// Something for the shell to do at once. The node itself holds messages and replies back until

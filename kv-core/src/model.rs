@@ -8,6 +8,7 @@ pub mod error;
 pub mod event;
 pub mod id;
 mod keyspace;
+pub mod limit;
 pub mod message;
 pub mod request;
 pub mod ring;

@@ -37,6 +37,7 @@ use crate::cluster::Cluster;
 use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::io::{Boot, Input, Output};
 use crate::model::error::Unavailable;
 use crate::model::event::{Cause, DropReason, EventKind};
@@ -45,7 +46,7 @@ use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
-use crate::model::message::{Hello, Message};
+use crate::model::message::{Envelope, Hello, Message};
 use crate::model::request::Request;
 use crate::model::request::eventual::EventualRequest;
 use crate::model::ring::layout::Layout;
@@ -151,6 +152,7 @@ impl Node {
             Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Timer => self.on_timer(now, disk),
             Input::Stopping => self.begin_stop(now),
+            Input::Unsent(envelope) => self.on_unsent(now, *envelope, disk),
         }
         self.settle(now, concerns_groups, disk);
     }
@@ -395,7 +397,7 @@ impl Node {
     fn refresh_settings(&mut self, now: Now) {
         let default = self.settings.get(Setting::Replicas);
         let replicas = self.cluster.layout().map_or(default, |layout| layout.replicas);
-        self.settings = self.gossip.document().values(replicas);
+        self.settings = self.gossip.document().values(replicas).scaled(self.settings.scale());
         self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
         self.gossip.settings_changed(now, &self.settings);
         let settings = &self.settings;
@@ -504,6 +506,30 @@ impl Node {
         }
     }
 
+    /// Gives the requests in a message that never left to other nodes.
+    fn on_unsent<D: Disk>(
+        &mut self,
+        now: Now,
+        Envelope { to, message, .. }: Envelope,
+        disk: &mut D,
+    ) {
+        self.gossip.link(to, false);
+        match message {
+            _ if is_injected(Bug::UnsentReportedAsUnknown) => {}
+            Message::Eventual(message) => {
+                self.with_eventual(now, disk, |eventual, env| eventual.on_unsent(env, to, message));
+            }
+            Message::Causal(message) => {
+                self.with_causal(now, disk, |causal, env| causal.on_unsent(env, to, &message));
+            }
+            Message::Strong(messages) => {
+                self.with_strong(now, disk, |strong, env| strong.on_unsent(env, to, &messages));
+            }
+            // The other protocols repeat their messages.
+            _ => {}
+        }
+    }
+
     fn on_cancel(&mut self, id: RequestId) {
         self.cluster.forget_change(id);
         self.strong.cancel(id);
@@ -574,6 +600,7 @@ fn cause_of(input: &Input) -> Cause {
         Input::Message(envelope) => Cause::Message { from: envelope.from, id: envelope.id },
         Input::Request { id, .. } | Input::Cancel { id } => Cause::Request(*id),
         Input::Link { peer, .. } => Cause::Link(peer.node),
+        Input::Unsent(envelope) => Cause::Link(envelope.to),
         Input::Synced { upto, .. } => Cause::Synced(*upto),
         Input::JobDone { id, .. } => Cause::Job(*id),
         Input::Timer | Input::Stopping => Cause::Timer,

@@ -396,6 +396,7 @@ impl Group {
         if let Role::Leader(leader) = &mut self.role {
             leader.send_all(&mut self.core, now);
         }
+        self.core.assert_invariants();
     }
 
     /// Reports that the owner's log is durable up to `upto`.

@@ -95,7 +95,7 @@ impl<T: OpenRequest> Requests<T> {
         self.len += 1;
         self.bytes += request.bytes();
         let replaced = self.open.insert(correlation, request);
-        debug_assert!(replaced.is_none(), "correlation ids are unique");
+        assert!(replaced.is_none(), "correlation ids are unique");
     }
 
     pub(crate) fn get(&self, correlation: &CorrelationId) -> Option<&T> {
@@ -161,10 +161,6 @@ impl<T: OpenRequest> Requests<T> {
 
     pub(crate) fn len(&self) -> usize {
         self.len
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.len == 0
     }
 
     /// How many clients of this node wait for an answer.

@@ -334,6 +334,6 @@ impl Strong {
         while let Some(correlation) = self.operations.pop_expired(now) {
             self.expire(env, correlation);
         }
-        self.make_snapshots(env.store, &*env.disk);
+        self.make_snapshots(env.settings, env.store, &*env.disk);
     }
 }

@@ -16,7 +16,9 @@ pub(crate) enum Profile {
     Debug,
     /// Optimized a little, so that it builds soon. Used for `cargo xtask play`.
     Play,
-    /// Fast to run. Used for benchmarks and long searches.
+    /// Runs the simulator fast, with assertions and overflow checks. Used for long searches.
+    Search,
+    /// Fast to run. Used for benchmarks.
     Release,
 }
 
@@ -109,6 +111,7 @@ pub(crate) fn build_kv(profile: Profile) -> Command {
     let name = match profile {
         Profile::Debug => "dev",
         Profile::Play => "play",
+        Profile::Search => "search",
         Profile::Release => "release",
     };
     cargo.args(["--profile", name]);
@@ -120,6 +123,7 @@ pub(crate) fn kv_path(profile: Profile) -> Result<PathBuf> {
     let folder = match profile {
         Profile::Debug => "debug/kv",
         Profile::Play => "play/kv",
+        Profile::Search => "search/kv",
         Profile::Release => "release/kv",
     };
     Ok(workspace::target_folder()?.join(folder))

@@ -1,10 +1,11 @@
 //! `cargo xtask sim`: attacks thousands of simulated clusters, and reports the results.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::page::{self, Profile};
 use crate::{shell, workspace};
@@ -12,11 +13,14 @@ use crate::{shell, workspace};
 /// The path of the report in the repository.
 const REPORT: &str = "docs/test-report.md";
 
+/// How many seeds a full search has.
+pub(crate) const SEEDS: u64 = 20_000;
+
 /// Options of `cargo xtask sim`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The number of seeds; half as many more are run while partitions move
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(10..))]
+    /// The number of seeds. Settings change all the time in an eighth of them, and partitions move in a quarter
+    #[arg(long, default_value_t = SEEDS, value_parser = clap::value_parser!(u64).range(200..))]
     seeds: u64,
     /// Write the results to docs/test-report.md
     #[arg(long)]
@@ -30,18 +34,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     injected_bugs(&folder)?;
     let bugs = fs::read_to_string(folder.join("injected-bugs.md"))?;
     let raft_bugs = fs::read_to_string(folder.join("injected-raft-bugs.md"))?;
-    let kv = page::kv(Profile::Release)?;
-    let raft = raft(options.seeds / 5, &folder)?;
-    let fixed = search(&kv, &folder, "fixed.md", options.seeds, &["--settings-every", "50"])?;
-    let moving = search(&kv, &folder, "moving.md", options.seeds / 2, &["--moves"])?;
+    let raft = raft(options.seeds / 10, &folder)?;
+    let clusters = attack_clusters(options.seeds)?;
     if options.report {
         let text = format!(
             "# Test report\n\n\
              Written by `cargo xtask sim --report`. [How kv is tested](testing.md) explains the attacks and\n\
-             the checkers.\n\n\
+             the checkers. All runs had assertions and overflow checks.\n\n\
              - Date: {}\n- Commit: {}\n\n\
-             ## Clusters whose settings change every 50 ms\n\n{fixed}\n\
-             ## Clusters whose number of replicas changes\n\n{moving}\n\
+             {clusters}\
              ## Raft replicas\n\n{raft}\n\
              ## Injected bugs\n\n\
              The same search finds each of these bugs, and then shrinks the failing run. A few bugs need a\n\
@@ -58,6 +59,27 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         println!("wrote {REPORT}");
     }
     Ok(())
+}
+
+/// Attacks clusters with this many seeds, and returns the results as Markdown. Fails if a kind of fault or request
+/// never occurred.
+pub(crate) fn attack_clusters(seeds: u64) -> Result<String> {
+    let kv = page::kv(Profile::Search)?;
+    let (changing, moving) = (seeds - seeds / 4 - seeds / 8, seeds - seeds / 4);
+    let usual = search(&kv, 1..=changing, &[])?;
+    let missing: Vec<&str> = usual.lines().filter(|row| row.ends_with("| 0 |")).collect();
+    ensure!(
+        missing.is_empty(),
+        "these never occurred, so nothing is known about them:\n{}",
+        missing.join("\n")
+    );
+    let changing = search(&kv, changing + 1..=moving, &["--settings-every", "50"])?;
+    let moving = search(&kv, moving + 1..=seeds, &["--moves"])?;
+    Ok(format!(
+        "## Clusters under attack\n\n{usual}\n\
+         ## Clusters whose settings change every 50 ms\n\n{changing}\n\
+         ## Clusters whose number of replicas changes\n\n{moving}\n"
+    ))
 }
 
 /// Injects each known bug and requires that a search finds it. Writes the results to a folder, as Markdown.
@@ -81,11 +103,11 @@ fn raft(seeds: u64, folder: &Path) -> Result<String> {
     Ok(fs::read_to_string(&path)?)
 }
 
-fn search(kv: &Path, folder: &Path, name: &str, seeds: u64, more: &[&str]) -> Result<String> {
-    let report = folder.join(name);
+fn search(kv: &Path, seeds: RangeInclusive<u64>, more: &[&str]) -> Result<String> {
+    let report = kv.with_file_name("search-report.md");
     shell::step("attack simulated clusters", "thousands of seeds, on all cores", || {
         let mut command = shell::command(kv, workspace::root());
-        command.args(["sim", "--seeds", &format!("1..{seeds}")]).args(more);
+        command.args(["sim", "--seeds", &format!("{seeds:?}")]).args(more);
         shell::run(command.arg("--report").arg(&report))
     })?;
     Ok(fs::read_to_string(&report)?)

@@ -1,14 +1,15 @@
-//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, then the
-//! fuzzer, and then builds the published crates from their archives.
+//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, then a long
+//! search in the simulator, then the fuzzer, and then builds the published crates from their archives.
 
 use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::test::{Area, Selection};
-use crate::{dist, setup, shell, workspace};
+use crate::{dist, setup, shell, sim, workspace};
 
-/// The area that only this command has.
+/// The areas that only this command has.
+const SEARCH: &str = "search";
 const FUZZ: &str = "fuzz";
 
 /// Options of `cargo xtask soak`.
@@ -31,9 +32,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     match options.area.as_deref() {
         None => {
             test(Area::value_variants())?;
+            sim::attack_clusters(sim::SEEDS)?;
             fuzz(None, options.fuzz_seconds)?;
             dist::package(false)
         }
+        Some(SEARCH) => sim::attack_clusters(sim::SEEDS).map(drop),
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
         Some(name) => test(&[Area::from_str(name, false).map_err(anyhow::Error::msg)?]),
     }
@@ -41,7 +44,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 fn areas() -> PossibleValuesParser {
     let fuzz = PossibleValue::new(FUZZ).help("The decoders of files, messages and share links");
-    Area::value_variants().iter().filter_map(Area::to_possible_value).chain([fuzz]).into()
+    let search = PossibleValue::new(SEARCH).help("Attacks on 20,000 simulated clusters");
+    Area::value_variants().iter().filter_map(Area::to_possible_value).chain([search, fuzz]).into()
 }
 
 /// Runs one fuzz target, or each in turn.

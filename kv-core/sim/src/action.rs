@@ -198,6 +198,23 @@ pub enum Action {
         /// The number of the shard, counted from 0.
         shard: u32,
     },
+    /// Restarts all nodes with zones, weights and lowered limits that follow from the seed. From then on, links that
+    /// are not in use become dormant.
+    Vary,
+    /// Starts or stops further clients, which send batches, conditional writes, scans and watches.
+    MixedClients(bool),
+    /// Limits the bandwidth of each direction of each link.
+    Bandwidth {
+        /// In bytes; 0 removes the limit.
+        per_second: u32,
+        /// How many bytes may wait. If there are more, the connection is closed and opened again.
+        queue: u32,
+    },
+    /// Tells a node that it is going to be stopped, so that it hands over its work. It runs until it crashes.
+    Stop {
+        /// The node.
+        node: u16,
+    },
 }
 
 /// What a client asks for in a simulated run.
@@ -312,6 +329,7 @@ impl Action {
             | Self::Remove { node, .. }
             | Self::Reshard { node, .. }
             | Self::AddReplica { node, .. }
+            | Self::Stop { node }
             | Self::Client { node, .. } => Some(*node),
             Self::Cut { .. }
             | Self::Reconnect { .. }
@@ -322,6 +340,9 @@ impl Action {
             | Self::Lose { .. }
             | Self::Delay { .. }
             | Self::CausalShare(_)
+            | Self::Vary
+            | Self::MixedClients(_)
+            | Self::Bandwidth { .. }
             | Self::Workload(_) => None,
         }
     }

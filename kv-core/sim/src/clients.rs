@@ -66,6 +66,8 @@ pub(crate) enum Purpose {
     Removal { node: u16, force: bool },
     /// A drill has sent the request, and finds its outcome under this number.
     Drill(u64),
+    /// One of the mixed clients has sent the request.
+    Mixed(usize),
 }
 
 /// The operations and the open requests of all clients.
@@ -74,7 +76,7 @@ pub(crate) struct Clients {
     records: RecentLog<OperationRecord>,
     open: Map<RequestId, Open>,
     requests: u64,
-    /// The key and the context of each client's last write in the `eventual` keyspace.
+    /// The key of each client's last write in the `eventual` keyspace, and the latest context that it has for it.
     contexts: Map<u16, (Bytes, Context)>,
     pub(crate) causal: Map<u16, CausalClient>,
     /// Whether any operation has used the `causal` keyspace.
@@ -131,8 +133,8 @@ impl Clients {
         number
     }
 
-    /// The context for a write that does not read first. Clients with odd numbers reuse the context of their
-    /// last write if it was to the same key.
+    /// The context for a write that does not read first. Clients with odd numbers send their latest context
+    /// if their last write was to the same key.
     pub(crate) fn context(
         &self,
         client: Option<u16>,
@@ -175,12 +177,21 @@ impl Clients {
     /// Records the outcome of an operation.
     pub(crate) fn end(&mut self, now: Mono, number: u64, outcome: Outcome) {
         let Some(record) = self.records.get_mut(number) else { return };
-        if let (Ok(Reply::Eventual(EventualReply::Written { context, .. })), Some(client)) =
-            (&outcome, record.client)
+        if let (Ok(Reply::Eventual(reply)), Some(client)) = (&outcome, record.client)
             && !client.is_multiple_of(2)
         {
-            let key = record.operation.key().clone();
-            self.contexts.insert(client, (key, context.clone()));
+            let key = record.operation.key();
+            let is_last_written = self.contexts.get(&client).is_some_and(|(last, _)| last == key);
+            match reply {
+                EventualReply::Written { context, .. } => {
+                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
+                }
+                // The next write must replace what the client has read since its last one.
+                EventualReply::Read { context, .. } if is_last_written => {
+                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
+                }
+                _ => {}
+            }
         }
         if let (Ok(Reply::Causal(CausalReply::Key(reply))), Some(client)) =
             (&outcome, record.client)

@@ -111,6 +111,12 @@ pub(crate) enum RandomSource {
     Sharding,
     /// The shape of the cluster in a drill, and what the drill does to it.
     Drill,
+    /// The zones, weights and limits of the nodes.
+    Shape,
+    /// The further faults that the nemesis chooses for a varied cluster.
+    Incidents,
+    /// The requests of the mixed clients.
+    Mixed,
 }
 
 impl RandomSource {
@@ -124,6 +130,9 @@ impl RandomSource {
             Self::Nemesis => (5, 0, 0),
             Self::Sharding => (6, 0, 0),
             Self::Drill => (7, 0, 0),
+            Self::Shape => (8, 0, 0),
+            Self::Incidents => (9, 0, 0),
+            Self::Mixed => (10, 0, 0),
         };
         Rng::stream(seed, kind << 32 | u64::from(first) << 16 | u64::from(second))
     }

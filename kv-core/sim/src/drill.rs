@@ -6,6 +6,7 @@
 //! latency and the victim.
 
 mod answers;
+mod catch_up;
 mod cleanup;
 mod cluster;
 mod copies;
@@ -32,18 +33,25 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 16] = [
+pub const DRILLS: [Drill; 20] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill {
         promise: "answers",
         name: "scan past tombstones",
         stage: answers::scan_past_tombstones,
     },
+    Drill {
+        promise: "answers",
+        name: "watch across restarts",
+        stage: answers::watch_across_restarts,
+    },
     Drill { promise: "progress", name: "hung disk", stage: progress::hung_disk },
     Drill { promise: "progress", name: "lost zone", stage: progress::lost_zone },
     Drill { promise: "progress", name: "one-way link", stage: progress::one_way_link },
     Drill { promise: "progress", name: "rolling restart", stage: progress::rolling_restart },
     Drill { promise: "progress", name: "removal under load", stage: progress::removal_under_load },
+    Drill { promise: "progress", name: "dormant links", stage: progress::dormant_links },
+    Drill { promise: "progress", name: "catching up under load", stage: catch_up::under_load },
     Drill { promise: "copies", name: "replacement", stage: copies::replacement },
     Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
@@ -53,6 +61,7 @@ pub const DRILLS: [Drill; 16] = [
         name: "delete after replacement",
         stage: cleanup::after_replacement,
     },
+    Drill { promise: "clean-up", name: "causal tombstones", stage: cleanup::causal_tombstones },
     Drill { promise: "status", name: "catching up", stage: status::catching_up },
     Drill { promise: "status", name: "backup", stage: status::backup },
     Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },

@@ -29,7 +29,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
-use kv_core::model::id::GroupId;
+use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::message::{CorrelationId, Envelope, Message};
@@ -86,15 +86,16 @@ impl DurabilityChecker {
     }
 
     /// A node has started, possibly on another disk.
-    pub(crate) fn started(&mut self, node: u16) {
+    pub(crate) fn started(&mut self, node: u16, id: NodeId) {
         self.images.remove(&node);
+        self.sent.started(id);
     }
 
     /// Checks a message from one node to another.
     pub(crate) fn sent(&mut self, to: u16, envelope: &Envelope, from: Sender<'_>) {
         match &envelope.message {
             Message::Eventual(message) => self.sent_eventual(to, envelope, message, from),
-            Message::Raft(messages) => {
+            Message::Raft(messages) if self.sent.note(envelope, messages) && from.is_intact() => {
                 let image = image(&mut self.images, from);
                 let claim =
                     self.sent.unproven_claim(envelope, messages, |id| from.group(id), image);
@@ -208,7 +209,7 @@ impl DurabilityChecker {
         key: &Bytes,
         mut dots: impl Iterator<Item = Dot>,
     ) {
-        let Some(first) = dots.next() else { return };
+        let Some(first) = dots.next().filter(|_| from.is_intact()) else { return };
         let partitions = self.partitions;
         let image = image(&mut self.images, from);
         let is_durable = |dot: Dot| image.has_seen(partitions, key, dot);
@@ -218,8 +219,7 @@ impl DurabilityChecker {
     }
 
     fn report(&mut self, from: Sender<'_>, claim: &str) {
-        // On a damaged disk, missing data proves nothing, because the node may still have it in memory.
-        if self.violation.is_some() || from.machine.disk.is_damaged() {
+        if self.violation.is_some() {
             return;
         }
         let node = u32::from(from.node) + 1;
@@ -238,6 +238,11 @@ pub(crate) struct Sender<'a> {
 }
 
 impl Sender<'_> {
+    /// On a damaged disk, missing data proves nothing, because the node may still have it in memory.
+    fn is_intact(self) -> bool {
+        !self.machine.disk.is_damaged()
+    }
+
     /// The sender's replica of a Raft group, if it has one.
     fn group(self, group: GroupId) -> Option<GroupView> {
         let view = self.machine.node()?.view(self.machine.clocks.at(self.now).mono);

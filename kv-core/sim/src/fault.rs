@@ -66,12 +66,13 @@ impl Fault {
     #[must_use]
     pub fn of(action: &Action) -> Option<Self> {
         match action {
-            Action::Crash { .. } => Some(Self::Crash),
+            Action::Crash { .. } | Action::Stop { .. } => Some(Self::Crash),
             Action::Pause { .. } => Some(Self::Pause),
             Action::Wipe { .. } => Some(Self::Wipe),
             Action::Cut { .. } | Action::Partition { .. } => Some(Self::Cut),
             Action::Network(_)
             | Action::Link { own: Some(_), .. }
+            | Action::Bandwidth { per_second: 1.., .. }
             | Action::Lose { .. }
             | Action::Delay { .. } => Some(Self::Loss),
             Action::Fill { .. }
@@ -93,6 +94,9 @@ impl Fault {
             | Action::Free { .. }
             | Action::Workload(_)
             | Action::CausalShare(_)
+            | Action::Vary
+            | Action::MixedClients(_)
+            | Action::Bandwidth { per_second: 0, .. }
             | Action::Client { .. } => None,
         }
     }

@@ -73,7 +73,19 @@ impl History {
     /// The operations that this property applies to: those of its keyspace.
     #[must_use]
     pub fn operations(&self, property: Property) -> Vec<Operation> {
-        limit_contexts(self.covered_by(property).flat_map(operations_of).collect())
+        let mut operations: Vec<Operation> =
+            self.covered_by(property).flat_map(operations_of).collect();
+        // A lost delete may turn up again, and a read that finds no tombstone does not show which delete it has seen.
+        let covered: Set<u64> = operations.iter().map(|operation| operation.number).collect();
+        let lost =
+            self.records().filter(|it| applies_to(property, it) && !covered.contains(&it.number));
+        let deletes = lost.map(Operation::from).filter(|operation| operation.kind == Kind::Delete);
+        operations.extend(deletes.map(|it| Operation {
+            client: OWN_CLIENTS + it.number,
+            end: None,
+            ..it
+        }));
+        limit_contexts(operations)
     }
 
     /// The records of a property's keyspace, except those of causal writes that were lost with a disk.

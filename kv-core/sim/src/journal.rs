@@ -195,6 +195,7 @@ fn describe(step: &Step) -> String {
             Input::JobDone { id, .. } => format!("the end of job {}", id.0),
             Input::Timer => String::from("a deadline"),
             Input::Stopping => String::from("the request to stop"),
+            Input::Unsent(_) => String::from("a message that was not sent"),
         },
     }
 }

@@ -81,6 +81,7 @@ mod durability;
 mod history;
 mod keys;
 mod machine;
+mod mixed;
 mod network;
 mod perform;
 mod queue;

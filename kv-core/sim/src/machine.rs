@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::id::NodeId;
+use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
@@ -33,6 +34,7 @@ pub(crate) struct Machine {
     pub(crate) id: NodeId,
     name: String,
     pub(crate) placement: Placement,
+    pub(crate) scale: Scale,
     pub(crate) state: State,
     pub(crate) disk: MemoryDisk,
     /// How long each sync and each job takes.
@@ -67,6 +69,7 @@ impl Machine {
             id: NodeId::of_name(&name),
             name,
             placement: Placement::default(),
+            scale: Scale::Full,
             state: State::Down,
             disk: MemoryDisk::default(),
             disk_delay: config.sync,
@@ -103,6 +106,7 @@ impl Machine {
             founding: Founding::Listed { nodes },
             placement: self.placement.clone(),
             storage: StoreOptions::SIMULATED,
+            scale: self.scale,
         };
         if let Some(journals) = self.journals.as_mut().filter(|_| RECORDS) {
             journals.push(Recorder::new(boot.clone(), now, BYTES_MAX));

@@ -12,6 +12,7 @@
 //! Left out: what the protocol is not meant to survive, which is damage to a second disk before the first one
 //! is restored.
 
+mod incidents;
 mod sharding;
 
 use alloc::vec::Vec;
@@ -61,6 +62,8 @@ pub struct Nemesis {
     wiped: Map<u16, Incarnation>,
     /// Draws the changes of shards, if the run uses the `causal` keyspace.
     sharding: Option<Rng>,
+    /// Draws the further faults, if the cluster is varied.
+    incidents: Option<Rng>,
 }
 
 impl Nemesis {
@@ -80,6 +83,7 @@ impl Nemesis {
             damaged_node: None,
             wiped: Map::new(),
             sharding: None,
+            incidents: None,
         }
     }
 
@@ -98,6 +102,12 @@ impl Nemesis {
     #[must_use]
     pub fn with_causal(self, seed: u64) -> Self {
         Self { sharding: Some(RandomSource::Sharding.generator(seed)), ..self }
+    }
+
+    /// Adds planned stops, hung disks, lost zones, and slow or narrow links.
+    #[must_use]
+    pub fn with_incidents(self, seed: u64) -> Self {
+        Self { incidents: Some(RandomSource::Incidents.generator(seed)), ..self }
     }
 
     /// Restricts the nemesis to some kinds of faults.
@@ -126,7 +136,10 @@ impl Nemesis {
             seed,
             nodes,
             partitions,
-            shards: u32::from(partitions / 8).min(2),
+            shards: self
+                .incidents
+                .as_mut()
+                .map_or_else(|| u32::from(partitions / 8).min(2), |rng| rng.between(1, 4) as u32),
             network: if plain { NetworkConfig::default() } else { network },
             sync: Micros(self.rng.between(0, 20_000)),
             settings,
@@ -164,7 +177,10 @@ impl Nemesis {
     /// Injects or repairs a fault now.
     pub(crate) fn act_now(&mut self, world: &mut World) {
         let change = self.sharding.as_mut().and_then(|rng| sharding::draw(rng, world));
-        if let Some(action) = change.filter(|action| self.faults.allow(action)) {
+        let incident = self.incidents.as_mut().map(|rng| incidents::draw(rng, world));
+        let is_allowed = |actions: &Vec<Action>| actions.iter().all(|it| self.faults.allow(it));
+        let change = change.filter(|action| self.faults.allow(action));
+        for action in change.into_iter().chain(incident.filter(is_allowed).unwrap_or_default()) {
             drop(world.act(action));
         }
         for _ in 0..DRAWS {
@@ -233,7 +249,8 @@ impl Nemesis {
         let nodes = world.nodes();
         let workload = Workload { per_second: 0, ..world.workload() };
         let network = Action::Network(NetworkConfig::default());
-        let mut calm = alloc::vec![Action::Heal, network, Action::Workload(workload)];
+        let mut calm = incidents::repairs(world);
+        calm.extend([Action::Heal, network, Action::Workload(workload)]);
         let links = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
         calm.extend(links.map(|(from, to)| Action::Link { from, to, own: None }));
         let wait = world.config().sync;

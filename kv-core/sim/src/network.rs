@@ -13,8 +13,9 @@
 //! The number and total size of messages under way are limited, and further messages are dropped
 //! ([`Network::send`]). Only latencies of minutes, or nodes that are paused for as long, reach the limits.
 //!
-//! Left out: bandwidth.
+//! Bandwidth is unlimited and links are never dormant, unless a run asks for that ([`connection`]).
 
+mod connection;
 mod direction;
 mod in_flight;
 
@@ -29,6 +30,7 @@ use kv_core::model::message::{Envelope, Hello, Lane};
 use kv_core::model::time::{Micros, Mono};
 
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
+use connection::{Abandoned, Bandwidth};
 use direction::Direction;
 use in_flight::{Flight, Flights};
 
@@ -97,6 +99,12 @@ pub(crate) struct Network {
     flights: Flights,
     /// The latest number given to a message or a connection.
     numbers: u64,
+    bandwidth: Option<Bandwidth>,
+    pub(crate) has_dormant_links: bool,
+    /// How many connections were closed because their queue was full.
+    pub(crate) overflows: u64,
+    /// How many messages were returned because their dormant link did not wake.
+    pub(crate) unsent: u64,
 }
 
 impl Network {
@@ -110,6 +118,10 @@ impl Network {
             groups: Vec::new(),
             flights: Flights::default(),
             numbers: 0,
+            bandwidth: None,
+            has_dormant_links: false,
+            overflows: 0,
+            unsent: 0,
         }
     }
 
@@ -127,9 +139,10 @@ impl Network {
         // The sender's end of the connection is stored with the opposite direction.
         let connection = self.direction(to, from).known.as_ref().map(|link| link.connection);
         let config = self.config;
+        let leaves = self.transmit(now, (from, to), lane, &envelope);
         // Random numbers are drawn even if the message cannot arrive, so a cut does not affect later
         // messages.
-        let delivery = self.direction(from, to).send(now, &config, lane);
+        let delivery = self.direction(from, to).send(leaves, &config, lane);
         let lost = delivery.lost || cut || connection.is_none();
         let kind = envelope.message.name();
         let bytes =
@@ -260,6 +273,7 @@ impl Network {
             if let Some(direction) = direction {
                 direction.notified = None;
                 direction.known = None;
+                direction.abandoned = None;
             }
         }
     }
@@ -289,7 +303,9 @@ impl Network {
             let reached = runs && !self.is_cut(from, to);
             let config = self.config;
             let direction = self.direction(from, to);
-            if !reached || direction.notified == connection {
+            let is_hidden =
+                connection.is_none() && direction.abandoned == Some(Abandoned::Unnoticed);
+            if !reached || is_hidden || direction.notified == connection {
                 continue;
             }
             direction.notified = connection;
@@ -309,6 +325,7 @@ impl Network {
         if direction.notified != connection {
             return (None, None);
         }
+        direction.abandoned = None;
         let before = core::mem::replace(&mut direction.known, notice.link.clone());
         (before, notice.link.clone())
     }

@@ -2,6 +2,7 @@
 
 use alloc::format;
 
+use kv_core::io::Input;
 use kv_core::model::id::FileId;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
@@ -17,6 +18,7 @@ use crate::clock::Clocks;
 use crate::config::{
     ActionRefused, LinkConfig, check_delay, check_disk_delay, check_ratio, refuse,
 };
+use crate::machine::Machine;
 use crate::world::World;
 
 /// The most actions in a run.
@@ -49,7 +51,13 @@ impl World {
                 self.check_link(*from, *to, matches!(action, Action::Cut { .. }))
             }
             Action::Partition { groups } => self.check_groups(groups),
-            Action::Heal => Ok(()),
+            Action::Heal | Action::Vary | Action::MixedClients(_) | Action::Bandwidth { .. } => {
+                Ok(())
+            }
+            Action::Stop { node } if self.is_paused(*node) => {
+                refuse(format!("{} is suspended; resume it first", self.name(*node)?))
+            }
+            Action::Stop { node } => self.check_up(*node, "is already down"),
             Action::Network(network) => network.check(),
             Action::Link { from, to, own } => self.check_own(*from, *to, *own),
             Action::Lose { message } => self.network.find(self.now(), *message).map(drop),
@@ -240,11 +248,7 @@ impl World {
             }
             Action::Exhaust { node } => self.change_disk(node, MemoryDisk::exhaust),
             Action::Free { node } => self.change_disk(node, MemoryDisk::clear_faults),
-            Action::Slow { node, wait } => {
-                if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-                    machine.disk_delay = wait;
-                }
-            }
+            Action::Slow { node, wait } => self.change_machine(node, |it| it.disk_delay = wait),
             Action::Flip { node, file, offset, bit } => self.change_disk(node, |disk| {
                 // `check_flip` has verified that the file is long enough.
                 drop(disk.flip(file, offset, bit));
@@ -252,11 +256,7 @@ impl World {
             Action::FailSync { node } => self.change_disk(node, MemoryDisk::fail_next_sync),
             Action::Misread { node } => self.change_disk(node, |disk| disk.misread_next_table()),
             Action::Drift { node, ppm } => self.drift(node, ppm),
-            Action::Jump { node, by } => {
-                if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-                    machine.clocks.jump(by);
-                }
-            }
+            Action::Jump { node, by } => self.change_machine(node, |it| it.clocks.jump(by)),
             Action::Workload(workload) => self.generate(workload),
             Action::CausalShare(share) => self.generators.causal = share,
             Action::Reshard { node, shards } => {
@@ -266,6 +266,10 @@ impl World {
                 let change = ShardingChange::AddReplica { shard, node: self.node_id(node) };
                 self.ask_causal(by, CausalRequest::Change(change));
             }
+            Action::Vary => self.vary(),
+            Action::MixedClients(on) => self.switch_mixed_clients(on),
+            Action::Bandwidth { per_second, queue } => self.network.limit(per_second, queue),
+            Action::Stop { node } => self.deliver(node, Input::Stopping),
             Action::Remove { node, by, force } => self.remove(node, by, force),
             Action::Client { client, node, operation } => {
                 self.operate(client, false, node, operation);
@@ -287,8 +291,12 @@ impl World {
     }
 
     fn change_disk(&mut self, node: u16, change: impl FnOnce(&mut MemoryDisk)) {
+        self.change_machine(node, |machine| change(&mut machine.disk));
+    }
+
+    fn change_machine(&mut self, node: u16, change: impl FnOnce(&mut Machine)) {
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            change(&mut machine.disk);
+            change(machine);
         }
     }
 

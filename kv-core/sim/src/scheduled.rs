@@ -27,6 +27,8 @@ pub(crate) enum Scheduled {
     GiveUp { request: RequestId },
     /// A generated client begins its next operation.
     Begin { client: u16 },
+    /// One of the mixed clients sends its next request.
+    BeginMixed { client: usize },
     /// The initial settings of the run are applied.
     FirstSettings,
 }
@@ -41,7 +43,10 @@ impl Scheduled {
             | Self::Job { node, .. }
             | Self::Timer { node }
             | Self::Client { node, .. } => Some(*node),
-            Self::GiveUp { .. } | Self::Begin { .. } | Self::FirstSettings => None,
+            Self::GiveUp { .. }
+            | Self::Begin { .. }
+            | Self::BeginMixed { .. }
+            | Self::FirstSettings => None,
         }
     }
 
@@ -55,6 +60,7 @@ impl Scheduled {
             | Self::Notice(_)
             | Self::GiveUp { .. }
             | Self::Begin { .. }
+            | Self::BeginMixed { .. }
             | Self::FirstSettings => false,
         };
         is_of_process && self.node() == Some(node)

@@ -14,6 +14,7 @@ mod end_state;
 mod expiry;
 mod full_disk;
 mod last_write;
+mod mixed;
 mod receipts;
 
 use alloc::format;
@@ -70,6 +71,8 @@ pub struct Report {
     pub(crate) generated: Vec<TimedAction>,
     /// How often each kind of fault occurred in the first phase. Kinds that did not occur have 0.
     pub faults: Map<Kind, u64>,
+    /// How many requests of each kind the mixed clients sent with success. Empty if the run had none of them.
+    pub requests: Map<&'static str, u64>,
 }
 
 /// The guarantees that a run must keep.
@@ -102,6 +105,8 @@ pub struct Plan {
     pub per_second: Option<u32>,
     /// Whether to change the number of replicas during the run, which moves partitions.
     pub moves: bool,
+    /// Whether the seed also chooses zones, weights and lower limits, and the run has mixed clients and further faults.
+    pub varied: bool,
     /// How often to change a setting between the rounds; `None` changes settings only in rounds.
     pub settings_every: Option<Micros>,
     /// Settings that stay fixed for the whole run; `None` draws them from the seed and lets them change.
@@ -120,6 +125,7 @@ impl Default for Plan {
             nodes: None,
             per_second: None,
             moves: false,
+            varied: false,
             settings_every: None,
             settings,
             requirements,
@@ -160,6 +166,9 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
     if plan.requirements.properties.contains(&Property::Causal) {
         nemesis = nemesis.with_causal(seed);
     }
+    if plan.varied {
+        nemesis = nemesis.with_incidents(seed);
+    }
     let mut config = nemesis.config(seed);
     config.nodes = plan.nodes.unwrap_or(config.nodes);
     config.workload.per_second = plan.per_second.unwrap_or(config.workload.per_second);
@@ -168,6 +177,10 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
         config.workload.quorum = 0;
     }
     let mut trial = Trial::begin(config, &plan.requirements)?;
+    if plan.varied {
+        trial.act(Action::Vary);
+        trial.act(Action::MixedClients(true));
+    }
     let times = |every: Micros| (1..ACTIONS_MAX / 4).map(move |number| Mono(number * every.0));
     let mut changes = plan.settings_every.into_iter().flat_map(times).peekable();
     for _ in 0..plan.rounds {
@@ -272,8 +285,9 @@ impl Trial {
             until: self.world.now(),
         };
         let disks = (0..self.world.nodes()).filter_map(|node| self.world.disk(node));
-        let faults =
+        let mut faults =
             count::of(&schedule.config, &schedule.actions, disks.map(MemoryDisk::crash_damage));
+        faults.extend(count::in_world(&self.world));
         if self.requirements.recovers {
             self.recover();
         } else {
@@ -297,6 +311,7 @@ impl Trial {
             operations: self.history.end(),
             generated,
             faults,
+            requests: self.world.mixed.map(|mixed| mixed.succeeded).unwrap_or_default(),
         }
     }
 
@@ -304,16 +319,23 @@ impl Trial {
     fn recover(&mut self) {
         self.serve_with_full_disk();
         Nemesis::end_faults(&mut self.world);
-        self.pass(RECOVERY);
-        if Nemesis::readmit(&mut self.world) {
-            self.pass(RECOVERY);
+        let deadline = self.world.now() + RECOVERY;
+        self.continue_mixed_load();
+        let mut recovered = self.recovers_by(deadline);
+        // A removal may have waited for a new member, so there can be another node to readmit afterwards.
+        for _ in 0..self.world.nodes() {
+            if !Nemesis::readmit(&mut self.world) {
+                break;
+            }
+            recovered = self.recovers_by(self.world.now() + RECOVERY);
         }
-        let mut recovered = end_state::healthy(&self.world);
-        if recovered.is_ok() && end_state::idle(&self.world).is_err() {
-            // A node scans its disk for damage in the background, and may have found some only now.
-            self.pass(GRACE);
-            recovered = end_state::idle(&self.world);
+        // Nodes work in the background at regular times, so one look could always meet them at it.
+        let limit = self.world.now() + GRACE;
+        while recovered.is_ok() && end_state::idle(&self.world).is_err() && self.world.now() < limit
+        {
+            self.pass(HISTORY_INTERVAL);
         }
+        recovered = recovered.and_then(|()| end_state::idle(&self.world));
         match recovered {
             Err(problem) => self.report_violation(Guarantee::Recovery, problem),
             Ok(()) => {
@@ -343,6 +365,19 @@ impl Trial {
         if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
             self.report_violation(Guarantee::Convergence, problem);
         }
+        self.check_mixed_clients();
+    }
+
+    /// Runs until a deadline, and checks that the cluster is healthy. A healthy cluster may be handing a shard over to
+    /// its preferred leader just then, so it also counts if it is healthy a moment before and a moment after.
+    fn recovers_by(&mut self, deadline: Mono) -> Result<(), String> {
+        self.pass_until(Mono(deadline.0 - GRACE.0));
+        let earlier = end_state::healthy(&self.world);
+        self.pass_until(deadline);
+        if earlier.is_ok() && end_state::healthy(&self.world).is_err() {
+            self.pass(GRACE);
+        }
+        end_state::healthy(&self.world)
     }
 
     /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
@@ -372,7 +407,8 @@ impl Trial {
     /// Waits until all owners of each key hold the same values, although nobody reads the keys.
     fn converge(&mut self) {
         const TIMES: u64 = 40;
-        let keys = self.keys(Keyspace::Eventual);
+        let mut keys = self.keys(Keyspace::Eventual);
+        keys.extend(self.world.mixed.iter().flat_map(|mixed| mixed.eventual_keys()));
         if end_state::is_damaged(&self.world) {
             return; // Partitions with unreadable keys are compared when these have been restored.
         }

@@ -7,6 +7,7 @@
 //!
 //! Reads of a disk take no simulated time. Syncs and background jobs do.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -16,7 +17,7 @@ use kv_core::io::{Input, Output};
 use kv_core::model::error::Unknown;
 use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::NodeId;
-use kv_core::model::message::Hello;
+use kv_core::model::message::{Envelope, Hello, Lane};
 use kv_core::model::request::Reply;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
@@ -37,6 +38,7 @@ use crate::config::{ActionRefused, NetworkConfig, Run, SimConfig, Workload, refu
 use crate::durability::{DurabilityChecker, Sender};
 use crate::journal::Recorder;
 use crate::machine::{Machine, State};
+use crate::mixed::MixedClients;
 use crate::network::{InFlight, Network};
 use crate::queue::Queue;
 use crate::recent_log::RecentLog;
@@ -71,6 +73,8 @@ pub struct World {
     pub(crate) clients: Clients,
     pub(crate) generators: Generators,
     pub(crate) sessions: Sessions,
+    /// The mixed clients, once they have been started.
+    pub(crate) mixed: Option<Box<MixedClients>>,
     trace: RecentLog<TraceEntry>,
     pub(crate) actions: Vec<TimedAction>,
     first_settings: FirstSettings,
@@ -142,6 +146,7 @@ impl World {
             clients: Clients::new(),
             generators: Generators::new(config.seed, config.workload),
             sessions: Sessions::default(),
+            mixed: None,
             trace: RecentLog::keeping(Self::TRACE),
             actions: Vec::new(),
             first_settings,
@@ -432,6 +437,7 @@ impl World {
             Scheduled::Client { node, input } => self.deliver(node, *input),
             Scheduled::GiveUp { request } => self.give_up(request),
             Scheduled::Begin { client } => self.begin(client),
+            Scheduled::BeginMixed { client } => self.begin_mixed(client),
             Scheduled::FirstSettings => self.set_first_settings(),
         }
     }
@@ -457,10 +463,11 @@ impl World {
     }
 
     fn drain(&mut self, index: u16) {
+        let mut unsent = Vec::new();
         while let Some(output) = self.machines.get_mut(usize::from(index)).and_then(Machine::poll) {
             let hash = hash::of_value(&output);
             self.hash.take(&hash);
-            self.carry_out(index, output, hash);
+            unsent.extend(self.carry_out(index, output, hash));
         }
         if let Some(machine) = self.machines.get(usize::from(index)) {
             self.hash.take(&machine.disk.written());
@@ -470,18 +477,16 @@ impl World {
             }
         }
         self.set_timer(index);
+        for envelope in unsent {
+            self.connect(index);
+            self.deliver(index, Input::Unsent(envelope));
+        }
     }
 
-    fn carry_out(&mut self, index: u16, output: Output, hash: u64) {
+    /// Returns the message if it could not be sent.
+    fn carry_out(&mut self, index: u16, output: Output, hash: u64) -> Option<Box<Envelope>> {
         match output {
-            Output::Send { lane, envelope } => {
-                let Some(&to) = self.indices.get(&envelope.to) else { return };
-                self.check_claim(index, |checker, from, _| checker.sent(to, &envelope, from));
-                let direction = (index, to);
-                for (number, at) in self.network.send(self.now, direction, lane, envelope, hash) {
-                    self.queue.enter(at, Scheduled::Arrival { to, number });
-                }
-            }
+            Output::Send { lane, envelope } => return self.send(index, lane, envelope, hash),
             Output::Reply { id, result, .. } => {
                 if let Ok(Reply::Eventual(reply)) = &result {
                     self.check_claim(index, |checker, from, clients| {
@@ -500,6 +505,28 @@ impl World {
             }
             Output::Event(event) => self.record(index, event),
         }
+        None
+    }
+
+    fn send(
+        &mut self,
+        from: u16,
+        lane: Lane,
+        envelope: Box<Envelope>,
+        hash: u64,
+    ) -> Option<Box<Envelope>> {
+        let to = *self.indices.get(&envelope.to)?;
+        self.check_claim(from, |checker, from, _| checker.sent(to, &envelope, from));
+        if self.network.fails_to_wake(from, to) {
+            return Some(envelope);
+        }
+        if self.network.close_if_full(self.now, (from, to), lane) {
+            self.connect(from);
+        }
+        for (number, at) in self.network.send(self.now, (from, to), lane, envelope, hash) {
+            self.queue.enter(at, Scheduled::Arrival { to, number });
+        }
+        None
     }
 
     /// Checks something that a node sends, if durability is being checked.
@@ -563,8 +590,9 @@ impl World {
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {
             machine.start(&self.config, names, machine.clocks.at(now));
         }
+        let id = self.node_id(node);
         if let Some(checker) = &mut self.durability {
-            checker.started(node);
+            checker.started(node, id);
         }
         self.drain(node);
         self.connect(node);
@@ -582,6 +610,9 @@ impl World {
             machine.crash(jobs.iter());
         }
         self.queue.withdraw_all(|event| event.is_lost_in_crash(node));
+        for other in (0..self.config.nodes).filter(|other| *other != node) {
+            self.network.abandon_if_dormant(self.now, node, other);
+        }
         self.network.forget(node);
         self.lose_requests(node, &Unknown::Crashed);
         self.connect(node);

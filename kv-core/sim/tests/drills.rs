@@ -96,6 +96,10 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::IncompleteScan => "backup",
         Bug::OwnClockTrusted => "wrong clock",
         Bug::LogClockLags => "lifetime across leaders",
+        Bug::CausalTombstonesKept | Bug::CausalTombstoneRemovedEarly => "causal tombstones",
+        Bug::HeldWritesDropped | Bug::LogCompactedDuringTransfer => "catching up under load",
+        Bug::UnsentReportedAsUnknown => "dormant links",
+        Bug::GapNeverForgotten => "watch across restarts",
         other => panic!("no drill is meant to find {other:?}"),
     }
 }

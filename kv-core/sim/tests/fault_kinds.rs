@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_sim::checker::Property;
-use kv_sim::fault::count::Kind;
 use kv_sim::fault::{Fault, Faults};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
@@ -16,17 +15,21 @@ use kv_sim::trial::{self, Plan, Requirements};
 use crate::test_or_soak;
 
 #[test]
-fn there_is_no_violation_with_all_kinds_of_faults() {
+fn there_is_no_violation_with_all_kinds_of_faults_and_requests() {
     let seeds = seeds(100);
     let many = seeds.len() >= SEEDS_MIN;
-    let counts = check_seeds("any fault", seeds, &Plan::default());
+    let counts = check_seeds("any fault", seeds, &Plan { varied: true, ..Plan::default() });
     let missing: Vec<_> = counts.iter().filter(|(_, times)| **times == 0).collect();
-    assert!(missing.is_empty() || !many, "these faults never occurred: {missing:?}");
+    assert!(missing.is_empty() || !many, "these never occurred: {missing:?}");
 }
 
 #[test]
 fn there_is_no_violation_while_partitions_move() {
-    check_seeds("moving partitions", seeds(30), &Plan { moves: true, ..Plan::default() });
+    check_seeds(
+        "moving partitions",
+        seeds(30),
+        &Plan { moves: true, varied: true, ..Plan::default() },
+    );
 }
 
 #[test]
@@ -79,15 +82,17 @@ fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
     assert!(injected as u64 > 5 * seeds, "only {injected} faults were injected");
 }
 
-/// Checks the run of each seed, and reports all that failed. Returns how often each kind of fault occurred.
-fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<Kind, u64> {
+/// Checks the run of each seed, and reports all that failed. Returns how often each kind of fault and of
+/// request occurred.
+fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<&'static str, u64> {
     let (mut failed, mut counts) = (Vec::new(), BTreeMap::new());
     for seed in seeds {
         let report = trial::of_seed(seed, plan).unwrap();
         assert!(report.run.steps > 100, "seed {seed} did nothing");
         failed.extend(report.violation.map(|violation| format!("seed {seed}: {violation}")));
         failed.extend(report.undecided.map(|reason| format!("seed {seed} is undecided: {reason}")));
-        for (kind, times) in report.faults {
+        let faults = report.faults.into_iter().map(|(kind, times)| (kind.name(), times));
+        for (kind, times) in faults.chain(report.requests) {
             *counts.entry(kind).or_default() += times;
         }
     }

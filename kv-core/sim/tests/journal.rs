@@ -2,6 +2,7 @@
 //! damaged.
 
 use kv_core::io::{Boot, Founding, Input, Output};
+use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Mono, Now};
@@ -130,6 +131,7 @@ fn single_node(inputs: u64, limit: u64, unrecorded: Option<u64>) -> Recorder {
         shards: 1,
         founding: Founding::Alone,
         placement: Placement::default(),
+        scale: Scale::Full,
         storage: StoreOptions::SIMULATED,
     };
     let (mut disk, mut now, mut synced) = (MemoryDisk::default(), Now::default(), None);

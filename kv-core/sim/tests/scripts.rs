@@ -25,6 +25,9 @@
 //! | `network lose=0.3 twice=1 overtake=0.5 late=0.05 times=20` | lets messages be lost, duplicated, reordered and late |
 //! | `drift n1 fast=1000`, `drift n1 slow=1000` (parts per million), `jump n1 ahead=1h`, `jump n1 back=5s` | faults of clocks |
 //! | `fill n1 free=100`, `exhaust n1`, `free n1`, `slow n1 200ms`, `failsync n1` | faults of disks |
+//! | `stop n1` | tells n1 that it is going to be stopped; it runs until `crash n1` |
+//! | `bandwidth 4096 queue=1024` | limits each link, in bytes per second; `0` removes the limit |
+//! | `vary`, `mixed on`, `mixed off` | lets the seed choose zones, weights and limits; starts or stops the mixed clients |
 //! | `set n1 NAME=VALUE …` | changes settings through n1 |
 //! | `key KEY` | prints what each node stores under a key |
 //! | `context CLIENT` | prints the number of entries in a client's causal context |

@@ -1,7 +1,8 @@
 //! The wait before a page of a complete scan.
 //!
 //! A replica acknowledges a write on its own, so any of them may hold writes that the others lack. Before a replica
-//! reads the page, it asks all others of its shard what they have, and waits until it has that, too.
+//! reads the page, it asks all others of its shard what they have, and waits until it has that, too. A node that knows
+//! no shards asks all members. They answer only if they know none either.
 
 use super::{BUSY_TICK, Causal, Env, send};
 use crate::collections::Set;
@@ -47,22 +48,30 @@ impl Causal {
         env: &mut Env<'_, D>,
         barrier: &mut Option<Barrier>,
     ) -> Result<bool, Unavailable> {
-        let (generation, span) = (self.state.generation, self.span());
+        let (sharding, span) = (&env.layout.causal, self.span());
+        let generation = sharding.generation;
+        let must_answer = |node: &NodeId| {
+            *node != self.me
+                && (sharding.shards.is_empty()
+                    || sharding.shard_of(*node) == sharding.shard_of(self.me))
+        };
         barrier.take_if(|barrier| barrier.generation != generation);
         let barrier = barrier.get_or_insert_with(|| Barrier {
             correlation: self.operations.new_correlation(),
             generation,
             silent: env
                 .layout
-                .causal
-                .replicas(span.start)
-                .filter(|node| *node != self.me)
+                .members
+                .keys()
+                .chain(sharding.shards.iter().flatten())
+                .copied()
+                .filter(must_answer)
                 .collect(),
             needed: Seen::default(),
             ask_at: env.now.mono,
         });
         // After a change of the shards, any member may hold writes from before.
-        let has_earlier = self.state.seen.floor(span) == generation;
+        let has_earlier = sharding.shards.is_empty() || self.state.seen.floor(span) == generation;
         let sources = self.copies.keys().filter(|_| !has_earlier);
         let is_down = |node: &&NodeId| !env.reachable.contains(node);
         let down = barrier

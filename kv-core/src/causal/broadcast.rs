@@ -3,27 +3,87 @@
 //! A replica holds a write back until it has applied the previous one of the same actor, and everything that the
 //! write depends on. Nobody acknowledges a broadcast. Instead, each replica tells the others in turn what it has,
 //! and they send what it lacks, whoever wrote it.
+//!
+//! If too many writes are held back, as during a long copy, the oldest are stored early, like those of the copy.
+//! Dropping them would make another copy necessary, during which the same could happen again.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
-use super::{Causal, Env, MESSAGE_BYTES, TURN_TIMER, send};
+use super::{Causal, Env, IDLE_TICK, MESSAGE_BYTES, TURN_TIMER, send};
 use crate::collections::Map;
-use crate::model::causality::{Seen, partition_of};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::time::Now;
+use crate::model::time::{Micros, Mono, Now};
 use crate::storage::disk::Disk;
 
 /// The size of all backlogs of a node together, in bytes.
-const BACKLOG_BYTES: u64 = 16 << 20;
+const BACKLOG_BYTES: Limit = Limit { usual: 16 << 20, lowest: 1 << 10 };
+
+/// A repair is large if its size times this exceeds that of a full message.
+const LARGE_PER_MESSAGE: u64 = 16;
+
+/// The longest pause before a large repair is repeated.
+const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
 
 /// The latest writes of one actor, by counter: those that are held back, and applied ones that others may lack.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backlog {
     updates: Map<u64, Arc<Update>>,
     bytes: u64,
+    /// The first and last counter of consecutive writes that were stored early.
+    early: Option<(u64, u64)>,
+    /// The last large repair of each other replica.
+    repairs: Map<NodeId, Repair>,
+}
+
+/// What a replica has last said that it lacks of one actor, and what it was sent then.
+#[derive(Clone, Copy, Debug)]
+struct Repair {
+    /// The counter of the first write that it lacked.
+    lacked: u64,
+    /// The counter after those that were sent.
+    sent_until: u64,
+    /// Since when it has lacked that write.
+    since: Mono,
+    /// When the same writes may be sent again.
+    due: Mono,
+}
+
+impl Backlog {
+    /// Whether to send a large repair with these counters. On a slow link, a replica also lacks what is still under way
+    /// to it. Sending that again would fill the link.
+    fn is_repair_due(&mut self, peer: NodeId, counters: Range<u64>, now: Mono) -> bool {
+        let first =
+            Repair { lacked: counters.start, sent_until: counters.start, since: now, due: now };
+        let repair = self.repairs.entry(peer).or_insert(first);
+        let is_stuck = core::mem::replace(&mut repair.lacked, counters.start) == counters.start;
+        if is_stuck && now < repair.due {
+            return false;
+        }
+        // The next message gets twice as long as the last one has taken.
+        repair.due = now + Micros(2 * (now - repair.since).0).clamp(IDLE_TICK, REPAIR_PAUSE_MAX);
+        if !is_stuck {
+            repair.since = now;
+        }
+        let is_due = is_stuck || repair.sent_until == counters.start;
+        if is_due {
+            repair.sent_until = counters.end;
+        }
+        is_due
+    }
+
+    fn note_early(&mut self, counter: u64) {
+        self.early = Some(match self.early {
+            Some((first, last)) if counter <= last.saturating_add(1) => (first, last.max(counter)),
+            _ => (counter, counter),
+        });
+    }
 }
 
 impl Causal {
@@ -42,15 +102,16 @@ impl Causal {
         self.timers.set_by(TURN_TIMER, now.mono);
     }
 
-    pub(super) fn broadcast<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn broadcast<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         let unsent = core::mem::take(&mut self.unsent);
         let mut unsent = unsent.iter();
-        while let Some(message) = next_message(&mut unsent) {
+        while unsent.len() > 0 {
+            let message = CausalMessage::Updates(next_message(env, &mut unsent));
             for peer in self.peers(env, self.span().start) {
                 send(env.out, peer, self.state_at, message.clone());
             }
         }
-        self.trim_backlogs();
+        self.trim_backlogs(env);
     }
 
     pub(super) fn on_updates<D: Disk>(&mut self, env: &mut Env<'_, D>, updates: Vec<Arc<Update>>) {
@@ -64,7 +125,7 @@ impl Causal {
             }
         }
         self.apply_held(env);
-        self.trim_backlogs();
+        self.trim_backlogs(env);
         self.resume(env);
         if self.held() > 0 {
             self.tick_soon(env.now);
@@ -77,6 +138,11 @@ impl Causal {
         loop {
             let before = applied.len();
             for (actor, backlog) in &self.backlogs {
+                if let Some((first, last)) = backlog.early
+                    && first <= state.next(*actor).counter
+                {
+                    state.seen.add(CausalDot { actor: *actor, counter: last });
+                }
                 while let Some(update) = backlog.updates.get(&state.next(*actor).counter)
                     && is_deliverable(update, &state.seen)
                 {
@@ -88,7 +154,7 @@ impl Causal {
                 break;
             }
         }
-        if !applied.is_empty() {
+        if state != self.state {
             // If this fails, the writes are still held, and the next tick tries again.
             let _ = self.merge(env, &applied, state);
         }
@@ -106,15 +172,22 @@ impl Causal {
         }
     }
 
-    pub(super) fn on_have<D>(&self, env: &mut Env<'_, D>, from: NodeId, mut theirs: Seen) {
+    pub(super) fn on_have<D>(&mut self, env: &mut Env<'_, D>, from: NodeId, mut theirs: Seen) {
         let span = self.span();
         for last in self.state.seen.at(span.start).latest() {
             let first = theirs.at(span.start).next(last.actor).counter;
-            if let Some(Backlog { updates, .. }) = self.backlogs.get(&last.actor)
-                && updates.contains_key(&first)
-                && let Some(message) = next_message(&mut updates.range(first..).map(|(_, it)| it))
+            if let Some(backlog) = self.backlogs.get_mut(&last.actor)
+                && backlog.updates.contains_key(&first)
             {
-                send(env.out, from, self.state_at, message);
+                let updates =
+                    next_message(env, &mut backlog.updates.range(first..).map(|(_, it)| it));
+                let bytes: u64 = updates.iter().map(|update| update.bytes()).sum();
+                let counters = first..first.saturating_add(updates.len() as u64);
+                if bytes * LARGE_PER_MESSAGE <= env.settings.limit(MESSAGE_BYTES) as u64
+                    || backlog.is_repair_due(from, counters, env.now.mono)
+                {
+                    send(env.out, from, self.state_at, CausalMessage::Updates(updates));
+                }
                 theirs.add(last);
             }
         }
@@ -130,14 +203,24 @@ impl Causal {
         backlog.bytes -= backlog.updates.insert(dot.counter, update).map_or(0, |same| same.bytes());
     }
 
-    fn trim_backlogs(&mut self) {
-        let share = BACKLOG_BYTES / self.backlogs.len().max(1) as u64;
-        for backlog in self.backlogs.values_mut() {
+    fn trim_backlogs<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let share = (env.settings.limit(BACKLOG_BYTES) / self.backlogs.len().max(1)) as u64;
+        let mut early = Vec::new();
+        for (actor, backlog) in self.backlogs.iter_mut() {
             while backlog.bytes > share
-                && let Some((_, oldest)) = backlog.updates.pop_first()
+                && let Some((counter, oldest)) = backlog.updates.pop_first()
             {
                 backlog.bytes -= oldest.bytes();
+                if self.state.next(*actor).counter <= counter
+                    && !is_injected(Bug::HeldWritesDropped)
+                {
+                    backlog.note_early(counter);
+                    early.push(oldest);
+                }
             }
+        }
+        if !early.is_empty() && self.merge(env, &early, self.state.clone()).is_err() {
+            self.backlogs.values_mut().for_each(|backlog| backlog.early = None);
         }
     }
 }
@@ -151,13 +234,16 @@ fn is_deliverable(Update { key, version }: &Update, seen: &Seen) -> bool {
 }
 
 /// Takes as many writes as belong in one message.
-fn next_message(updates: &mut dyn Iterator<Item = &Arc<Update>>) -> Option<CausalMessage> {
+fn next_message<D>(
+    env: &Env<'_, D>,
+    updates: &mut dyn Iterator<Item = &Arc<Update>>,
+) -> Vec<Arc<Update>> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
-    while bytes < MESSAGE_BYTES
+    while bytes < env.settings.limit(MESSAGE_BYTES) as u64
         && let Some(update) = updates.next()
     {
         bytes += update.bytes();
         taken.push(Arc::clone(update));
     }
-    (!taken.is_empty()).then_some(CausalMessage::Updates(taken))
+    taken
 }

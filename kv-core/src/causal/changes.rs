@@ -95,7 +95,7 @@ impl Causal {
         let open = self.changes.values().find(|pending| !pending.in_force);
         self.proposals.extend(open.map(|pending| pending.change.clone()));
         let must_end = match generation {
-            Generation(0) => !self.operations.is_empty(),
+            Generation(0) => self.needs_shards(),
             _ => generation == self.state.damaged,
         };
         if must_end {

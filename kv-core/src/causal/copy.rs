@@ -16,6 +16,7 @@ use super::{BUSY_TICK, Causal, Env, MESSAGE_BYTES, send, stored};
 use crate::model::causality::Seen;
 use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
@@ -26,8 +27,11 @@ use crate::storage::disk::Disk;
 /// The pause before a request is repeated grows by one tick each time, up to this many.
 const PAUSE_TICKS_MAX: u64 = 8;
 
+/// The most ticks by which the pauses grow on a slow link.
+const PATIENCE_MAX: u64 = 100;
+
 /// How many bytes are read for one page at most. A replica that lacks little needs few round trips.
-const EXAMINED_BYTES: u64 = 8 << 20;
+pub(super) const EXAMINED_BYTES: Limit = Limit { usual: 8 << 20, lowest: 8 << 10 };
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +42,8 @@ pub(super) struct Copying {
     /// What the source had at the first page.
     theirs: Option<Seen>,
     attempts: u64,
+    /// By how many ticks the pauses are longer, because pages have arrived twice.
+    patience: u64,
     /// When to ask for the current page again.
     due: Mono,
 }
@@ -63,7 +69,9 @@ impl Causal {
         theirs: Option<Seen>,
     ) {
         let correlation = self.operations.new_correlation();
-        self.copies.insert(source, Copying { correlation, start, theirs, ..Copying::default() });
+        let patience = self.copies.get(&source).map_or(0, |copying| copying.patience);
+        self.copies
+            .insert(source, Copying { correlation, start, theirs, patience, ..Copying::default() });
         self.ask_for_pages(env);
     }
 
@@ -71,7 +79,8 @@ impl Causal {
         for (source, copying) in self.copies.iter_mut() {
             if copying.due <= env.now.mono && env.reachable.contains(source) {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
-                copying.due = env.now.mono + Micros(BUSY_TICK.0 * copying.attempts);
+                copying.due =
+                    env.now.mono + Micros(BUSY_TICK.0 * (copying.attempts + copying.patience));
                 let request = CausalMessage::Copy {
                     correlation: copying.correlation,
                     generation: self.state.generation,
@@ -113,10 +122,13 @@ impl Causal {
         next: Cursor,
         seen: Seen,
     ) {
-        let Some(copying) = self.copies.get(&from).filter(|it| it.correlation == correlation)
-        else {
+        let Some(copying) = self.copies.get_mut(&from) else { return };
+        if copying.correlation != correlation {
+            // A request was repeated too early. The current page waits behind this one.
+            copying.patience = PATIENCE_MAX.min(copying.patience + 2);
+            copying.due = env.now.mono + Micros(BUSY_TICK.0 * (1 + copying.patience));
             return;
-        };
+        }
         let theirs = copying.theirs.clone().unwrap_or(seen);
         let is_last = !self.span().contains(next.partition);
         let mut state = self.state.clone();
@@ -170,7 +182,8 @@ pub(super) fn page<D: Disk>(
             bytes += update.bytes();
             updates.push(Arc::new(update));
         }
-        bytes < MESSAGE_BYTES && examined < EXAMINED_BYTES
+        bytes < env.settings.limit(MESSAGE_BYTES) as u64
+            && examined < env.settings.limit(EXAMINED_BYTES) as u64
     })?;
     Ok((updates, next))
 }

@@ -77,10 +77,6 @@ impl Causal {
             CausalRequest::Key { key, .. } => {
                 check_sizes(key, value_bytes(&request), env.settings).map(|()| partition_of(key))
             }
-            // A backup should not start a keyspace that nobody uses.
-            CausalRequest::Scan(_) if env.layout.causal.shards.is_empty() => {
-                return skip_to(env.out, origin, PARTITIONS);
-            }
             CausalRequest::Scan(scan) => Ok(scan.start.partition),
             // No member forwards these.
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return,
@@ -89,7 +85,8 @@ impl Causal {
             Ok(partition) => partition,
             Err(error) => return fail(env.out, origin, error),
         };
-        if env.layout.causal.shards.is_empty() && self.operations.is_empty() {
+        // A backup should not start a keyspace that nobody uses.
+        if env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards() {
             self.proposals.push(ShardingChange::EndGeneration(Generation(0)));
         }
         let deadline = env.now.mono + timeout;
@@ -120,6 +117,14 @@ impl Causal {
         let correlation = self.operations.new_correlation();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == self.me);
+        if sharding.shards.is_empty() && is_scan(&operation.request) {
+            // The keyspace may have begun without this node knowing.
+            match self.is_allowed(env, &mut operation) {
+                Ok(true) => return skip_to(env.out, origin, PARTITIONS),
+                Ok(false) => {}
+                Err(cause) => return fail(env.out, origin, cause.into()),
+            }
+        }
         let replica = if self.ready && self.state.serving.contains(partition) {
             match self.serve_when_allowed(env, &mut operation) {
                 Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
@@ -155,12 +160,24 @@ impl Causal {
         env: &mut Env<'_, D>,
         operation: &mut Operation,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        if operation.coverage() == Coverage::Complete
-            && !self.passes(env, &mut operation.barrier)?
-        {
+        if !self.is_allowed(env, operation)? {
             return Ok(None);
         }
         self.serve(env, &operation.request, operation.partition)
+    }
+
+    fn is_allowed<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        operation: &mut Operation,
+    ) -> Result<bool, Unavailable> {
+        Ok(operation.coverage() != Coverage::Complete
+            || self.passes(env, &mut operation.barrier)?)
+    }
+
+    /// Whether a request waits that starts the keyspace.
+    pub(super) fn needs_shards(&self) -> bool {
+        self.operations.iter().any(|(_, operation)| !is_scan(&operation.request))
     }
 
     /// Tells the complete scans what another replica has.
@@ -172,8 +189,9 @@ impl Causal {
         seen: &Seen,
     ) {
         let span = self.span();
-        for mut operation in
-            self.operations.extract(&mut |it| it.barrier.is_some() && it.awaits == Awaited::Writes)
+        for mut operation in self
+            .operations
+            .extract(&mut |it| it.barrier.is_some() && !matches!(it.awaits, Awaited::Answer(_)))
         {
             operation.barrier.iter_mut().for_each(|it| it.on_latest(from, correlation, seen, span));
             self.route(env, operation);
@@ -223,6 +241,19 @@ impl Causal {
         if let Some(result) = result {
             answer(env.out, operation.origin, LogPosition::START, *result);
             self.operations.remove(&correlation);
+        }
+    }
+
+    /// Chooses another replica for a request if the message that forwarded it never left.
+    pub fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        peer: NodeId,
+        message: &CausalMessage,
+    ) {
+        if let CausalMessage::Forward { correlation, .. } = message {
+            self.on_answer(env, peer, *correlation, None);
+            self.resume(env);
         }
     }
 
@@ -341,6 +372,10 @@ fn skip_to(out: &mut Outbox, origin: Origin, partition: u16) {
 
 fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {
     answer(out, origin, LogPosition::START, Err(error));
+}
+
+fn is_scan(request: &CausalRequest) -> bool {
+    matches!(request, CausalRequest::Scan(_))
 }
 
 fn value_bytes(request: &CausalRequest) -> u64 {

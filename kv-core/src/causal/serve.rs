@@ -53,6 +53,10 @@ impl Causal {
             Err(_) if !self.ready => return Ok(None), // Another replica takes over.
             Err(error) => return Err(error),
         };
+        if found.is_none() {
+            // The key may have had a tombstone, which the client's writes must outrank.
+            context.stamp = context.stamp.max(self.state.seen.forgotten);
+        }
         let existed = found.as_ref().is_some_and(|found| found.value.is_some());
         let (version, after) = if *access == Access::Get {
             (found, found_at)
@@ -98,6 +102,7 @@ impl Causal {
         stored::put(&update, &mut batch);
         state.seen.add(update.version.dot);
         self.commit_with_reserve(env, batch, state, update.version.value.is_none())?;
+        self.tombstones.note(&update, env.settings);
         self.send_after_turn(env.now, Arc::new(update));
         Ok(())
     }
@@ -119,7 +124,8 @@ impl Causal {
                     let value = if scan.values { value } else { Bytes::new() };
                     bytes += (key.len() + value.len()) as u64;
                     records.push((key, value));
-                    records.len() < scan.limit as usize && bytes < MESSAGE_BYTES
+                    records.len() < scan.limit as usize
+                        && bytes < env.settings.limit(MESSAGE_BYTES) as u64
                 })?;
             Ok(CausalPage { records, next })
         })?;

@@ -11,7 +11,7 @@ use super::{Causal, Env, send};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, Vector};
-use crate::model::id::{LogPosition, NodeId};
+use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::ring::sharding::Sharding;
 
@@ -38,6 +38,11 @@ impl Stability {
     /// Notes what a replica of this shard has on disk.
     pub(super) fn note_durable(&mut self, replica: NodeId, writes: &Vector) {
         self.durable.entry(replica).or_default().merge(writes);
+    }
+
+    /// What a replica of this shard has on disk, once it has reported all writes of earlier generations.
+    pub(super) fn report_of(&self, replica: NodeId, generation: Generation) -> Option<&Vector> {
+        self.durable.get(&replica).filter(|writes| generation <= writes.floor())
     }
 
     /// Notes the writes that another replica knows to be stable.

@@ -3,8 +3,12 @@
 //! The state is written in the same batch as the writes that it describes. A node that cannot read a table no
 //! longer knows what it has. It gives up all claims, rewrites what it can still read, and takes no further part
 //! in the generation. In the next one, it copies its partitions like a new replica.
+//!
+//! Once a generation has settled, its replicas may remove tombstones. An older copy elsewhere would then bring deleted
+//! values back. So a node removes the partitions that it has lost before it lets anybody copy from it again.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +19,7 @@ use super::{Causal, Env, TURN_TIMER, copy};
 use crate::codec;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::causality::{Actor, CausalDot, PARTITIONS, Seen, Span, Version};
+use crate::model::causality::{Actor, CausalDot, PARTITIONS, Seen, Span, Version, partition_of};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, FileId, Generation, LogPosition};
@@ -64,7 +68,7 @@ impl Causal {
         if layout.causal.shards.is_empty() || !self.open(env, admission) {
             return;
         }
-        if generation <= self.state.damaged || self.state.salvage.is_some() {
+        if generation <= self.state.damaged || self.state.salvage.is_some() || !self.clean(env) {
             return;
         }
         (self.ready, self.actor) = (true, layout.causal.actor(self.me));
@@ -89,6 +93,7 @@ impl Causal {
         self.unsent.clear();
         self.copies.clear();
         self.stability = Stability::default();
+        self.tombstones.reports = None;
         self.lag = Lag::default();
     }
 
@@ -125,15 +130,27 @@ impl Causal {
         }
         self.salvage(env);
         self.follow_layout(env);
-        let generation = self.state.generation;
-        if self.ready && env.layout.causal.is_settled() && self.state.cleaned < generation {
-            let mut state = State { cleaned: generation, ..self.state.clone() };
-            state.seen.keep_only(self.span());
-            // If this fails, the next tick tries again.
-            if self.commit_with_reserve(env, remove_all_but(self.span()), state, true).is_ok() {
-                env.store.note_dead_range();
-            }
+        if self.ready {
+            self.clean(env);
         }
+    }
+
+    /// Removes the partitions that this node did not have in the latest settled generation. Returns whether they are
+    /// gone. If not, the next tick tries again.
+    fn clean<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+        let settled = env.layout.causal.settled;
+        if settled <= self.state.cleaned {
+            return true;
+        }
+        let kept = env.layout.causal.settled_span(self.me);
+        let serving = self.state.serving.intersection(kept);
+        let mut state = State { cleaned: settled, serving, ..self.state.clone() };
+        state.seen.keep_only(kept);
+        let is_done = self.commit_with_reserve(env, remove_all_but(kept), state, true).is_ok();
+        if is_done {
+            env.store.note_dead_range();
+        }
+        is_done
     }
 
     /// Stores those writes that outrank what their keys hold, together with a new state.
@@ -144,7 +161,12 @@ impl Causal {
         state: State,
     ) -> Result<(), RequestError> {
         let (mut batch, mut ranks, mut freed) = (Batch::default(), Map::new(), 0);
+        let mut stored = Vec::new();
         for update in updates {
+            // It may have been replaced by a delete whose tombstone is gone.
+            if self.state.seen.covers(&update.key, update.version.dot) {
+                continue;
+            }
             let summary = |version: &Version| (version.rank(), value_bytes(version));
             let held = match ranks.get(&update.key) {
                 Some(held) => Some(*held),
@@ -155,11 +177,13 @@ impl Causal {
                 ranks.insert(&update.key, (rank, bytes));
                 freed += held.map_or(0, |(_, before)| before.saturating_sub(bytes));
                 stored::put(update, &mut batch);
+                stored.push(update);
             }
         }
         let only_deletes = updates.iter().all(|update| update.version.value.is_none());
         self.commit_with_reserve(env, batch, state, only_deletes)?;
         env.store.note_dead(freed);
+        stored.into_iter().for_each(|update| self.tombstones.note(update, env.settings));
         Ok(())
     }
 
@@ -248,6 +272,7 @@ impl Causal {
         self.stop();
         self.state = State {
             admission: self.state.admission,
+            cleaned: env.layout.causal.settled,
             damaged: env.layout.causal.generation,
             salvage: Some(Cursor::default()),
             ..State::default()
@@ -265,11 +290,41 @@ impl Causal {
         let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));
         let mut batch = Batch::default();
         batch.remove_range(&first, &end);
-        updates.iter().for_each(|update| stored::put(update, &mut batch));
+        for update in &updates {
+            match self.is_worth_saving(env, update) {
+                Ok(true) => stored::put(update, &mut batch),
+                Ok(false) => {}
+                Err(_) => return,
+            }
+        }
         let salvage = Some(next).filter(|next| next.partition < PARTITIONS);
         if self.commit(env, batch, State { salvage, ..self.state.clone() }).is_ok() {
             env.store.mark_repaired(&first, &end);
             self.timers.set_by(TURN_TIMER, env.now.mono);
+        }
+    }
+
+    /// Whether a readable write stays after damage. It does not if other replicas may have deleted it and removed the
+    /// tombstone. Fails if that cannot be decided for lack of resources.
+    fn is_worth_saving<D: Disk>(
+        &self,
+        env: &Env<'_, D>,
+        update: &Update,
+    ) -> Result<bool, Unreadable> {
+        let sharding = &env.layout.causal;
+        let (partition, generation) =
+            (partition_of(&update.key), update.version.dot.actor.generation);
+        if generation < sharding.settled && !sharding.settled_span(self.me).contains(partition) {
+            return Ok(false);
+        }
+        if sharding.replicas(partition).all(|node| node == self.me) {
+            return Ok(true);
+        }
+        // A lookup fails if a newer write of the key may be in a damaged block.
+        let look_up = || env.store.peek(&stored::version_key(&update.key), &*env.disk);
+        match look_up().or_else(|_| look_up()) {
+            Err(fault) if is_transient(&fault) => Err(fault),
+            found => Ok(matches!(found, Ok(Some(_)))),
         }
     }
 }

@@ -8,6 +8,7 @@ use super::{Env, State};
 use crate::codec;
 use crate::model::causality::{PARTITIONS, Seen, Version, partition_of};
 use crate::model::error::ReadFault;
+use crate::model::limit::Limit;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::storage::disk::Disk;
@@ -20,7 +21,10 @@ pub(super) const STATE: &[u8] = b"m/causal";
 const VERSIONS: u8 = b'v';
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
-const WALK_KEYS: u32 = 4_000;
+const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
+
+/// Roughly the size of a tombstone without its key, in bytes.
+pub(super) const TOMBSTONE_BYTES: u64 = 40;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a write of the causal keyspace");
 
@@ -93,7 +97,7 @@ pub(super) fn walk<D: Disk>(
             _ if skips_damage => continue,
             _ => return Err(UNDECODABLE),
         };
-        if visited >= WALK_KEYS && partition != previous {
+        if visited >= env.settings.limit(WALK_KEYS) && partition != previous {
             return Ok(Cursor::at(partition));
         }
         (visited, previous) = (visited + 1, partition);

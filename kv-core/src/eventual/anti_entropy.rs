@@ -31,6 +31,7 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
+use crate::model::limit::Limit;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, Versions};
 use crate::model::ring::layout::Layout;
@@ -50,7 +51,7 @@ pub(super) const CONFIRMATION: Micros = Micros::from_millis(500);
 const PAUSE: Micros = Micros::from_millis(5);
 
 /// The maximum number of objects to examine in one step.
-pub(super) const STEP_OBJECTS: usize = 512;
+pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
 /// may hold more in the same range.
@@ -60,10 +61,10 @@ const COMPARED_MAX: usize = 4_096;
 const SENT_MAX: usize = 1 << 20;
 
 /// How many partitions a node compares in detail at a time.
-const PARTITIONS_MAX: usize = 8;
+const PARTITIONS_MAX: Limit = Limit { usual: 8, lowest: 2 };
 
 /// How many buckets of a partition are listed at a time.
-const BUCKETS_MAX: usize = 64;
+const BUCKETS_MAX: Limit = Limit { usual: 64, lowest: 4 };
 
 /// The progress of the comparisons on one node.
 #[derive(Clone, Debug, Default)]
@@ -354,7 +355,7 @@ impl Eventual {
                 self.comparisons.differences.remove(&(from, *partition));
                 self.comparisons.unconfirmed.remove(&(from, *partition));
                 self.learn(env, *partition, seen);
-            } else if different < PARTITIONS_MAX {
+            } else if different < env.settings.limit(PARTITIONS_MAX) {
                 different += 1;
                 let buckets = env.settings.get(Setting::MerkleBuckets) as usize;
                 let (partition, hashes) = (*partition, tree.buckets(buckets));
@@ -422,7 +423,7 @@ impl Eventual {
             self.comparisons.unconfirmed.insert((from, partition), difference);
             return;
         }
-        numbers.truncate(BUCKETS_MAX);
+        numbers.truncate(env.settings.limit(BUCKETS_MAX));
         let count = numbers.len() as u64;
         env.out.event(EventKind::Differs { from, partition, buckets: count });
         let is_listed = |listing: &Listing| listing.peer == from && listing.partition == partition;
@@ -444,7 +445,8 @@ impl Eventual {
             buckets: buckets as u32,
             numbers: numbers.clone(),
         };
-        let Some((objects, end)) = self.read_range(env, partition, &covered(None), STEP_OBJECTS)
+        let Some((objects, end)) =
+            self.read_range(env, partition, &covered(None), env.settings.limit(STEP_OBJECTS))
         else {
             return; // Some objects cannot be read now.
         };
@@ -525,7 +527,7 @@ impl Eventual {
         }
         let after = env.store.end();
         if !sent.is_empty() {
-            report_repairs(env, from, &sent);
+            self.report_repairs(env, from, &sent);
             self.send_repair(env, from, Some(partition), after, AntiEntropy::Objects(sent));
         }
         if !missing.is_empty() || correlation != UNAWAITED {
@@ -582,16 +584,28 @@ impl Eventual {
             }
         }
         if !objects.is_empty() {
-            report_repairs(env, to, &objects);
+            self.report_repairs(env, to, &objects);
             let after = env.store.end();
             self.send_repair(env, to, None, after, AntiEntropy::Objects(objects));
+        }
+    }
+
+    fn report_repairs<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: NodeId,
+        objects: &[(Bytes, Object)],
+    ) {
+        for (key, _) in objects {
+            env.out.event(EventKind::Repaired { replica, key: hash::of(key) });
+            self.feed.push_repaired(env, key);
         }
     }
 
     /// Continues to build the Merkle trees from what is stored.
     fn build_trees<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         let partitions = self.trees.partitions();
-        let mut left = STEP_OBJECTS;
+        let mut left = env.settings.limit(STEP_OBJECTS);
         while left > 0
             && let Some(mut building) = self.trees.next_to_build()
         {
@@ -612,11 +626,5 @@ impl Eventual {
                 None => self.trees.built(building),
             }
         }
-    }
-}
-
-fn report_repairs<D>(env: &mut Env<'_, D>, replica: NodeId, objects: &[(Bytes, Object)]) {
-    for (key, _) in objects {
-        env.out.event(EventKind::Repaired { replica, key: hash::of(key) });
     }
 }

@@ -100,7 +100,7 @@ impl Counters {
     /// Marks a counter as used, once its batch is in the log.
     pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
         let reservation = self.0.entry(partition).or_default();
-        debug_assert!(counter == reservation.used + 1, "counters are used in order");
+        assert!(counter == reservation.used + 1, "counters are used in order");
         reservation.used = counter;
         if counter > reservation.end {
             reservation.end += RESERVED;

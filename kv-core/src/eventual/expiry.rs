@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::{Env, Eventual};
 use crate::model::id::PartitionId;
+use crate::model::limit::Limit;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
@@ -23,7 +24,7 @@ use crate::storage::disk::Disk;
 const GRACE: Micros = Micros::from_millis(10_000);
 
 /// How many keys to delete in one step.
-const STEP_KEYS: usize = 64;
+const STEP_KEYS: Limit = Limit { usual: 64, lowest: 1 };
 
 impl Eventual {
     /// Deletes some of the values that have expired. Returns whether there may be more.
@@ -38,10 +39,10 @@ impl Eventual {
             let needed = write_quorum.min(owners.len() as u64);
             owners.retain(|owner| env.reachable.contains(owner));
             if owners.first() == Some(&self.me) && owners.len() as u64 >= needed {
-                let keys = tree.expired(until).take(STEP_KEYS - expired.len());
+                let keys = tree.expired(until).take(env.settings.limit(STEP_KEYS) - expired.len());
                 expired.extend(keys.map(|key| (partition, key.clone())));
             }
-            if expired.len() == STEP_KEYS {
+            if expired.len() == env.settings.limit(STEP_KEYS) {
                 break;
             }
         }
@@ -65,6 +66,6 @@ impl Eventual {
         let remains = |(partition, key): &(PartitionId, Bytes)| {
             self.trees.get(*partition).is_some_and(|tree| tree.expired(until).any(|it| it == key))
         };
-        expired.len() == STEP_KEYS && !expired.first().is_some_and(remains)
+        expired.len() == env.settings.limit(STEP_KEYS) && !expired.first().is_some_and(remains)
     }
 }

@@ -1,7 +1,8 @@
 //! The feed of a node: the latest keys whose values have changed in its store, and the watches that wait for more.
 //!
 //! [`crate::model::request::eventual::watch`] explains how a watch combines the feeds of all members. A
-//! node records nothing until the first watch arrives.
+//! node records from its start, because a watch may be waiting for it to return. If the feed fills up before any watch
+//! has arrived, it pauses until one does.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -14,6 +15,7 @@ use super::{Env, Eventual};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchRequest};
@@ -26,10 +28,10 @@ use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
 /// How many changes a feed keeps.
-const CHANGES_MAX: usize = 50_000;
+const CHANGES_MAX: Limit = Limit { usual: 50_000, lowest: 64 };
 
 /// The maximum number of keys in one answer.
-const PAGE_KEYS: usize = 256;
+const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };
 
 /// The maximum number of waiting requests. A watch has one for each member.
 const WATCHES_MAX: usize = 4_096;
@@ -46,6 +48,9 @@ pub(super) struct Feed {
     end: FeedPosition,
     /// The keys of the changes right before `end`.
     keys: VecDeque<Bytes>,
+    /// Whether the feed began when the data folder was created.
+    is_first: bool,
+    is_watched: bool,
     is_recording: bool,
     watches: Requests<Watch>,
     /// When to look at the watches again.
@@ -88,7 +93,7 @@ impl Eventual {
         let mut watch = Watch { origin, request, deadline, is_forwarded };
         let correlation = self.operations.new_correlation();
         if !is_forwarded {
-            self.feed.is_recording = true;
+            (self.feed.is_watched, self.feed.is_recording) = (true, true);
         } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
             let epoch = env.layout.epoch;
             let request = Box::new(EventualRequest::Watch(watch.request.clone()));
@@ -111,30 +116,45 @@ impl Feed {
         Self {
             end,
             keys: VecDeque::new(),
-            is_recording: false,
+            is_first: boot == BootCount(1),
+            is_watched: false,
+            is_recording: true,
             watches: Requests::default(),
             due: None,
         }
     }
 
     /// Records that the values of a key have changed.
-    pub(super) fn push(&mut self, key: &[u8], now: Mono) {
+    pub(super) fn push<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
         if !self.is_recording {
             return;
         }
-        if self.keys.len() == CHANGES_MAX {
+        if self.keys.len() == env.settings.limit(CHANGES_MAX) {
+            if !self.is_watched {
+                self.is_recording = false;
+                return self.interrupt();
+            }
             self.keys.pop_front();
         }
         // A copy, because the key may be part of a much larger buffer.
         self.keys.push_back(Bytes::copy_from_slice(key));
         self.end.changes += 1;
-        self.due = self.due.map(|due| due.min(now + DELAY));
+        self.due = self.due.map(|due| due.min(env.now.mono + DELAY));
+    }
+
+    /// Records that this node gives a key to an owner that lacked it. A watch may have forgotten a gap because that owner
+    /// had none. So the key is in this feed, too, in case the owner restarts before the watch has read it there.
+    pub(super) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
+        // A move sends every key, although none has changed.
+        if env.layout.moving.is_none() {
+            self.push(env, key);
+        }
     }
 
     /// Begins a new feed, because keys have changed without being recorded. Watches will find a gap.
     pub(super) fn interrupt(&mut self) {
         self.end.feed = self.end.feed.wrapping_add(1);
-        self.keys.clear();
+        (self.keys, self.is_first) = (VecDeque::new(), false);
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
@@ -183,7 +203,7 @@ impl Feed {
     fn try_answer<D>(&mut self, env: &mut Env<'_, D>, watch: &mut Watch) -> bool {
         let has_expired = watch.deadline <= env.now.mono;
         if !watch.is_forwarded {
-            let page = self.page(&watch.request);
+            let page = self.page(&watch.request, env.settings.limit(PAGE_KEYS));
             if has_expired || page.gap || !page.keys.is_empty() || watch.request.after.is_none() {
                 let after = env.store.end();
                 deliver(env, watch.origin, None, after, Ok(EventualReply::Changed(page)));
@@ -199,15 +219,18 @@ impl Feed {
     }
 
     /// The next keys for a request. After a gap, they begin with the oldest change that the feed still has.
-    fn page(&self, request: &WatchRequest) -> ChangedKeys {
+    fn page(&self, request: &WatchRequest, keys_max: usize) -> ChangedKeys {
         let first = self.end.changes - self.keys.len() as u64;
-        let after = request.after.unwrap_or(self.end);
+        let mut after = request.after.unwrap_or(self.end);
+        if self.is_first && after == FeedPosition::default() {
+            after.feed = self.end.feed;
+        }
         let gap =
             after.feed != self.end.feed || !(first..=self.end.changes).contains(&after.changes);
         let upto = if gap { FeedPosition { changes: first, ..self.end } } else { after };
-        let mut page = ChangedKeys { keys: Vec::new(), upto, gap };
+        let mut page = ChangedKeys { keys: Vec::new(), upto, gap, is_last: false };
         for key in self.keys.range((upto.changes - first) as usize..) {
-            if page.keys.len() == PAGE_KEYS {
+            if page.keys.len() == keys_max {
                 break;
             }
             page.upto.changes += 1;
@@ -215,6 +238,7 @@ impl Feed {
                 page.keys.push(key.clone());
             }
         }
+        page.is_last = page.upto == self.end;
         page
     }
 }

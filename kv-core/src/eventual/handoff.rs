@@ -29,6 +29,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
@@ -43,7 +44,7 @@ use crate::storage::disk::Disk;
 const BATCH_BYTES: u64 = 256 << 10;
 
 /// The maximum number of objects to look at for one batch, so that other work is not held up.
-const BATCH_OBJECTS: usize = 512;
+const BATCH_OBJECTS: Limit = Limit { usual: 512, lowest: 8 };
 
 /// How long a batch may stay unconfirmed before it is sent again. Large batches get more time.
 const RESEND: Micros = Micros::from_millis(1_000);
@@ -201,7 +202,8 @@ impl Eventual {
         while let Some(start) = next {
             let covered = Covered { end: end.clone(), ..Covered::all_from(start) };
             let mine;
-            (mine, next) = self.read_range(env, partition, &covered, BATCH_OBJECTS)?;
+            (mine, next) =
+                self.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))?;
             let mut changes = Changes::default();
             for (key, object) in &mine {
                 // A value that a later write has replaced stays until that write arrives.
@@ -278,7 +280,7 @@ impl Eventual {
         let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
         let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
         while let Some(stored) = objects.next(&*env.disk)? {
-            if bytes >= BATCH_BYTES || examined >= BATCH_OBJECTS {
+            if bytes >= BATCH_BYTES || examined >= env.settings.limit(BATCH_OBJECTS) {
                 handoff.cursor = Some(object_key(stored.partition, stored.key));
                 break;
             }
@@ -307,7 +309,9 @@ impl Eventual {
             return;
         }
         let covered = Covered::all_from(start);
-        let Some((objects, end)) = self.read_range(env, partition, &covered, BATCH_OBJECTS) else {
+        let Some((objects, end)) =
+            self.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))
+        else {
             handoff.clocks.push((partition, seen, covered.start));
             handoff.read_failed = true;
             return;

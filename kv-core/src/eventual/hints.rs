@@ -22,6 +22,7 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versions};
 use crate::model::settings::Setting;
@@ -30,7 +31,7 @@ use crate::model::version::Object;
 use crate::storage::disk::Disk;
 
 /// The maximum number of keys to remember for all owners together.
-const ALL_KEYS_MAX: usize = 100_000;
+const ALL_KEYS_MAX: Limit = Limit { usual: 100_000, lowest: 4 };
 
 /// How long an owner may take to answer.
 const PATIENCE: Micros = Micros::from_millis(2_000);
@@ -133,7 +134,8 @@ impl Hints {
         partition: PartitionId,
         keys: &[Bytes],
     ) {
-        let has_room = self.missed.values().map(Set::len).sum::<usize>() < ALL_KEYS_MAX;
+        let has_room =
+            self.missed.values().map(Set::len).sum::<usize>() < env.settings.limit(ALL_KEYS_MAX);
         let is_wanted =
             env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
         if !has_room || !is_wanted {
@@ -198,7 +200,8 @@ impl Eventual {
         };
         let Some((partition, _)) = keys.first().cloned() else { return };
         let same = keys.iter().take_while(|(other, _)| *other == partition);
-        let keys: Vec<Bytes> = same.take(STEP_OBJECTS).map(|(_, key)| key.clone()).collect();
+        let keys: Vec<Bytes> =
+            same.take(env.settings.limit(STEP_OBJECTS)).map(|(_, key)| key.clone()).collect();
         let outline = |key: Bytes| {
             // What cannot be read now is left to anti-entropy.
             let found = Self::load(env, partition, &key).ok().flatten();
@@ -217,7 +220,9 @@ impl Eventual {
         start: Bytes,
     ) {
         let covered = Covered::all_from(start);
-        let Some((objects, next)) = self.read_range(env, partition, &covered, STEP_OBJECTS) else {
+        let Some((objects, next)) =
+            self.read_range(env, partition, &covered, env.settings.limit(STEP_OBJECTS))
+        else {
             return;
         };
         let all = env.layout.owners(partition);

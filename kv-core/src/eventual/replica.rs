@@ -161,7 +161,7 @@ impl Eventual {
             env.store.note_dead(change.freed_bytes());
             self.trees.change(change);
             if change.affects_values() {
-                self.feed.push(&change.key, env.now.mono);
+                self.feed.push(env, &change.key);
             }
         }
         Ok(at)

@@ -30,7 +30,7 @@ impl Eventual {
         }
         let trees =
             self.trees.iter().filter(|(at, tree)| *at >= start.0 && !tree.tombstones().is_empty());
-        let mut left = STEP_OBJECTS;
+        let mut left = env.settings.limit(STEP_OBJECTS);
         for partition in trees.map(|(partition, _)| partition).collect::<Vec<_>>() {
             // Tombstones in other partitions have yet to reach the owners.
             let is_owner = env.layout.writers(partition).contains(&self.me);

@@ -137,6 +137,12 @@ impl Vector {
         other.floor <= self.floor && other.latest().filter(concerns).all(has)
     }
 
+    /// The first generation of which the set may lack writes.
+    #[must_use]
+    pub fn floor(&self) -> Generation {
+        self.floor
+    }
+
     /// The write of an actor that follows those in the set.
     #[must_use]
     pub fn next(&self, actor: Actor) -> CausalDot {
@@ -183,6 +189,8 @@ impl Vector {
 pub struct Seen {
     first: Vector,
     later: Map<u16, Vector>,
+    /// The latest stamp of any delete among them whose tombstone was removed.
+    pub forgotten: Stamp,
 }
 
 impl Seen {
@@ -223,6 +231,7 @@ impl Seen {
 
     /// Adds what another node has in a span.
     pub fn merge(&mut self, other: &Self, span: Span) {
+        self.forgotten = self.forgotten.max(other.forgotten);
         other.starts(span).for_each(|start| self.split(start));
         self.change(span, &|start, vector| vector.merge(other.at(start)));
     }
@@ -230,6 +239,7 @@ impl Seen {
     /// Forgets everything outside a span, and joins neighbours that agree.
     pub fn keep_only(&mut self, span: Span) {
         let before = core::mem::take(self);
+        self.forgotten = before.forgotten;
         for start in before.starts(span).filter(|start| span.contains(*start)) {
             if self.at(start) != before.at(start) {
                 self.later.insert(start, before.at(start).clone());

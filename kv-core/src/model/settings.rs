@@ -19,6 +19,7 @@ use crate::codec;
 use crate::collections::Map;
 use crate::hash;
 use crate::model::id::NodeId;
+use crate::model::limit::{Limit, Scale};
 use crate::model::time::{Micros, Stamp};
 pub use error::SettingError;
 
@@ -360,11 +361,11 @@ impl Setting {
 
 /// One consistent set of values for all settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings([u64; TABLE.len()]);
+pub struct Settings([u64; TABLE.len()], Scale);
 
 impl Default for Settings {
     fn default() -> Self {
-        Self(TABLE.map(|spec| spec.default))
+        Self(TABLE.map(|spec| spec.default), Scale::Full)
     }
 }
 
@@ -379,6 +380,24 @@ impl Settings {
     #[must_use]
     pub fn span(&self, setting: Setting) -> Micros {
         Micros::from_millis(self.get(setting))
+    }
+
+    /// The value of a built-in limit.
+    #[must_use]
+    pub fn limit(&self, limit: Limit) -> usize {
+        self.1.of(limit) as usize
+    }
+
+    /// How far the built-in limits are lowered.
+    #[must_use]
+    pub fn scale(&self) -> Scale {
+        self.1
+    }
+
+    /// The same values, with limits of another scale.
+    #[must_use]
+    pub fn scaled(self, scale: Scale) -> Self {
+        Self(self.0, scale)
     }
 
     /// Whether a switch is on.

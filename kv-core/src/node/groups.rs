@@ -9,7 +9,6 @@ use super::{Node, REVIEW};
 use crate::model::event::{EventKind, raft};
 use crate::model::id::Replica;
 use crate::model::message::raft::RaftMessage;
-use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Now};
 use crate::raft::{Group, RaftEvent};
 use crate::storage::disk::Disk;
@@ -32,7 +31,7 @@ impl Node {
     /// The time until the next review. It is urgent only for leaders, and most members of a large cluster lead
     /// nothing.
     pub(super) fn review_interval(&self) -> Micros {
-        let is_large = self.cluster.layout().is_some_and(Layout::is_large);
+        let is_large = self.cluster.layout().is_some_and(|layout| layout.is_large(&self.settings));
         if is_large && !self.groups.iter().any(Group::is_leader) {
             Micros(10 * REVIEW.0)
         } else {

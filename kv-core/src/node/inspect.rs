@@ -6,6 +6,7 @@ use super::Node;
 use crate::collections::Set;
 use crate::eventual::Eventual;
 use crate::model::id::{Index, ShardId};
+use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::version::{Dot, Object};
 use crate::storage::disk::Disk;
@@ -64,6 +65,12 @@ impl Node {
     #[must_use]
     pub fn damaged_shards(&self) -> &Set<ShardId> {
         self.strong.damaged()
+    }
+
+    /// The layout that the node knows, if it has ever been in a cluster.
+    #[must_use]
+    pub fn layout(&self) -> Option<&Layout> {
+        self.cluster.layout()
     }
 
     /// The settings in force on this node.

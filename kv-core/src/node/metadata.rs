@@ -17,6 +17,7 @@ use crate::codec;
 use crate::hash;
 use crate::model::error::ReadFault;
 use crate::model::id::{Epoch, GroupId, Index, Replica, Term};
+use crate::model::limit::Limit;
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
@@ -30,7 +31,7 @@ use crate::storage::disk::Disk;
 pub const METADATA: GroupId = GroupId(0);
 
 /// The size at which the log of the metadata group is compacted, in bytes.
-const LOG_BYTES_MAX: u64 = 256 << 10;
+const LOG_BYTES_MAX: Limit = Limit { usual: 256 << 10, lowest: 2 << 10 };
 
 /// How many entries compaction keeps.
 const TRAILING_ENTRIES: u64 = 200;
@@ -43,9 +44,9 @@ pub(super) fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
     Limits {
         election_timeout: settings.span(Setting::ElectionTimeoutMs),
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
-        log_bytes_max: LOG_BYTES_MAX,
+        log_bytes_max: settings.limit(LOG_BYTES_MAX) as u64,
         trailing_entries: TRAILING_ENTRIES,
-        may_sleep: layout.is_some_and(Layout::is_large),
+        may_sleep: layout.is_some_and(|layout| layout.is_large(settings)),
         ..Limits::default()
     }
 }
@@ -248,7 +249,7 @@ impl Node {
 
     pub(super) fn compact_metadata(&mut self, now: Now) {
         let Some(group) = self.groups.get(METADATA) else { return };
-        if LOG_BYTES_MAX <= group.log().bytes()
+        if group.log_is_long()
             && let Some(group) = self.groups.touch(METADATA)
         {
             // The layout was written before these entries are removed, so it never lacks them.

@@ -144,7 +144,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     };
     let default = Settings::default().get(Setting::Replicas);
     let replicas = layout.as_ref().map_or(default, |layout| layout.replicas);
-    let settings = document.values(replicas);
+    let settings = document.values(replicas).scaled(boot.scale);
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, &boot, rng.any(), layout),

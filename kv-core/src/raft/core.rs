@@ -237,6 +237,15 @@ impl Core {
         }
     }
 
+    /// Stops the process if this replica contradicts itself. Going on could spread the error to the others.
+    pub(super) fn assert_invariants(&self) {
+        let (base, last) = (self.log.base(), self.log.last());
+        assert!(self.applied <= self.commit, "only committed entries are applied");
+        assert!(base.index <= self.commit, "only committed entries are compacted");
+        assert!(self.commit <= last.index, "committed entries stay in the log");
+        assert!(last.term <= self.term, "no entry is from a later term than its replica");
+    }
+
     /// Finishes a read once `index` is applied.
     pub(super) fn await_applied(&mut self, now: Mono, index: Index, id: ReadId) {
         self.reads.push_back((index, id, now + self.limits.election_timeout));

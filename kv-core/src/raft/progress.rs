@@ -8,7 +8,8 @@
 //!   └──────────── a message was lost ─────────┘◀────── a reply connects the logs ───────┘
 //! ```
 //!
-//! Invariant: `matched < next`. After a loss, the reply to a later heartbeat restarts the flow.
+//! Invariant: `matched < next`. If nothing moves, a message was lost, or the link is slow. Repeating entries or chunks
+//! would fill a slow link. So the leader sends a small message behind them, and repeats only what the reply lacks.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -37,7 +38,7 @@ pub(super) struct Progress {
     checkpoint: (Index, Index, u32),
     /// For how many regular heartbeats in a row nothing has moved, although the replica lacks something.
     unmoved: u32,
-    /// Whether that has lasted so long that a message must have been lost.
+    /// Whether that has lasted so long that a message may have been lost.
     stalled: bool,
 }
 
@@ -72,6 +73,8 @@ pub(super) struct Transfer {
     pub(super) acked: u32,
     /// The next chunk to request from the state machine.
     pub(super) next: u32,
+    /// Whether the offer was repeated since the last chunk was acknowledged.
+    pub(super) is_in_doubt: bool,
 }
 
 impl Progress {
@@ -181,9 +184,9 @@ impl Progress {
         }
     }
 
-    /// Handles a heartbeat reply. If nothing has moved since the heartbeat before, a message was lost, and
-    /// sending restarts after the last acknowledged entry or chunk. Returns whether that happened.
-    pub(super) fn resume(&mut self) -> bool {
+    /// Handles a heartbeat reply. If nothing has moved since the heartbeat before, the leader must ask the
+    /// replica what it has. Returns whether that is so.
+    pub(super) fn must_ask(&mut self) -> bool {
         let is_stuck = match self.flow {
             Flow::Probe { .. } => is_injected(Bug::ProbeNeverRepeated),
             Flow::Replicate(_) => is_injected(Bug::WindowNeverDrains),
@@ -192,13 +195,8 @@ impl Progress {
         if !core::mem::take(&mut self.stalled) || is_stuck {
             return false;
         }
-        match &mut self.flow {
-            Flow::Probe { waiting } => *waiting = false,
-            Flow::Replicate(_) => {
-                self.next = self.matched.next();
-                self.flow = Flow::Probe { waiting: false };
-            }
-            Flow::Snapshot(transfer) => (transfer.next, self.unmoved) = (transfer.acked, 0),
+        if let Flow::Snapshot(transfer) = &mut self.flow {
+            (transfer.is_in_doubt, self.unmoved) = (true, 0);
         }
         true
     }

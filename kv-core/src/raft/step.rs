@@ -216,6 +216,13 @@ impl Group {
         self.core.send(from, After::State, RaftBody::VoteReply { granted });
     }
 
+    /// Asks a replica whether this one has been removed. Pre-votes reach only the voters in this replica's log, and all
+    /// of those may have left the group, too.
+    pub fn ask_whether_removed(&mut self, other: Replica) {
+        let body = RaftBody::PreVote { last: self.core.log.last() };
+        self.core.send_in(self.core.term.next(), other, After::Nothing, body);
+    }
+
     /// Answers whether this replica would vote for `from`.
     pub(super) fn on_pre_vote(&mut self, now: Mono, from: Replica, term: Term, last: EntryId) {
         let (at, membership) = self.core.log.membership();

@@ -188,10 +188,7 @@ impl Writer {
     }
 
     fn record(&mut self, header: Header, payload: &[u8]) {
-        debug_assert!(
-            header.durable_seq < header.seq,
-            "a record cannot state that it is durable itself"
-        );
+        assert!(header.durable_seq < header.seq, "a record cannot state that it is durable itself");
         let offset = self.end();
         let start = self.bytes.len();
         self.bytes.extend_from_slice(&[0; 4]);

@@ -1,6 +1,7 @@
 //! Removes log entries and received snapshot chunks once the state that they produce is in tables.
 
 use super::{Env, Strong};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, ShardId};
 
 /// How large the logs of all shards may grow for replicas that are catching up, in bytes.
@@ -31,7 +32,9 @@ impl Strong {
         if !is_long && !group.has_installed_chunks() && !empties {
             return;
         }
-        let has_memory = is_long && env.groups.log_bytes() < CATCH_UP_BYTES_MAX;
+        let has_memory = is_long
+            && env.groups.log_bytes() < CATCH_UP_BYTES_MAX
+            && !is_injected(Bug::LogCompactedDuringTransfer);
         let Some(group) = env.groups.touch(shard.group()) else { return };
         if group.has_installed_chunks()
             && group.to_install().is_none()

@@ -324,6 +324,21 @@ impl Strong {
         })
     }
 
+    /// Tries again with the requests in a message that never left.
+    pub fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        peer: NodeId,
+        messages: &[StrongMessage],
+    ) {
+        self.now = env.now.mono;
+        for message in messages {
+            if let StrongMessage::Forward { correlation, .. } = message {
+                self.on_answer(env, peer, *correlation, Err(StrongRefusal::NotHere(None)));
+            }
+        }
+    }
+
     /// Handles a lost link. The requests sent over it have an unknown outcome.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.fail_attempts(env, |node| node == peer);

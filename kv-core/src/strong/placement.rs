@@ -17,6 +17,7 @@ use crate::codec;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
+use crate::model::limit::Limit;
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
@@ -29,13 +30,16 @@ const STREAMS: &[u8] = b"m/stream/";
 
 /// The maximum size of the logs of all shards on a node before they are compacted, in bytes. This is
 /// the size of a memtable, so the state is usually in tables by then, without an extra flush.
-const LOGS_BYTES_MAX: u64 = 64 << 20;
+const LOGS_BYTES_MAX: Limit = Limit { usual: 64 << 20, lowest: 8 << 10 };
 
-/// The size that the log of a single shard may always reach, in bytes.
-const LOG_BYTES_MIN: u64 = 4 << 20;
+/// The log of a single shard may always reach [`LOGS_BYTES_MAX`] divided by this.
+const LOG_SHARES_MAX: usize = 16;
 
 /// How much a command may exceed the maximum size of a value, in bytes: for keys, conditions and names.
 const COMMAND_EXTRA: u64 = 1 << 20;
+
+/// The size of the entries in one message, in bytes.
+const APPEND_BYTES: Limit = Limit { usual: 256 << 10, lowest: 1 << 10 };
 
 /// How many snapshot chunks travel at once: 4 MiB, as for entries.
 const CHUNKS_IN_FLIGHT: u32 = 16;
@@ -50,11 +54,13 @@ pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
     Limits {
         election_timeout: settings.span(Setting::ElectionTimeoutMs),
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
-        log_bytes_max: (LOGS_BYTES_MAX / shards.max(1) as u64).max(LOG_BYTES_MIN),
+        log_bytes_max: (settings.limit(LOGS_BYTES_MAX) / shards.clamp(1, LOG_SHARES_MAX)) as u64,
         command_bytes_max: settings.get(Setting::ValueBytesMax) + COMMAND_EXTRA,
+        append_bytes_max: settings.limit(APPEND_BYTES) as u64,
+        in_flight_bytes_max: settings.limit(APPEND_BYTES) as u64 * u64::from(CHUNKS_IN_FLIGHT),
         chunks_in_flight: CHUNKS_IN_FLIGHT,
         chunk_patience: CHUNK_PATIENCE,
-        may_sleep: layout.is_some_and(Layout::is_large),
+        may_sleep: layout.is_some_and(|layout| layout.is_large(settings)),
         ..Limits::default()
     }
 }
@@ -176,14 +182,18 @@ impl Strong {
             // The leader may have given this node a vote in an entry that has not arrived here yet. The
             // group then needs this node until the leader reports that only the assigned members vote.
             let placement = env.layout.shards.get(shard.0 as usize);
-            let settled = placement.is_some_and(|placement| placement.settled);
-            let has_no_vote = |group: &Group| !group.membership().is_voter(group.me());
-            !is_assigned
-                && settled
-                && (self.shards.dismissed.contains(shard)
-                    || env.groups.get(shard.group()).is_some_and(has_no_vote))
+            !is_assigned && placement.is_some_and(|placement| placement.settled)
         });
         for shard in to_leave.collect::<Vec<_>>() {
+            let Some(group) = env.groups.touch(shard.group()) else { continue };
+            if !self.shards.dismissed.contains(&shard) && group.membership().is_voter(group.me()) {
+                for holder in env.layout.replicas_of(shard) {
+                    if !group.membership().is_voter(holder) {
+                        group.ask_whether_removed(holder);
+                    }
+                }
+                continue;
+            }
             let mut batch = Batch::default();
             self.forget_shard(env, shard, &mut batch);
             // If a crash restores the shard, the other replicas report again that this node has left.

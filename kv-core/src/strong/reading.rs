@@ -8,20 +8,22 @@ use alloc::vec::Vec;
 
 use super::{Env, Strong};
 use crate::model::error::{ReadFault, Unavailable};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::storage::disk::Disk;
 
 /// The approximate maximum size of the records in one answer.
-const PAGE_BYTES: u64 = 1 << 20;
+const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
 
 impl Strong {
     /// Answers an operation from the applied entries. A watch without changes continues to wait.
     pub(super) fn read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get(&correlation) else { return };
         let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
-        let revision = replica.state.applied();
+        let (revision, page_bytes) =
+            (replica.state.applied(), env.settings.limit(PAGE_BYTES) as u64);
         let reply = match &operation.request {
             StrongRequest::Get { key, .. } => replica
                 .state
@@ -31,14 +33,14 @@ impl Strong {
                 .state
                 .scan(
                     (prefix, after.as_deref()),
-                    (*limit, PAGE_BYTES),
+                    (*limit, page_bytes),
                     replica.clock.at(self.now),
                     env.store,
                     &*env.disk,
                 )
                 .map(|(records, next)| StrongReply::Page { records, next, revision }),
             StrongRequest::Watch { prefix, after: Some(after), limit, .. } => {
-                match replica.feed.since(*after, prefix, (*limit, PAGE_BYTES)) {
+                match replica.feed.since(*after, prefix, (*limit, page_bytes)) {
                     Ok((changes, _)) if changes.is_empty() && *limit > 0 => {
                         replica.watches.insert(prefix, correlation);
                         return;

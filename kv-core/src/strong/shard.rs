@@ -23,6 +23,7 @@ use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, ReadFault, RequestError};
 use crate::model::id::{Index, NodeId, ShardId, Term};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::{Entry, EntryId};
 use crate::model::message::strong::StrongRefusal;
@@ -38,7 +39,7 @@ const TURN_BYTES: u64 = 16 << 20;
 
 /// The approximate total size of the recent changes that a node keeps for watches. A few values of the
 /// maximum size fit.
-const FEEDS_BYTES_MAX: u64 = 32 << 20;
+const FEEDS_BYTES_MAX: Limit = Limit { usual: 32 << 20, lowest: 4 << 10 };
 
 /// The minimum time between two entries that only move the clock of a log.
 const TICK_INTERVAL_MIN: Micros = Micros::from_millis(10);
@@ -421,7 +422,7 @@ impl Strong {
         replica.clock.follow(replica.state.clock(), env.now.mono, is_leader);
         let expires = replica.state.next_expiry().is_some();
         let watches = replica.watches.take(&applied.changes);
-        replica.feed.push(applied.changes, FEEDS_BYTES_MAX / shards);
+        replica.feed.push(applied.changes, env.settings.limit(FEEDS_BYTES_MAX) as u64 / shards);
         replica.has_tick_in_log = false;
         replica.freed += applied.freed;
         if expires {

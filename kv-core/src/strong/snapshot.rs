@@ -20,14 +20,16 @@ use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
+use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, Snapshot, Store, Unreadable};
 
 /// The approximate size of the keys and values in a chunk.
-const CHUNK_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };
 
 /// How long to wait before retrying a failed step.
 const PAUSE: Micros = Micros::from_millis(100);
@@ -89,12 +91,15 @@ impl Transfer {
         shard: ShardId,
         id: u64,
         number: u32,
+        settings: &Settings,
         store: &Store,
         disk: &impl Disk,
     ) -> Option<Bytes> {
         let finished = self.finished.as_ref().filter(|finished| finished.id == Some(id))?;
         let first_key = finished.first_keys.get(number as usize)?;
-        read_chunk(shard, &finished.snapshot, first_key, store, disk).ok().map(|(bytes, _)| bytes)
+        read_chunk(shard, &finished.snapshot, first_key, settings, store, disk)
+            .ok()
+            .map(|(bytes, _)| bytes)
     }
 
     pub(super) fn release(&mut self, store: &mut Store) {
@@ -222,7 +227,14 @@ impl Strong {
             }
         }
         while let Some((to, snapshot, number)) = group.next_chunk() {
-            let chunk = replica.transfer.chunk(shard, snapshot, number, env.store, &*env.disk);
+            let chunk = replica.transfer.chunk(
+                shard,
+                snapshot,
+                number,
+                env.settings,
+                env.store,
+                &*env.disk,
+            );
             if let Some(bytes) = chunk {
                 group.send_chunk(to, snapshot, number, bytes);
             }
@@ -246,7 +258,12 @@ impl Strong {
     }
 
     /// Hashes one more chunk of each snapshot that is being made.
-    pub(super) fn make_snapshots(&mut self, store: &mut Store, disk: &impl Disk) {
+    pub(super) fn make_snapshots(
+        &mut self,
+        settings: &Settings,
+        store: &mut Store,
+        disk: &impl Disk,
+    ) {
         for shard in self.shards.transferring.iter().copied().collect::<Vec<_>>() {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             if self.now < replica.transfer.next_step_at {
@@ -255,7 +272,7 @@ impl Strong {
             let Some(in_progress) = &mut replica.transfer.in_progress else { continue };
             let Some(first_key) = in_progress.first_keys.last() else { continue };
             let (bytes, next) =
-                match read_chunk(shard, &in_progress.snapshot, first_key, store, disk) {
+                match read_chunk(shard, &in_progress.snapshot, first_key, settings, store, disk) {
                     Ok(chunk) => chunk,
                     Err(fault) => {
                         // The error may be temporary, so the same chunk is tried again.
@@ -348,6 +365,7 @@ fn read_chunk(
     shard: ShardId,
     snapshot: &Snapshot,
     first_key: &[u8],
+    settings: &Settings,
     store: &Store,
     disk: &impl Disk,
 ) -> Result<(Bytes, Option<Vec<u8>>), Unreadable> {
@@ -358,7 +376,7 @@ fn read_chunk(
     let mut bytes = 0;
     let mut next = None;
     while let Some(item) = scan.next(disk)? {
-        if CHUNK_BYTES <= bytes {
+        if settings.limit(CHUNK_BYTES) <= bytes {
             next = Some(item.key.to_vec());
             break;
         }

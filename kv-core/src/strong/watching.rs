@@ -124,7 +124,9 @@ impl Strong {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         operation.tried_replicas.insert(replica);
         let mut others = env.layout.holders(operation.shard).filter(|node| {
-            env.reachable.contains(node) && !operation.tried_replicas.contains(node)
+            *node != self.me
+                && env.reachable.contains(node)
+                && !operation.tried_replicas.contains(node)
         });
         match others.next().filter(|_| !operation.is_from_peer()) {
             Some(next) => self.forward(env, correlation, next),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
+use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
@@ -106,6 +107,7 @@ impl Net {
             shards: 1,
             founding,
             placement: Placement::default(),
+            scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
         };
         let disk = MemoryDisk::default();

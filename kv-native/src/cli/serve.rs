@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::Router;
 use kv_core::io::Boot;
 use kv_core::model::auth::Hidden;
+use kv_core::model::limit::Scale;
 use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
@@ -118,17 +119,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     let mut disk = FileDisk::open(&setup.data).map_err(|error| unusable_folder(&error))?;
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
-    let boot = Boot {
-        name: setup.name.clone(),
-        address: setup.advertise.to_string(),
-        entropy: u64::from_le_bytes(random()?),
-        context_key: Hidden(random()?),
-        partitions: config.partitions.unwrap_or(config::DEFAULT_PARTITIONS),
-        shards: config.shards.unwrap_or(1),
-        founding: config.founding.clone(),
-        placement: config.placement.clone(),
-        storage: StoreOptions::SERVER,
-    };
+    let boot = boot(&config, &setup)?;
     let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
         // The error names a segment by its number, which is also the name of its file.
         Exit::failed(format!("the data folder {} cannot be used: {error}", setup.data.display()))
@@ -175,6 +166,21 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
             finish(ended.await)
         }
     }
+}
+
+fn boot(config: &NodeConfig, setup: &NodeSetup) -> Result<Boot, Exit> {
+    Ok(Boot {
+        name: setup.name.clone(),
+        address: setup.advertise.to_string(),
+        entropy: u64::from_le_bytes(random()?),
+        context_key: Hidden(random()?),
+        partitions: config.partitions.unwrap_or(config::DEFAULT_PARTITIONS),
+        shards: config.shards.unwrap_or(1),
+        founding: config.founding.clone(),
+        placement: config.placement.clone(),
+        scale: Scale::Full,
+        storage: StoreOptions::SERVER,
+    })
 }
 
 fn unusable_folder(error: &FolderError) -> Exit {

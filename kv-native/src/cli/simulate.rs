@@ -42,6 +42,9 @@ pub(crate) struct SimArgs {
     /// Change the number of replicas during the run, so that partitions move
     #[arg(long)]
     moves: bool,
+    /// Use equal nodes with the usual limits, and send only single reads and writes, as the page does
+    #[arg(long)]
+    plain: bool,
     /// Change a setting at this interval of simulated time, in addition to the faults
     #[arg(long, value_name = "MILLISECONDS", value_parser = value_parser!(u64).range(1..=60_000))]
     settings_every: Option<u64>,
@@ -109,6 +112,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
         nodes: args.nodes,
         per_second: args.ops,
         moves: args.moves,
+        varied: !args.plain,
         settings_every: args.settings_every.map(Micros::from_millis),
         ..Plan::default()
     };

@@ -20,6 +20,7 @@
 
 mod caller;
 mod events;
+mod first_dials;
 mod handle;
 mod links;
 mod queues;
@@ -47,6 +48,7 @@ use tracing::warn;
 use super::clock::Clock;
 use super::disk::FileDisk;
 use super::workers::Workers;
+use first_dials::FirstDials;
 use links::Links;
 use queues::{AnswerSender, ClientRequest, Queues};
 
@@ -77,6 +79,7 @@ pub(crate) struct Driver {
     queues: Queues,
     links: Links,
     links_reviewed: Instant,
+    first_dials: FirstDials,
     /// The inputs that notify the node of links lost while outputs were delivered.
     lost_links: VecDeque<Input>,
     clients: BTreeMap<RequestId, AnswerSender>,
@@ -107,6 +110,7 @@ pub(crate) fn start(
     let mut driver = Driver {
         links: Links::default(),
         links_reviewed: Instant::now(),
+        first_dials: FirstDials::to(node.addresses().into_iter().map(|(member, _)| member)),
         own: node.hello().node,
         node,
         disk,
@@ -169,7 +173,7 @@ impl Driver {
             Some(control) = self.queues.control.recv() => self.control(control),
             Some(arrival) = self.queues.urgent.recv() => self.arrival(arrival),
             Some(arrival) = self.queues.bulk.recv() => self.arrival(arrival),
-            Some(client) = self.queues.clients.recv() => self.client(client),
+            Some(client) = self.queues.clients.recv(), if self.serves() => self.client(client),
             Some(client) = self.queues.watches.recv() => self.client(client),
             () = timer => {}
         }
@@ -189,7 +193,7 @@ impl Driver {
             let Ok(arrival) = self.queues.bulk.try_recv() else { break };
             self.arrival(arrival);
         }
-        for _ in 0..TURN {
+        for _ in 0..if self.serves() { TURN } else { 0 } {
             let Ok(client) = self.queues.clients.try_recv() else { break };
             self.client(client);
         }
@@ -197,6 +201,11 @@ impl Driver {
             let Ok(client) = self.queues.watches.try_recv() else { break };
             self.client(client);
         }
+    }
+
+    /// Whether the requests of clients are taken from their queue.
+    fn serves(&self) -> bool {
+        self.first_dials.have_ended() && self.refused.is_none()
     }
 
     fn control(&mut self, control: Control) {
@@ -213,7 +222,10 @@ impl Driver {
             Control::Unused(connection) => {
                 self.change_links(|links| links.closed_as_unused(connection, Instant::now().into()))
             }
-            Control::DialFailed(peer) => self.change_links(|links| links.dial_failed(peer)),
+            Control::DialFailed(peer) => {
+                self.first_dials.failed(peer);
+                self.change_links(|links| links.dial_failed(peer));
+            }
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
@@ -222,7 +234,10 @@ impl Driver {
                 self.handed_over = Some(waiting);
                 self.handle(Input::Stopping);
             }
-            Control::Stop => self.stop_at = Some(Instant::now() + STOP_WAIT),
+            Control::Stop => {
+                self.first_dials.end();
+                self.stop_at = Some(Instant::now() + STOP_WAIT);
+            }
             Control::Refuse(reason) => self.refused = Some(reason),
         }
     }
@@ -246,7 +261,7 @@ impl Driver {
         let status = Arc::clone(&self.status.borrow());
         let Some(layout) = &status.layout else { return };
         let is_member = |peer: &Hello| layout.is_member(peer.node, peer.incarnation);
-        if layout.is_large() && status.is_member() {
+        if layout.is_large(self.node.settings()) && status.is_member() {
             self.links.close_unused(now.into(), |peer| self.own < peer.node && is_member(peer));
         }
         self.status_stale |= status.dormant != self.links.dormant_count();
@@ -268,6 +283,7 @@ impl Driver {
             }
             Arrival::Message { connection, envelope, room } => {
                 if self.links.is_current(envelope.from, connection) {
+                    self.first_dials.end();
                     self.handle(Input::Message(envelope));
                 }
                 drop(room);
@@ -309,6 +325,14 @@ impl Driver {
         }
         let mut next = Some(input);
         while let Some(input) = next {
+            for envelope in self.links.take_unsent() {
+                self.node.handle(
+                    self.clock.now(),
+                    Input::Unsent(Box::new(envelope)),
+                    &mut self.disk,
+                );
+                self.deliver();
+            }
             self.node.handle(self.clock.now(), input, &mut self.disk);
             self.deliver();
             next = self.lost_links.pop_front();

@@ -30,6 +30,7 @@ const CORE: [Level; 8] = [
         "time",
         "id",
         "keyspace",
+        "limit",
         "settings",
         "error",
         "version",

@@ -73,6 +73,12 @@ impl fmt::Display for Action {
                 format!("remove {} {}{force}", name(*node), name(*by))
             }
             Self::CausalShare(ratio) => format!("causal share={}", share(*ratio)),
+            Self::Vary => String::from("vary"),
+            Self::MixedClients(on) => format!("mixed {}", if *on { "on" } else { "off" }),
+            Self::Bandwidth { per_second, queue } => {
+                format!("bandwidth {per_second} queue={queue}")
+            }
+            Self::Stop { node } => format!("stop {}", name(*node)),
             Self::Reshard { node, shards } => format!("reshard {} {shards}", name(*node)),
             Self::AddReplica { node, by, shard } => {
                 format!("add_replica {} {} shard={shard}", name(*node), name(*by))
@@ -175,12 +181,12 @@ impl Action {
                 Self::AddReplica { node: node_of(node)?, by: node_of(by)?, shard: number(shard)? }
             }
             _ if is_operation(name) => operation_of(name, arguments, pairs)?,
-            _ => return disk_or_clock(name, arguments, pairs),
+            _ => return other_command(name, arguments, pairs),
         })
     }
 }
 
-fn disk_or_clock(
+fn other_command(
     name: &str,
     arguments: &[&str],
     pairs: &Pairs<'_>,
@@ -189,6 +195,12 @@ fn disk_or_clock(
         ("fill", [node], [("free", free)]) => {
             Action::Fill { node: node_of(node)?, free: number(free)? }
         }
+        ("vary", [], []) => Action::Vary,
+        ("mixed", [state @ ("on" | "off")], []) => Action::MixedClients(*state == "on"),
+        ("bandwidth", [per_second], [("queue", queue)]) => {
+            Action::Bandwidth { per_second: number(per_second)?, queue: number(queue)? }
+        }
+        ("stop", [node], []) => Action::Stop { node: node_of(node)? },
         ("exhaust", [node], []) => Action::Exhaust { node: node_of(node)? },
         ("free", [node], []) => Action::Free { node: node_of(node)? },
         ("slow", [node, wait], []) => Action::Slow { node: node_of(node)?, wait: duration(wait)? },

@@ -161,11 +161,12 @@ impl Checker<'_> {
         let writes = self.writes.get(&(&read.key, read.found().first())).into_iter().flatten();
         let mut sources: Vec<usize> =
             writes.copied().filter(|it| self.history[*it].called <= at).collect();
-        if read.versions().is_some() {
+        // A read has no dot if the tombstone has been removed.
+        if dot(read).is_some() {
             // The dot of a write is unknown if the write was never acknowledged.
             let dot_of = |write: &usize| dot(&self.history[*write]);
             let known = sources.iter().map(dot_of).find(|other| *other == dot(read)).flatten();
-            sources.retain(|write| dot(read).is_some() && dot_of(write) == known);
+            sources.retain(|write| dot_of(write) == known);
         }
         sources
     }

@@ -52,7 +52,7 @@ impl World {
     pub(crate) fn ask(&mut self, node: u16, purpose: Purpose, request: Request) {
         let id = self.clients.next_id();
         let gives_up = match purpose {
-            Purpose::Operation { .. } => {
+            Purpose::Operation { .. } | Purpose::Mixed(_) => {
                 Some(self.queue.enter(self.limit(node), Scheduled::GiveUp { request: id }))
             }
             Purpose::Session { .. }
@@ -149,6 +149,7 @@ impl World {
                 }
             }
             Purpose::Drill(number) => drop(self.clients.of_drill.insert(number, outcome)),
+            Purpose::Mixed(client) => self.end_mixed(client, &outcome),
             Purpose::FirstSettings => self.first_settings_ended(outcome.is_ok()),
             Purpose::Session { client, shard } => self.sessions.opened(client, shard, &outcome),
             // A node removed by force has lost its disk, and may be a new member by the time of this answer.

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections::Set;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, ShardId};
+use kv_core::model::id::{Index, PartitionId, ShardId};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::strong::{
     Action as Change, Condition, Freshness, KeyChange, StrongReply, StrongRequest, WriteOperation,
@@ -23,6 +23,7 @@ use super::keyspace::{Keyspace, strong};
 use super::{Verdict, require};
 use crate::Action;
 use crate::clients::Outcome;
+use crate::mixed::is_met;
 
 /// All keys have this tag, so they share a shard.
 const TAG: &str = "{model}";
@@ -93,6 +94,28 @@ pub(super) fn scan_past_tombstones(cluster: &mut Cluster) -> Verdict {
         }
     }
     Err("a scan of deleted keys does not end".into())
+}
+
+/// The owners of a partition crash and return in turn, under mixed load. A watch of `eventual` must go on.
+pub(super) fn watch_across_restarts(cluster: &mut Cluster) -> Verdict {
+    // In this time, the watch asks each member twice.
+    let rounds = Micros(cluster.span(100, 2).0 * 2 * u64::from(cluster.shape.nodes));
+    cluster.act(Action::MixedClients(true))?;
+    cluster.run_for(rounds);
+    for owner in cluster.layout()?.owners(PartitionId(0)) {
+        let node = cluster.index_of(owner);
+        cluster.act(Action::Crash { node })?;
+        cluster.run_for(cluster.span(500, 4));
+        cluster.act(Action::Restart { node })?;
+        cluster.settle()?;
+        cluster.run_for(Micros(2 * rounds.0));
+    }
+    let now = cluster.world.now();
+    cluster.world.mixed.iter_mut().for_each(|mixed| mixed.expect_health(now));
+    cluster.run_for(Micros(rounds.0 + cluster.span(2_000, 20).0));
+    let mixed = cluster.world.mixed.as_ref().ok_or("there are no mixed clients")?;
+    require!(mixed.watcher.ended == 0, "the watch has ended");
+    mixed.check().map_err(|(_, why)| why)
 }
 
 fn tagged(number: u64) -> Bytes {
@@ -286,7 +309,7 @@ impl Model {
                             Change::Check => true,
                         };
                         is_applied
-                            && holds(operation.condition, *found)
+                            && is_met(operation.condition, *found)
                             && self
                                 .visible(&operation.key, revision.previous(), call)
                                 .contains(found)
@@ -301,7 +324,7 @@ impl Model {
                         .filter(|at| call.floor < *at);
                     let was_there =
                         |revision| self.visible(&operation.key, revision, call).contains(found);
-                    !holds(operation.condition, *found) && later.chain([call.floor]).any(was_there)
+                    !is_met(operation.condition, *found) && later.chain([call.floor]).any(was_there)
                 })
             }
             _ => false,
@@ -348,14 +371,5 @@ impl Call {
             StrongRequest::Write { operations, .. } => operations,
             _ => &[],
         }
-    }
-}
-
-fn holds(condition: Condition, found: Option<Index>) -> bool {
-    match condition {
-        Condition::Any => true,
-        Condition::Absent => found.is_none(),
-        Condition::Present => found.is_some(),
-        Condition::Revision(revision) => found == Some(revision),
     }
 }

@@ -66,6 +66,32 @@ pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
     waited.map_err(|why| format!("{why}: {:?}", left(cluster)))
 }
 
+/// Causal keys are deleted while a replica is down. They must not return with it, and then their tombstones must go,
+/// also if the shards change.
+pub(super) fn causal_tombstones(cluster: &mut Cluster) -> Verdict {
+    const KEYS: u64 = 60;
+    cluster.fill(Keyspace::Causal, KEYS, 20)?;
+    cluster.run_for(cluster.span(2_000, 10));
+    let away = cluster.any_node();
+    cluster.act(Action::Crash { node: away })?;
+    cluster.run_for(cluster.span(100, 2));
+    cluster.for_keys(KEYS, 32, |_, key| Keyspace::Causal.delete(key))?;
+    cluster.run_for(cluster.span(5_000, 10));
+    // After a restart, the others no longer have their latest writes in memory.
+    let others = cluster.running();
+    others.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    others.iter().chain([&away]).try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    if cluster.rng.below(2) == 0 {
+        cluster.settle()?;
+        let old = cluster.any_node();
+        cluster.replace(old)?;
+    }
+    cluster.wait(LIMIT, "no node stores anything under the deleted keys", |cluster| {
+        let is_gone = |node, number| cluster.world.causal_version(node, &key(number)).is_none();
+        cluster.running().into_iter().all(|node| (0..KEYS).all(|number| is_gone(node, number)))
+    })
+}
+
 fn repeat_while_full(cluster: &mut Cluster, request: &Request) -> Verdict {
     let limit = cluster.world.now() + Micros::from_millis(30_000);
     loop {

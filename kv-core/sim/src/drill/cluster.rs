@@ -1,7 +1,7 @@
 //! The cluster of a drill: its shape, and what a drill can do with it.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use kv_core::model::error::{Invalid, RequestError};
@@ -9,7 +9,6 @@ use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::request::{Reply, Request};
-use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
@@ -95,11 +94,7 @@ impl Cluster {
         let mut world = World::switched_off(shape.config(), shape.nodes, false)
             .map_err(|error| error.to_string())?;
         let mut rng = Rng::new(RandomSource::Drill.generator(shape.seed).any());
-        for (index, machine) in world.machines.iter_mut().enumerate() {
-            let weight = if shape.weighted { rng.between(1, 3) as u8 } else { 1 };
-            let zone = if shape.zoned { format!("zone-{}", index % 3) } else { String::new() };
-            machine.placement = Placement { weight, zone };
-        }
+        world.place(shape.weighted, shape.zoned, &mut rng);
         (0..shape.nodes).for_each(|node| world.start(node));
         let mut cluster = Self { world, shape, rng, requests: 0 };
         cluster.settle()?;

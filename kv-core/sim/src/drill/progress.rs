@@ -11,6 +11,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::ShardId;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::Node;
 
@@ -104,6 +105,32 @@ pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
     }
     cluster.act(Action::Crash { node: old })?;
     load.finish(cluster)
+}
+
+/// A node crashes while links to it are dormant. Writes that are sent later never reach it, so all have a known outcome.
+pub(super) fn dormant_links(cluster: &mut Cluster) -> Verdict {
+    cluster.world.network.has_dormant_links = true;
+    // An election must fit into the timeout.
+    cluster.set(Setting::RequestTimeoutMs, cluster.span(10_000, 40).as_millis())?;
+    // Leaders that are being spread over the members must have arrived.
+    cluster.run_for(cluster.span(12_000, 20));
+    let node = cluster.any_node();
+    cluster.act(Action::Crash { node })?;
+    // The others learn of connections that were open.
+    cluster.run_for(cluster.span(0, 2));
+    let keyspace = Keyspace::ALL[cluster.rng.below(3) as usize];
+    let mut sent = Vec::new();
+    for (node, number) in
+        cluster.running().into_iter().flat_map(|node| (0..12).map(move |it| (node, it)))
+    {
+        sent.push((node, cluster.send(node, keyspace.put(key(number), Bytes::new()))));
+    }
+    for (node, number) in sent {
+        if let Err(error @ RequestError::Unknown(_)) = cluster.outcome(number)? {
+            return Err(format!("n{} fails in {keyspace:?} with \"{error}\"", node + 1));
+        }
+    }
+    Ok(())
 }
 
 /// Requires that the healthy nodes serve everything after a stated time, and still do so later.

@@ -3,10 +3,12 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::model::auth::AuthChange;
 use kv_core::model::causality::partition_of;
 use kv_core::model::error::{RequestError, Unavailable};
-use kv_core::model::id::ShardId;
-use kv_core::model::request::Coverage;
+use kv_core::model::id::{GroupId, ShardId};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::{Coverage, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
@@ -26,12 +28,26 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
     cluster.run_for(cluster.span(5_000, 30));
     cluster.fill(Keyspace::Strong, KEYS, 4_000)?;
     cluster.fill(Keyspace::Causal, KEYS, 4_000)?;
+    let (other, role) =
+        (cluster.any_node(), AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) });
+    cluster.call_all([(other, Request::Admin(AdminRequest::ChangeAuth(role)))].into())?;
+    let metadata = |cluster: &Cluster, node| cluster.world.view(node)?.groups.into_iter().next();
+    let committed = cluster
+        .leader(GroupId(0))
+        .and_then(|leader| metadata(cluster, leader))
+        .ok_or("the metadata group has no leader")?;
     cluster.run_for(cluster.span(1_000, 4));
     cluster.act(Action::Restart { node })?;
     let limit = cluster.world.now() + cluster.span(10_000, 60);
     while !cluster.is_ready(node) {
         require!(cluster.world.step() < limit, "n{} does not become ready", node + 1);
     }
+    require!(
+        committed.membership.voters.iter().all(|voter| voter.node != id)
+            || metadata(cluster, node).is_some_and(|own| committed.commit <= own.applied),
+        "n{} is ready, but lacks entries of the metadata group",
+        node + 1
+    );
     let world = &cluster.world;
     for key in (0..KEYS).map(key) {
         let is_holder =

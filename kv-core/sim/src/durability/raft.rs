@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use kv_core::collections::Map;
-use kv_core::model::id::{GroupId, Index, Replica, Term};
+use kv_core::model::id::{GroupId, Index, NodeId, Replica, Term};
 use kv_core::model::message::Envelope;
 use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, PersistedState};
@@ -20,6 +20,8 @@ pub(super) struct Sent {
     /// The term of the last entry in a message, by the receiving replica, the group, the leader's term and
     /// the index of the entry.
     entries: Map<(Replica, GroupId, Term, Index), Term>,
+    /// The latest term that each replica was found to have on disk since it started.
+    terms: Map<(NodeId, GroupId), Term>,
 }
 
 /// The most entries to remember. At this limit all are forgotten, and later confirmations are checked less
@@ -27,6 +29,23 @@ pub(super) struct Sent {
 const SENT_MAX: usize = 4_096;
 
 impl Sent {
+    /// Forgets what a node has proven before it started again.
+    pub(super) fn started(&mut self, node: NodeId) {
+        self.terms.retain(|(other, _), _| *other != node);
+    }
+
+    /// Records messages. Returns whether they claim more than a term that is known to be durable. Reading the disk for
+    /// each heartbeat would take most of a run's time.
+    pub(super) fn note(&mut self, envelope: &Envelope, messages: &[RaftMessage]) -> bool {
+        messages.iter().for_each(|message| self.remember_entries(envelope, message));
+        messages.iter().any(|RaftMessage { group, term, body, .. }| {
+            matches!(
+                body,
+                RaftBody::Vote { .. } | RaftBody::VoteReply { .. } | RaftBody::AppendReply(_)
+            ) || self.terms.get(&(envelope.from, *group)) < Some(term)
+        })
+    }
+
     /// Finds a message whose claim is not durable on its sender's disk, and describes it.
     pub(super) fn unproven_claim(
         &mut self,
@@ -37,14 +56,15 @@ impl Sent {
     ) -> Option<String> {
         let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
         messages.iter().find_map(|message| {
-            self.remember_entries(envelope, message);
             let Some(stored) = image.group(message.group) else {
                 return Some(String::from(
                     "sends a Raft message that depends on its unreadable store",
                 ));
             };
             let receiver = Replica { node: envelope.to, incarnation: message.to };
-            if self.is_durable(message, (sender, receiver), &stored)
+            let state = stored.state();
+            self.terms.insert((sender.node, message.group), state.0);
+            if self.is_durable(message, (sender, receiver), state, &stored)
                 || is_obsolete(message, sender, &stored, &view)
             {
                 return None;
@@ -68,10 +88,10 @@ impl Sent {
         &self,
         message: &RaftMessage,
         (sender, receiver): (Replica, Replica),
+        (durable, vote): (Term, Option<Replica>),
         stored: &PersistedState<'_, D>,
     ) -> bool {
         let RaftMessage { group, term, body, .. } = message;
-        let (durable, vote) = stored.state();
         let voted = |candidate| *term < durable || (*term == durable && vote == Some(candidate));
         match body {
             // These messages promise nothing, and their term is not the sender's own.

@@ -3,11 +3,15 @@
 //! Most faults are actions. The disks themselves count what crashes did to unsynced writes ([`CrashDamage`]).
 //! One action sets all faults of the network, so each of them is counted separately.
 
+use alloc::vec::Vec;
+
 use kv_core::collections::{Map, Set};
+use kv_core::model::limit::Scale;
 use kv_core::storage::disk::memory::CrashDamage;
 
 use crate::action::{Action, TimedAction};
 use crate::config::{NetworkConfig, SimConfig};
+use crate::world::World;
 
 /// A kind of fault as reports list it, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,11 +45,18 @@ pub enum Kind {
     Settings,
     RemovedMember,
     Resharding,
+    PlannedStop,
+    HungDisk,
+    LostZone,
+    Bandwidth,
+    FullQueue,
+    DormantLink,
+    LoweredLimits,
 }
 
 impl Kind {
     /// All kinds, in the order of reports.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 35] = [
         Self::Crash,
         Self::TornWrite,
         Self::LostWrite,
@@ -74,6 +85,13 @@ impl Kind {
         Self::Settings,
         Self::RemovedMember,
         Self::Resharding,
+        Self::PlannedStop,
+        Self::HungDisk,
+        Self::LostZone,
+        Self::Bandwidth,
+        Self::FullQueue,
+        Self::DormantLink,
+        Self::LoweredLimits,
     ];
 
     /// The name of this kind in reports.
@@ -108,6 +126,13 @@ impl Kind {
             Self::Settings => "changed settings",
             Self::RemovedMember => "removed member",
             Self::Resharding => "change of causal shards",
+            Self::PlannedStop => "planned stop",
+            Self::HungDisk => "hung disk",
+            Self::LostZone => "loss of a zone",
+            Self::Bandwidth => "limited bandwidth",
+            Self::FullQueue => "full queue of a link",
+            Self::DormantLink => "message for a dead node on a dormant link",
+            Self::LoweredLimits => "lowered limits",
         }
     }
 }
@@ -149,6 +174,25 @@ pub(crate) fn of(
     tally
 }
 
+/// How often the faults have occurred that depend on the state of a world, so that its actions do not show them.
+pub(crate) fn in_world(world: &World) -> [(Kind, u64); 4] {
+    let zone = |timed: &TimedAction| match timed.action {
+        Action::Crash { node } => Some(world.zone(node)),
+        _ => None,
+    };
+    let is_one_zone = |same_time: &&[TimedAction]| {
+        let zones: Vec<&str> = same_time.iter().filter_map(zone).collect();
+        zones.len() > 1 && zones.iter().all(|zone| !zone.is_empty() && *zone == zones[0])
+    };
+    let lost_zones = world.actions().chunk_by(|one, next| one.at == next.at).filter(is_one_zone);
+    [
+        (Kind::LostZone, lost_zones.count() as u64),
+        (Kind::FullQueue, world.network.overflows),
+        (Kind::DormantLink, world.network.unsent),
+        (Kind::LoweredLimits, world.machines.iter().any(|it| it.scale != Scale::Full).into()),
+    ]
+}
+
 fn network(network: &NetworkConfig, count: &mut impl FnMut(Kind, u64)) {
     let plain = NetworkConfig::default().link();
     let NetworkConfig { loss, stragglers, duplication, reordering, .. } = *network;
@@ -170,7 +214,10 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         Action::Partition { .. } => Kind::Partition,
         Action::Lose { .. } => Kind::LostMessage,
         Action::Delay { .. } => Kind::DelayedMessage,
+        Action::Slow { wait: SimConfig::DELAY_MAX, .. } => Kind::HungDisk,
         Action::Slow { .. } => Kind::SlowDisk,
+        Action::Stop { .. } => Kind::PlannedStop,
+        Action::Bandwidth { per_second: 1.., .. } => Kind::Bandwidth,
         Action::Fill { .. } => Kind::FullDisk,
         Action::Exhaust { .. } => Kind::NoDescriptors,
         Action::FailSync { .. } => Kind::FailedSync,
@@ -190,6 +237,9 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::Free { .. }
         | Action::Workload(_)
         | Action::CausalShare(_)
+        | Action::Vary
+        | Action::MixedClients(_)
+        | Action::Bandwidth { per_second: 0, .. }
         | Action::Client { .. } => return,
     };
     count(kind, 1);
@@ -197,8 +247,6 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use kv_core::model::time::{Micros, Mono};
     use kv_core::rng::Ratio;
 

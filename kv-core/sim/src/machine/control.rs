@@ -1,13 +1,18 @@
 //! Actions on a machine and its process: pausing, resuming, wiping, and changing its clocks.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use kv_core::model::id::{Index, ShardId};
+use kv_core::model::limit::Scale;
+use kv_core::model::ring::Placement;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
+use kv_core::rng::Rng;
 
 use crate::clock::Clocks;
-use crate::config::LinkConfig;
+use crate::config::{LinkConfig, RandomSource};
 use crate::scheduled::Scheduled;
 use crate::world::World;
 
@@ -66,6 +71,31 @@ impl World {
     #[must_use]
     pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Index, Vec<u8>)> {
         self.node(index)?.strong_value(key, self.disk(index)?)
+    }
+
+    /// The zone of a node; empty if it has none.
+    pub(crate) fn zone(&self, index: u16) -> &str {
+        self.machines.get(usize::from(index)).map_or("", |machine| &machine.placement.zone)
+    }
+
+    /// Gives the machines a random weight each, or three zones in turn. This takes effect when their nodes start.
+    pub(crate) fn place(&mut self, weighted: bool, zoned: bool, rng: &mut Rng) {
+        for (index, machine) in self.machines.iter_mut().enumerate() {
+            let weight = if weighted { rng.between(1, 3) as u8 } else { 1 };
+            let zone = if zoned { format!("zone-{}", index % 3) } else { String::new() };
+            machine.placement = Placement { weight, zone };
+        }
+    }
+
+    pub(crate) fn vary(&mut self) {
+        let mut rng = RandomSource::Shape.generator(self.config().seed);
+        self.place(rng.below(3) == 0, rng.below(3) > 0, &mut rng);
+        let scale = if rng.below(4) == 0 { Scale::Full } else { Scale::Random(rng.any()) };
+        self.machines.iter_mut().for_each(|machine| machine.scale = scale);
+        self.network.has_dormant_links = true;
+        let running: Vec<u16> = (0..self.nodes()).filter(|node| self.is_up(*node)).collect();
+        running.iter().for_each(|node| self.crash(*node));
+        running.iter().for_each(|node| self.start(*node));
     }
 
     pub(crate) fn pause(&mut self, node: u16) {

@@ -8,6 +8,7 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Rng;
 
 use super::Link;
+use super::connection::Abandoned;
 use crate::config::{LinkConfig, NetworkConfig, SimConfig};
 
 /// One direction between two nodes.
@@ -22,6 +23,10 @@ pub(super) struct Direction {
     pub(super) notified: Option<u64>,
     /// The receiver's end of the connection, as far as the receiver knows.
     pub(super) known: Option<Link>,
+    /// When the last message of the bulk lane has left, if the bandwidth is limited.
+    pub(super) busy_until: Mono,
+    /// Set if the sender has crashed while the link was dormant.
+    pub(super) abandoned: Option<Abandoned>,
 }
 
 /// Whether and when a message arrives.
@@ -35,7 +40,25 @@ pub(super) struct Delivery {
 
 impl Direction {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, own: None, arrivals: [Mono::default(); 2], notified: None, known: None }
+        Self {
+            rng,
+            own: None,
+            arrivals: [Mono::default(); 2],
+            notified: None,
+            known: None,
+            busy_until: Mono::default(),
+            abandoned: None,
+        }
+    }
+
+    /// When the last message or notice arrives, or has arrived.
+    pub(super) fn last_arrival(&self) -> Mono {
+        self.arrivals[0].max(self.arrivals[1])
+    }
+
+    /// Lets later messages no longer wait for those that are under way.
+    pub(super) fn drop_queue(&mut self) {
+        (self.arrivals, self.busy_until) = Default::default();
     }
 
     /// Decides whether and when a message arrives that is sent now. Unless it is reordered, it arrives after

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
+use kv_core::model::error::RequestError;
 use kv_core::model::time::Micros;
 
 use super::{Trial, end_state};
@@ -68,7 +69,14 @@ impl Trial {
         for key in self.keys(Keyspace::Causal) {
             let replicas: Vec<_> = layout.causal.replicas(partition_of(&key)).collect();
             let is_replica = |node: u16| replicas.contains(&world.node_id(node));
-            let stored = |node| world.causal_version(node, &key).as_ref().map(Version::rank);
+            // Each replica removes a tombstone in its own time.
+            let stored = |node| {
+                world
+                    .causal_version(node, &key)
+                    .filter(|it| it.value.is_some())
+                    .as_ref()
+                    .map(Version::rank)
+            };
             let winner = (0..world.nodes()).filter_map(stored).max();
             let is_wrong = |node: &u16| {
                 // Damage that no read has met yet is found only later, in the background.
@@ -85,13 +93,27 @@ impl Trial {
             winners.insert(key, winner);
         }
         for record in self.history.covered_by(Property::Causal) {
-            let winner = winners.get(record.operation.key()).copied().flatten();
-            if record.causal_version().map(|(version, _)| version.rank()) > winner {
+            let Some((version, _)) = record.causal_version() else { continue };
+            let is_gone = match winners.get(record.operation.key()).copied().flatten() {
+                Some(winner) => version.rank() > winner,
+                None => !self.may_be_deleted(record.operation.key(), version),
+            };
+            if is_gone {
                 let problem =
                     format!("the write of #{} ({}) is gone", record.number, record.operation);
                 return Err((Guarantee::NoLostWrite, problem));
             }
         }
         Ok(())
+    }
+
+    /// Whether a write is a delete, or some delete may have outranked it.
+    fn may_be_deleted(&self, key: &Bytes, write: &Version) -> bool {
+        let delete = ClientOperation::Delete { key: key.clone() }.in_causal();
+        let mut deletes = self.history.records().filter(|record| record.operation == delete);
+        deletes.any(|record| match record.causal_version() {
+            Some((delete, _)) => write.rank() <= delete.rank(),
+            None => matches!(record.outcome, None | Some((_, Err(RequestError::Unknown(_))))),
+        })
     }
 }

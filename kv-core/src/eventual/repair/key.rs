@@ -129,7 +129,7 @@ impl Eventual {
         self.counters.renew(partition, &mut changes.batch);
         env.out.event(EventKind::Repaired { replica: self.me, key: hash::of(key) });
         let at = self.write_objects(env, &changes)?;
-        self.feed.push(key, env.now.mono);
+        self.feed.push(env, key);
         self.clocks.forget(partition);
         self.counters.confirm_renewal(partition);
         self.trees.rebuild(partition);

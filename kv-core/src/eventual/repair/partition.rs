@@ -21,6 +21,7 @@ use crate::eventual::{Env, Eventual, object_key};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
@@ -33,7 +34,7 @@ use crate::storage::{Direction, Store};
 const PATIENCE: Micros = Micros::from_millis(5_000);
 
 /// How many objects the other owners return at a time.
-const PAGE_OBJECTS: u32 = 500;
+const PAGE_OBJECTS: Limit = Limit { usual: 500, lowest: 8 };
 
 /// The partitions to recover, and the recovery in progress.
 #[derive(Clone, Debug, Default)]
@@ -134,7 +135,7 @@ impl Eventual {
             start: Position { partition, key: recovery.start.clone() },
             end: partition.0.saturating_add(1),
             prefix: Bytes::new(),
-            limit: PAGE_OBJECTS,
+            limit: env.settings.limit(PAGE_OBJECTS) as u32,
             values: true,
             // If another owner is damaged, too, what it can still read is better than nothing.
             unowned: false,

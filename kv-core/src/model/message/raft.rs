@@ -43,14 +43,11 @@ pub struct RaftMessage {
 }
 
 impl RaftMessage {
-    /// Whether it contains entries or part of a snapshot, which could delay other messages.
+    /// Whether it is about entries or a snapshot, which could delay other messages.
     #[must_use]
     pub fn is_large(&self) -> bool {
-        match &self.body {
-            RaftBody::Append { entries, .. } => !entries.is_empty(),
-            RaftBody::Chunk { .. } | RaftBody::Offer(_) => true,
-            _ => false,
-        }
+        // An empty append asks about earlier ones, so it must not overtake them.
+        matches!(self.body, RaftBody::Append { .. } | RaftBody::Chunk { .. } | RaftBody::Offer(_))
     }
 
     /// How many bytes of commands or of a snapshot it contains.

@@ -28,7 +28,9 @@ use crate::model::error::RequestError;
 use crate::model::id::{
     ClusterId, Epoch, GroupId, Incarnation, Index, NodeId, PartitionId, Replica, ShardId,
 };
+use crate::model::limit::Limit;
 use crate::model::settings::Setting;
+use crate::model::settings::Settings;
 
 /// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
 const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);
@@ -128,7 +130,7 @@ pub const FOUNDED_AT: Index = Index(1);
 pub const SHARDS: core::ops::RangeInclusive<u32> = 1..=1_024;
 
 /// The most members of a cluster that is not [large](Layout::is_large).
-const SMALL_MAX: usize = 12;
+const SMALL_MAX: Limit = Limit { usual: 12, lowest: 2 };
 
 impl ShardId {
     /// The Raft group of the shard. Group 0 is the metadata group.
@@ -316,7 +318,12 @@ impl Layout {
 
     /// The sharding of the causal keyspace after a change.
     pub fn sharding_after(&self, change: &ShardingChange) -> Result<Sharding, RequestError> {
-        self.causal.after(change, &self.staying().collect())
+        let members = self.staying().collect();
+        let mut sharding = self.causal.after(change, &members)?;
+        if !self.causal.chosen {
+            sharding.follow_zones(&members, |one, other| self.share_zone(one, other));
+        }
+        Ok(sharding)
     }
 
     /// The sharding of the causal keyspace after a node was admitted or removed.
@@ -327,6 +334,7 @@ impl Layout {
         collections::sort_by_key(&mut members, |node| core::cmp::Reverse(self.members[node].since));
         let mut sharding = self.causal.clone();
         sharding.member_changed(node, &members, |one, other| self.share_zone(one, other));
+        sharding.follow_zones(&self.staying().collect(), |one, other| self.share_zone(one, other));
         sharding
     }
 
@@ -349,8 +357,8 @@ impl Layout {
     /// Whether the cluster has so many members that it saves messages and connections while it is idle, at the
     /// price of noticing some failures later.
     #[must_use]
-    pub fn is_large(&self) -> bool {
-        self.members.len() > SMALL_MAX
+    pub fn is_large(&self, settings: &Settings) -> bool {
+        self.members.len() > settings.limit(SMALL_MAX)
     }
 
     /// The shard of a key in the strong keyspace, or `None` if there are no shards. Keys that begin with the same

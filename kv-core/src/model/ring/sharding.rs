@@ -31,11 +31,15 @@ pub struct Sharding {
     pub generation: Generation,
     /// The latest generation that has settled.
     pub settled: Generation,
+    /// The partitions that each replica had in that generation.
+    pub settled_spans: Map<NodeId, Span>,
     /// The replicas of each shard. A node is in one shard at most. The first shards may name nodes that have
     /// not joined yet.
     pub shards: Vec<Set<NodeId>>,
     /// Whether somebody has chosen the shards. Until then, all members form one shard.
     pub chosen: bool,
+    /// Whether the first shards are still to be spread over the zones, which are known only once all nodes have joined.
+    pub awaits_zones: bool,
     /// What the replicas have reported in this generation.
     pub progress: Map<NodeId, Progress>,
     /// The addresses that somebody has added to the view (true) or deleted from it (false), in order.
@@ -103,6 +107,7 @@ impl Sharding {
             ShardingChange::Begin { shards, view } if !self.chosen => {
                 next.view = view.iter().map(|address| (address.clone(), true)).collect();
                 next.assign(shards.clone(), members)?;
+                next.awaits_zones = true;
             }
             ShardingChange::Assign(shards) => {
                 require(
@@ -184,6 +189,21 @@ impl Sharding {
         self.begin_generation(&members.iter().copied().collect());
     }
 
+    /// Divides the nodes of the first shards again, once all of them are members and have stated their zones.
+    /// The same change must have begun a generation.
+    pub fn follow_zones(
+        &mut self,
+        members: &Set<NodeId>,
+        share_zone: impl Fn(NodeId, NodeId) -> bool,
+    ) {
+        if !self.awaits_zones || !self.shards.iter().all(|shard| shard.is_subset(members)) {
+            return;
+        }
+        self.awaits_zones = false;
+        let nodes: Vec<NodeId> = self.shards.iter().flatten().copied().collect();
+        self.shards = self.divide(&nodes, self.shards.len(), share_zone);
+    }
+
     /// Whether a member cannot leave, because its shard would keep too few replicas while other members do not
     /// have its keys. `members` are those that stay.
     #[must_use]
@@ -251,6 +271,12 @@ impl Sharding {
         Span { start: bound(shard), end: bound(shard + 1) }
     }
 
+    /// The partitions that a node had in the latest settled generation.
+    #[must_use]
+    pub fn settled_span(&self, node: NodeId) -> Span {
+        self.settled_spans.get(&node).copied().unwrap_or_default()
+    }
+
     /// The replicas of a partition.
     pub fn replicas(&self, partition: u16) -> impl Iterator<Item = NodeId> + '_ {
         self.shards.get(self.shard_at(partition)).into_iter().flatten().copied()
@@ -280,7 +306,7 @@ impl Sharding {
             && shards.iter().all(|shard| !shard.is_empty())
             && shards.iter().flatten().count() == nodes.len();
         require(is_valid, ShardingConflict::SharedNodes)?;
-        self.chosen = true;
+        (self.chosen, self.awaits_zones) = (true, false);
         if self.shards != shards {
             self.shards = shards;
             self.begin_generation(members);
@@ -304,6 +330,8 @@ impl Sharding {
         let is_complete = |node| self.progress.get(node) == Some(&Progress::Complete);
         if self.shards.iter().flatten().all(is_complete) {
             self.settled = self.generation;
+            let span = |node: &NodeId| Some((*node, self.actor(*node)?.span));
+            self.settled_spans = self.shards.iter().flatten().filter_map(span).collect();
         }
     }
 }

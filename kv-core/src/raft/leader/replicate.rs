@@ -28,7 +28,7 @@ impl Leader {
             while progress.next <= core.log.last().index
                 && progress.may_send(core.limits.in_flight_max, core.limits.in_flight_bytes_max)
             {
-                if !send_entries(core, peer, progress) {
+                if !send_entries(core, peer, progress, usize::MAX) {
                     progress.need_snapshot();
                     needs_snapshot = true;
                 }
@@ -115,7 +115,7 @@ impl Leader {
         progress.last_contact = now;
         let read = if is_injected(Bug::LateReplyConfirmsRead) { self.reads.round() } else { read };
         progress.read = progress.read.max(read);
-        if !progress.resume() {
+        if !progress.must_ask() {
             self.confirm_reads(core, now);
             return;
         }
@@ -135,7 +135,9 @@ impl Leader {
                 }
             },
             Flow::Probe { .. } | Flow::Replicate(_) => {
-                if !send_entries(core, from, progress) {
+                let lacks_compacted = matches!(progress.flow, Flow::Replicate(_))
+                    && progress.matched < core.log.base().index;
+                if lacks_compacted || !send_entries(core, from, progress, 0) {
                     progress.need_snapshot();
                     self.offer_snapshot(core);
                 }
@@ -213,6 +215,9 @@ impl Leader {
         if *id != snapshot || count < have {
             return;
         }
+        if core::mem::take(&mut transfer.is_in_doubt) && have <= transfer.acked {
+            transfer.next = transfer.acked;
+        }
         transfer.acked = transfer.acked.max(have);
         transfer.next = transfer.next.max(have);
         let end = count.min(transfer.acked.saturating_add(core.limits.chunks_in_flight));
@@ -263,21 +268,19 @@ impl Leader {
     }
 }
 
-/// Sends the next entries, or an empty message that probes whether the logs agree. Returns false if the
+/// Sends the next entries. A message without any only probes whether the logs agree. Returns false if the
 /// entry before them is compacted.
-fn send_entries(core: &mut Core, peer: Replica, progress: &mut Progress) -> bool {
+fn send_entries(core: &mut Core, peer: Replica, progress: &mut Progress, count_max: usize) -> bool {
     let before = progress.next.previous();
     let Some(term) = core.log.term(before) else { return false };
     let prev = EntryId { term, index: before };
     let (mut count, mut bytes) = (0, 0);
-    if progress.may_send(core.limits.in_flight_max, core.limits.in_flight_bytes_max) {
-        for entry in core.log.from(progress.next) {
-            if 0 < count && core.limits.append_bytes_max < bytes + entry.bytes() {
-                break;
-            }
-            bytes += entry.bytes();
-            count += 1;
+    for entry in core.log.from(progress.next).take(count_max) {
+        if 0 < count && core.limits.append_bytes_max < bytes + entry.bytes() {
+            break;
         }
+        bytes += entry.bytes();
+        count += 1;
     }
     let entries: Vec<Entry> = core.log.from(progress.next).take(count).cloned().collect();
     let last = entries.last().map_or(before, |entry| entry.id.index);

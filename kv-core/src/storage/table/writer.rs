@@ -170,7 +170,7 @@ impl TableWriter {
     /// Appends a section and returns its offset.
     fn section(&mut self, payload: Vec<u8>, compress: bool) -> u64 {
         let offset = self.offset();
-        debug_assert!(payload.len() as u64 + TRAILER < u64::from(u32::MAX));
+        assert!(payload.len() as u64 + TRAILER < u64::from(u32::MAX));
         self.buffer.extend_from_slice(&section::seal(self.file, offset, payload, compress));
         offset
     }

@@ -21,6 +21,8 @@ pub(super) struct Totals {
     simulated: Micros,
     /// For each kind of fault, how often it happened and in how many runs.
     faults: BTreeMap<Kind, (u64, u64)>,
+    /// The same for each kind of request of the mixed clients, if it succeeded.
+    requests: BTreeMap<&'static str, (u64, u64)>,
     /// The violation found in each failed run, by seed.
     failed: BTreeMap<u64, String>,
     /// What the checkers could not decide about the other runs, by seed.
@@ -36,6 +38,10 @@ impl Totals {
         self.simulated = Micros(self.simulated.0 + report.run.until.0);
         for (kind, times) in &report.faults {
             let (all, runs) = self.faults.entry(*kind).or_default();
+            (*all, *runs) = (*all + times, *runs + u64::from(*times > 0));
+        }
+        for (kind, times) in &report.requests {
+            let (all, runs) = self.requests.entry(kind).or_default();
             (*all, *runs) = (*all + times, *runs + u64::from(*times > 0));
         }
         if let Some(violation) = &report.violation {
@@ -88,6 +94,14 @@ impl Totals {
             let (times, runs) = self.faults.get(&kind).copied().unwrap_or_default();
             let (kind, times, runs) = (kind.name(), HumanCount(times), HumanCount(runs));
             let _ = writeln!(text, "| {kind} | {times} | {runs} |");
+        }
+        if !self.requests.is_empty() {
+            text.push_str(
+                "\n| request of the mixed clients | successes | in runs |\n| --- | ---: | ---: |\n",
+            );
+        }
+        for (kind, (times, runs)) in &self.requests {
+            let _ = writeln!(text, "| {kind} | {} | {} |", HumanCount(*times), HumanCount(*runs));
         }
         text.push_str("\nVerdict: ");
         let _ = match (self.failed.len(), self.undecided.len()) {

@@ -92,6 +92,8 @@ pub(crate) struct Links {
     challenges: BTreeMap<NodeId, Challenge>,
     /// The data folder of each node linked so far, and its boot count.
     seen: BTreeMap<NodeId, (Incarnation, BootCount)>,
+    /// The messages that waited for dormant links which have gone down.
+    unsent: Vec<Envelope>,
 }
 
 impl Links {
@@ -138,7 +140,7 @@ impl Links {
 
     /// Takes down the link to a node, and returns the input that notifies the node.
     pub(crate) fn take_down(&mut self, peer: NodeId) -> Option<Input> {
-        let dormant = self.dormant.remove(&peer).map(|link| link.peer);
+        let dormant = self.dormant.remove(&peer).map(|link| self.give_up(link));
         let hello = self.links.remove(&peer).map(|link| link.peer).or(dormant)?;
         self.challenges.remove(&peer);
         Some(Input::Link { peer: hello, up: false })

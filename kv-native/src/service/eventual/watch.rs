@@ -29,7 +29,7 @@ use crate::service::{Error, Service};
 /// How long a member waits for a change. Its answer is then reported as progress.
 const WAIT: Micros = Micros::from_millis(10_000);
 /// The pause before an unreachable member is asked again.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY: Duration = Duration::from_millis(100);
 /// How many keys are read at once.
 const READS: usize = 16;
 /// For how many keys the last event is remembered, because every owner reports each change.
@@ -43,6 +43,8 @@ pub(crate) struct EventualWatch {
     cursor: Cursor,
     /// The members with an open request.
     asked: BTreeSet<NodeId>,
+    /// Those of them that were asked before the latest gap was found.
+    asked_before_gap: BTreeSet<NodeId>,
     /// The members whose last request has failed.
     silent: Set<NodeId>,
     requests: FuturesUnordered<BoxFuture<'static, Answered>>,
@@ -69,6 +71,7 @@ impl Eventual<'_> {
             prefix,
             cursor: Cursor::default(),
             asked: BTreeSet::new(),
+            asked_before_gap: BTreeSet::new(),
             silent: Set::new(),
             requests: FuturesUnordered::new(),
             current: None,
@@ -94,7 +97,7 @@ impl Watch for EventualWatch {
                 continue;
             };
             if changed.keys.is_empty() {
-                self.cursor.advance(member, &changed);
+                self.advance(member, &changed);
                 return self.is_complete().then_some(Event::Progress).ok_or(Error::ChangesMissed);
             }
             let rest = changed.keys.split_off(changed.keys.len().min(READS));
@@ -142,7 +145,8 @@ impl EventualWatch {
         }
         for member in members {
             if self.asked.insert(member) {
-                let request = self.ask(member, Some(self.cursor.position(member)), WAIT);
+                let wait = if self.cursor.is_needed_now(member) { Micros(0) } else { WAIT };
+                let request = self.ask(member, Some(self.cursor.position(member)), wait);
                 let paced = request.then(async |answered| {
                     if answered.1.is_err() {
                         tokio::time::sleep(RETRY).await;
@@ -158,8 +162,14 @@ impl EventualWatch {
         };
         self.asked.remove(&member);
         self.silent.remove(&member);
+        let is_recent = !self.asked_before_gap.remove(&member);
         match answer {
-            Ok(changed) => self.current = Some((member, changed)),
+            Ok(changed) => {
+                self.current = Some((
+                    member,
+                    ChangedKeys { is_last: changed.is_last && is_recent, ..changed },
+                ));
+            }
             Err(error @ Error::Request(RequestError::Denied(_))) => return Err(error),
             // The other owners of its keys report the same changes.
             Err(_) => {
@@ -167,6 +177,22 @@ impl EventualWatch {
             }
         }
         Ok(())
+    }
+
+    /// Moves past an answer whose keys have been reported.
+    fn advance(&mut self, member: NodeId, changed: &ChangedKeys) {
+        if changed.gap && !self.cursor.has_gap(member) {
+            // The other members are asked again, without a wait. Repeated gaps must not keep them from answering.
+            self.requests.clear();
+            self.asked.clear();
+        }
+        if changed.gap {
+            self.asked_before_gap.clone_from(&self.asked);
+        }
+        self.cursor.advance(member, changed);
+        if let Some(layout) = &self.service.status().layout {
+            self.cursor.forget_covered_gaps(layout);
+        }
     }
 
     /// Reads keys, and queues an event for each one whose values the client does not have yet.

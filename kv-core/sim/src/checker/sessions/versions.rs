@@ -51,7 +51,14 @@ pub(super) fn check(key: &Bytes, operations: &[&Operation]) -> Verdict {
         {
             // The dot of the write is known only from its own answer, which may come later than the read.
             let at = at.max(*dot_known_at);
-            for (dot, first_writes, first) in vectors.missed(versions) {
+            // A write with a context marks the previous one as replaced. A reader's context cannot show such a mark.
+            let is_marked = |dot: Dot| {
+                write.versions().is_some_and(|(_, it)| !it.is_latest)
+                    && vectors.last.is_some_and(|(last, _)| last == dot)
+            };
+            for (dot, first_writes, first) in
+                vectors.missed(versions).filter(|(dot, ..)| !is_marked(*dot))
+            {
                 let guarantee = guarantee_of(first_writes, true);
                 let violation = violation(key, guarantee, at, dot, &[first, write, reader]);
                 verdict = verdict.and(Verdict::Wrong(violation));

@@ -2,7 +2,8 @@
 //!
 //! The node with the smaller id closes a connection that has been unused for a while, with a reason that says
 //! so. Both sides remember the process at the other end, and their nodes are not told. The next message waits
-//! for a new connection. If that fails, or leads to another process, the link goes down like any other.
+//! for a new connection. If that fails, or leads to another process, the link goes down like any other, and the
+//! node gets the waiting messages back.
 //!
 //! Only a connection that the smaller node has dialled wakes a link. The other node dials, too, but only to
 //! ask for that. Otherwise both might send on connections of their own, one of which would then be closed.
@@ -83,7 +84,18 @@ impl Links {
 
     /// Takes down the link to a node that could not be dialled, if it is dormant.
     pub(crate) fn dial_failed(&mut self, node: NodeId) -> Option<Input> {
-        self.dormant.remove(&node).map(|link| Input::Link { peer: link.peer, up: false })
+        self.dormant.remove(&node).map(|link| Input::Link { peer: self.give_up(link), up: false })
+    }
+
+    /// Takes the messages of the dormant links that have gone down. The node must get them before it is notified.
+    pub(crate) fn take_unsent(&mut self) -> Vec<Envelope> {
+        std::mem::take(&mut self.unsent)
+    }
+
+    /// Keeps the waiting messages of a link that goes down. Returns its peer.
+    pub(super) fn give_up(&mut self, link: Dormant) -> Hello {
+        self.unsent.extend(link.waiting.into_iter().map(|(_, envelope)| envelope));
+        link.peer
     }
 
     /// The peers of the dormant links that need a connection.
@@ -129,7 +141,7 @@ impl Links {
         // A new process may run on a copy of the data folder. Only a dial shows whether the old one has ended.
         if new.process != link.process && !new.dialled_by_peer {
             let (verdict, mut inputs) = self.admit(new, own);
-            inputs.insert(0, Input::Link { peer: link.peer, up: false });
+            inputs.insert(0, Input::Link { peer: self.give_up(link), up: false });
             return (verdict, inputs);
         }
         link.needed.get_or_insert_with(Instant::now);
@@ -195,6 +207,7 @@ mod tests {
             [Input::Link { up: false, .. }, Input::Link { up: true, .. }]
         ));
         assert!(sent.try_recv().is_err());
+        assert_eq!(links.take_unsent(), [message(1)]);
     }
 
     #[test]

@@ -1,0 +1,238 @@
+//! The mixed clients: those that send more than single reads and writes.
+//!
+//! Each has one role, and one request open at a time. They have their own keys, and check their own answers:
+//! [`revisions`] for `strong`, [`unique_keys`] for `eventual` and `causal`, and [`feeds`] for watches of `eventual`.
+
+mod feeds;
+mod revisions;
+mod unique_keys;
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use feeds::Watcher;
+use kv_core::collections::Map;
+use kv_core::model::Keyspace;
+use kv_core::model::error::{Conflict, RequestError, Unavailable};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::Request;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Rng;
+use revisions::Revisions;
+pub(crate) use revisions::is_met;
+use unique_keys::UniqueKeys;
+
+use crate::checker::Guarantee;
+use crate::clients::{Outcome, Purpose};
+use crate::config::RandomSource;
+use crate::scheduled::Scheduled;
+use crate::{Action, TimedAction, World};
+
+/// The kinds of requests that the mixed clients send, as reports list them.
+const KINDS: [&str; 13] = [
+    "eventual: batch",
+    "eventual: delete",
+    "eventual: put",
+    "eventual: put with a lifetime",
+    "eventual: scan",
+    "eventual: watch",
+    "causal: delete",
+    "causal: put",
+    "causal: scan",
+    "strong: conditional batch",
+    "strong: get",
+    "strong: scan",
+    "strong: watch",
+];
+
+/// The role of each client, and its longest pause between two requests in milliseconds.
+const CLIENTS: [(Role, u64); 8] = [
+    (Role::Strong, 200),
+    (Role::Strong, 200),
+    (Role::StrongWatcher, 60),
+    (Role::Writer(Keyspace::Eventual), 400),
+    (Role::Writer(Keyspace::Causal), 400),
+    (Role::Scanner(Keyspace::Eventual), 400),
+    (Role::Scanner(Keyspace::Causal), 400),
+    (Role::EventualWatcher, 100),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Strong,
+    StrongWatcher,
+    Writer(Keyspace),
+    Scanner(Keyspace),
+    EventualWatcher,
+}
+
+/// A broken guarantee, and how it was broken.
+pub(crate) type Problem = (Guarantee, String);
+
+/// The state of all mixed clients.
+#[derive(Clone, Debug)]
+pub(crate) struct MixedClients {
+    rng: Rng,
+    is_on: bool,
+    /// The open request of each client: its kind, and the node that has it.
+    open: Map<usize, (&'static str, u16)>,
+    strong: Revisions,
+    eventual: UniqueKeys,
+    causal: UniqueKeys,
+    pub(crate) watcher: Watcher,
+    /// How many requests of each kind have succeeded.
+    pub(crate) succeeded: Map<&'static str, u64>,
+    /// Since when the cluster has been healthy and all copies have been equal, if a checker has said so.
+    healthy_since: Option<Mono>,
+    problem: Option<Problem>,
+}
+
+impl World {
+    pub(crate) fn switch_mixed_clients(&mut self, on: bool) {
+        let (seed, now) = (self.config().seed, self.now());
+        self.queue.withdraw_all(|event| matches!(event, Scheduled::BeginMixed { .. }));
+        self.clients.uses_causal = true;
+        let mixed = self.mixed.get_or_insert_with(|| Box::new(MixedClients::new(seed)));
+        mixed.is_on = on;
+        for client in (0..CLIENTS.len()).filter(|client| on && !mixed.open.contains_key(client)) {
+            self.queue.enter(now + Micros(1), Scheduled::BeginMixed { client });
+        }
+    }
+
+    pub(crate) fn begin_mixed(&mut self, client: usize) {
+        let Some(mut mixed) = self.mixed.take() else { return };
+        let next = mixed.begin(self, client);
+        if next.is_none() {
+            self.queue.enter(self.now() + mixed.pause(client), Scheduled::BeginMixed { client });
+        }
+        self.mixed = Some(mixed);
+        if let Some((node, request)) = next {
+            self.ask(node, Purpose::Mixed(client), request);
+        }
+    }
+
+    pub(crate) fn end_mixed(&mut self, client: usize, outcome: &Outcome) {
+        let Some(mut mixed) = self.mixed.take() else { return };
+        if let Err(problem) = mixed.end(self, client, outcome) {
+            mixed.problem.get_or_insert(problem);
+        }
+        if mixed.is_on {
+            self.queue.enter(self.now() + mixed.pause(client), Scheduled::BeginMixed { client });
+        }
+        self.mixed = Some(mixed);
+    }
+}
+
+impl MixedClients {
+    fn new(seed: u64) -> Self {
+        Self {
+            rng: RandomSource::Mixed.generator(seed),
+            is_on: false,
+            open: Map::new(),
+            strong: Revisions::default(),
+            eventual: UniqueKeys::new(Keyspace::Eventual),
+            causal: UniqueKeys::new(Keyspace::Causal),
+            watcher: Watcher::default(),
+            succeeded: KINDS.into_iter().map(|kind| (kind, 0)).collect(),
+            healthy_since: None,
+            problem: None,
+        }
+    }
+
+    /// The keys that were written in `eventual`.
+    pub(crate) fn eventual_keys(&self) -> impl Iterator<Item = Bytes> {
+        self.eventual.keys()
+    }
+
+    /// Requires from now on that all requests succeed, and that the watches report what has happened until now.
+    pub(crate) fn expect_health(&mut self, now: Mono) {
+        self.healthy_since = Some(now);
+    }
+
+    /// Whether both watches have read everything since [`Self::expect_health`].
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.healthy_since.is_none_or(|since| {
+            self.strong.is_watched_since(since) && self.watcher.has_read_since(since)
+        })
+    }
+
+    /// Checks all answers.
+    pub(crate) fn check(&self) -> Result<(), Problem> {
+        self.problem.clone().map_or(Ok(()), Err)?;
+        self.strong.check().map_err(|why| (Guarantee::Linearizability, why))?;
+        if !self.has_caught_up() {
+            return Err((Guarantee::AnswersInTime, "a watch neither catches up nor ends".into()));
+        }
+        self.healthy_since.map_or(Ok(()), |since| self.watcher.check(&self.eventual, since))
+    }
+
+    fn pause(&mut self, client: usize) -> Micros {
+        Micros(self.rng.between(1, CLIENTS[client].1 * 1_000))
+    }
+
+    /// Chooses the next request of a client, and a node for it. `None` if no node is suitable.
+    fn begin(&mut self, world: &World, client: usize) -> Option<(u16, Request)> {
+        let role = CLIENTS[client].0;
+        // A watch ends if its node cannot reach the others, so it follows a load balancer.
+        let is_suitable = |node: &u16| {
+            world
+                .node(*node)
+                .is_some_and(|it| role != Role::EventualWatcher || it.readiness().is_ok())
+        };
+        let nodes: Vec<u16> = (0..world.nodes()).filter(is_suitable).collect();
+        let node = *nodes.get(self.rng.below(nodes.len() as u64) as usize)?;
+        let (rng, now) = (&mut self.rng, world.now());
+        let (kind, request) = match role {
+            Role::Strong => self.strong.draw(client, world, rng),
+            Role::StrongWatcher => self.strong.watch(client, world),
+            Role::Writer(Keyspace::Causal) => self.causal.write(world, rng),
+            Role::Writer(_) => self.eventual.write(world, rng),
+            Role::Scanner(Keyspace::Causal) => self.causal.scan(world, rng),
+            Role::Scanner(_) => self.eventual.scan(world, rng),
+            Role::EventualWatcher => self.watcher.ask(now, world.node(node)?.layout()?),
+        };
+        self.open.insert(client, (kind, node));
+        Some((node, request))
+    }
+
+    fn end(&mut self, world: &World, client: usize, outcome: &Outcome) -> Result<(), Problem> {
+        let Some((kind, node)) = self.open.remove(&client) else { return Ok(()) };
+        *self.succeeded.entry(kind).or_default() += u64::from(outcome.is_ok());
+        let now = world.now();
+        match CLIENTS[client].0 {
+            Role::Strong | Role::StrongWatcher => self.strong.end(client, now, outcome),
+            Role::Writer(Keyspace::Causal) => self.causal.end_write(now, outcome),
+            Role::Writer(_) => self.eventual.end_write(now, outcome),
+            Role::Scanner(Keyspace::Causal) => {
+                self.causal.end_page(world, outcome, self.healthy_since)?
+            }
+            Role::Scanner(_) => self.eventual.end_page(world, outcome, self.healthy_since)?,
+            Role::EventualWatcher => self.watcher.end(now, outcome),
+        }
+        let failure = |guarantee, error| {
+            Err((guarantee, format!("n{} fails with \"{error}\" ({kind})", node + 1)))
+        };
+        match outcome {
+            Ok(_) | Err(RequestError::Conflict(Conflict::Compacted { .. })) => Ok(()),
+            Err(error @ RequestError::Invalid(_)) => {
+                failure(Guarantee::ValidRequestsAreAccepted, error)
+            }
+            // A complete scan may be the first to find damage, and must then fail.
+            Err(RequestError::Unavailable(Unavailable::ReplicaMissing { member }))
+                if is_damaged(world, member) =>
+            {
+                Ok(())
+            }
+            Err(error) if self.healthy_since.is_some() => failure(Guarantee::AnswersInTime, error),
+            Err(_) => Ok(()),
+        }
+    }
+}
+
+fn is_damaged(world: &World, name: &str) -> bool {
+    let is_flipped = |it: &TimedAction| matches!(it.action, Action::Flip { node, .. } | Action::Misread { node } if world.node_id(node) == NodeId::of_name(name));
+    world.actions().iter().any(is_flipped)
+}

@@ -1,0 +1,157 @@
+//! Removing tombstones. A replica removes one when nothing can need it any more:
+//!
+//! - Every replica of the shard has reported it, so none holds a value that it replaces.
+//! - This replica has everything else in those reports. So it has every write that was made without knowing of the
+//!   delete, and ignores it if it arrives again. All later writes outrank the tombstone.
+//! - What the delete depends on is stable, so a client that finds nothing misses no cause.
+//!
+//! Only the latest stamp of all removed tombstones remains ([`Seen::forgotten`]), so that new writes outrank those that
+//! other replicas still store. [`super::state`] makes sure that no old value survives on a former replica.
+//!
+//! After Wuu and Bernstein, "Efficient Solutions to the Replicated Log and Dictionary Problems" (1984).
+//!
+//! [`Seen::forgotten`]: crate::model::causality::Seen::forgotten
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::copy::EXAMINED_BYTES;
+use super::{Causal, Env, stored};
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{CausalDot, PARTITIONS, Vector, Version};
+use crate::model::error::RequestError;
+use crate::model::limit::Limit;
+use crate::model::message::causal::Update;
+use crate::model::request::causal::Cursor;
+use crate::model::settings::Settings;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+
+/// How many tombstones a node keeps track of. It searches its store for the others later.
+const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };
+
+/// How many tombstones are read in one tick.
+const STEP_KEYS: Limit = Limit { usual: 2_048, lowest: 2 };
+
+/// The tombstones of a node. After a start, it knows none of them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tombstones {
+    known: Map<Bytes, CausalDot>,
+    /// Whether all are known, or will be found by the current search.
+    are_tracked: bool,
+    search: Option<Cursor>,
+    /// The key at which the next step begins, so that those that must stay do not block the others.
+    next: Bytes,
+    /// A report of each replica, until this one has all writes in them.
+    pub(super) reports: Option<Vec<Vector>>,
+}
+
+impl Tombstones {
+    /// Records a write that was stored.
+    pub(super) fn note(&mut self, Update { key, version }: &Update, settings: &Settings) {
+        if version.value.is_some() {
+            self.known.remove(key);
+        } else if self.known.len() < settings.limit(KNOWN_MAX) || self.known.contains_key(key) {
+            // A copy, because the key may be part of a much larger buffer.
+            self.known.insert(Bytes::copy_from_slice(key), version.dot);
+        } else {
+            self.are_tracked = false;
+        }
+    }
+}
+
+impl Causal {
+    /// Takes one step, in each tick. After an error, the next tick tries again.
+    pub(super) fn remove_tombstones<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+    ) -> Result<(), RequestError> {
+        if self.actor.is_none()
+            || !env.layout.causal.is_settled()
+            || is_injected(Bug::CausalTombstonesKept)
+        {
+            return Ok(());
+        }
+        self.search_tombstones(env)?;
+        let Some(reports) = self.take_reports(env) else { return Ok(()) };
+        let is_reported = |dot: CausalDot| reports.iter().all(|report| report.covers(dot));
+        let rest = self.tombstones.known.range(self.tombstones.next.clone()..);
+        let mut due = rest.filter(|(_, dot)| is_reported(**dot)).map(|(key, _)| key.clone());
+        let keys: Vec<Bytes> = due.by_ref().take(env.settings.limit(STEP_KEYS)).collect();
+        let next = due.next();
+        drop(due);
+        let (mut batch, mut state, mut gone) = (Batch::default(), self.state.clone(), Vec::new());
+        for key in keys {
+            if let Some(Version { value: None, dot, mut context }) = self.load(env, &key)?.0 {
+                self.stability.shorten(&mut context, &env.layout.causal);
+                let is_stable = context.writes.latest().next().is_none()
+                    || is_injected(Bug::CausalTombstoneRemovedEarly);
+                if !is_reported(dot) || !is_stable {
+                    continue;
+                }
+                state.seen.forgotten = state.seen.forgotten.max(context.stamp);
+                batch.remove(stored::version_key(&key));
+            }
+            gone.push(key);
+        }
+        self.commit_with_reserve(env, batch, state, true)?;
+        for key in gone {
+            env.store.note_dead(key.len() as u64 + stored::TOMBSTONE_BYTES);
+            self.tombstones.known.remove(&key);
+        }
+        if next.is_some() {
+            self.tick_soon(env.now);
+        }
+        self.tombstones.next = next.unwrap_or_default();
+        Ok(())
+    }
+
+    /// Returns a report of each replica, once this one has all writes in them.
+    fn take_reports<D>(&mut self, env: &Env<'_, D>) -> Option<Vec<Vector>> {
+        if self.tombstones.known.is_empty() {
+            return None;
+        }
+        let partition = self.span().start;
+        if self.tombstones.reports.is_none() {
+            let counts =
+                |node: &_| !is_injected(Bug::CausalTombstoneRemovedEarly) || *node == self.me;
+            let report = |node| self.stability.report_of(node, self.state.generation).cloned();
+            self.tombstones.reports =
+                env.layout.causal.replicas(partition).filter(counts).map(report).collect();
+        }
+        let own = self.state.seen.at(partition);
+        self.tombstones
+            .reports
+            .take_if(|reports| reports.iter().all(|report| own.includes(report, partition)))
+    }
+
+    /// Reads the next part of the store, if it may hold unknown tombstones and there is room for them.
+    fn search_tombstones<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Result<(), RequestError> {
+        let tombstones = &mut self.tombstones;
+        let max = env.settings.limit(KNOWN_MAX);
+        if tombstones.known.len() > max / 2 {
+            return Ok(());
+        }
+        if tombstones.search.is_none() && !core::mem::replace(&mut tombstones.are_tracked, true) {
+            tombstones.search = Some(Cursor::default());
+        }
+        let Some(start) = tombstones.search.clone() else { return Ok(()) };
+        let (found, next) = self.read(env, |env| {
+            let (mut found, mut examined) = (Vec::new(), 0);
+            let next = stored::walk(env, &start, PARTITIONS, false, &mut |update| {
+                examined += update.bytes();
+                found.extend(update.version.value.is_none().then_some(update));
+                found.len() < max / 2 && examined < env.settings.limit(EXAMINED_BYTES) as u64
+            })?;
+            Ok((found, next))
+        })?;
+        found.iter().for_each(|update| self.tombstones.note(update, env.settings));
+        self.tombstones.search = Some(next).filter(|next| next.partition < PARTITIONS);
+        if self.tombstones.search.is_some() {
+            self.tick_soon(env.now);
+        }
+        Ok(())
+    }
+}

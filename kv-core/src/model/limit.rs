@@ -1,0 +1,60 @@
+//! The built-in limits of the protocols, and how a simulation lowers them.
+//!
+//! The code for a full buffer or for a second round of work runs only with much data. With lower limits, a small
+//! simulated cluster runs it, too. After the "knobs" of `FoundationDB`'s simulator.
+
+use serde::{Deserialize, Serialize};
+
+use crate::hash;
+
+/// A limit on a number or a size. [`Settings::limit`](super::settings::Settings::limit) gives its value.
+#[derive(Clone, Copy, Debug)]
+pub struct Limit {
+    /// The value on real nodes.
+    pub usual: u32,
+    /// The lowest value with which the protocol still works.
+    pub lowest: u32,
+}
+
+/// How far the limits of a node are lowered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Scale {
+    /// Not at all. Real nodes use this.
+    #[default]
+    Full,
+    /// All are divided by this number.
+    Divided(u32),
+    /// Each has a value that follows from this seed. About half of them have their lowest value.
+    Random(u64),
+}
+
+impl Scale {
+    /// The value of a limit.
+    #[must_use]
+    pub fn of(self, Limit { usual, lowest }: Limit) -> u32 {
+        let lowered = match self {
+            Self::Full => usual,
+            Self::Divided(divisor) => usual / divisor.max(1),
+            Self::Random(seed) => {
+                let bits = (usual / lowest.max(1)).max(1).ilog2() + 1;
+                let shift = hash::of_value(&(seed, usual, lowest)) % u64::from(2 * bits);
+                usual.checked_shr(shift as u32).unwrap_or_default()
+            }
+        };
+        lowered.max(lowest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collections::Set;
+
+    #[test]
+    fn seeds_choose_values_from_the_usual_one_to_the_lowest() {
+        let limit = Limit { usual: 64, lowest: 5 };
+        let values: Set<u32> = (0..100).map(|seed| Scale::Random(seed).of(limit)).collect();
+        assert!(values.into_iter().eq([5, 8, 16, 32, 64]));
+        assert_eq!([Scale::Full, Scale::Divided(4)].map(|scale| scale.of(limit)), [64, 16]);
+    }
+}
