@@ -92,6 +92,8 @@ fn a_node_on_a_copied_data_folder_stops() {
     let mut copy_node = NodeProcess::new(&other, "n3", &[]);
     copy_node.start();
     eventually("the copy stops", || {
+        let write = copy_node.put("/v1/eventual/keys/lost?w=1&r=1", b"v");
+        assert_ne!(write.status, 200, "the copy has acknowledged a write");
         if copy_node.is_running() { Err(copy_node.log_tail()) } else { Ok(()) }
     });
     assert!(copy_node.log().contains("another process is using"), "{}", copy_node.log_tail());

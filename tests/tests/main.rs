@@ -18,6 +18,8 @@ mod eventual;
 mod faults;
 mod founding;
 mod headers;
+#[cfg(target_os = "linux")]
+mod incidents;
 mod items;
 mod limits;
 mod mgmt;

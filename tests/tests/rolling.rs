@@ -70,7 +70,7 @@ fn under_load(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
     });
 }
 
-/// Spreads writes over the nodes that are ready.
+/// Spreads requests over the nodes that are ready.
 #[derive(Default)]
 struct Balancer {
     /// A client holds the lock during its request, so that a node is drained before it is removed.
@@ -97,7 +97,7 @@ impl Balancer {
         });
     }
 
-    /// Writes until the test ends. Returns the failures.
+    /// Writes, reads and scans until the test ends. Returns the failures.
     #[expect(clippy::print_stdout, reason = "the times are for people; the test asserts none")]
     fn write(&self, keyspace: &str) -> Vec<String> {
         let client = Client::new(Duration::from_secs(30));
@@ -105,16 +105,25 @@ impl Balancer {
         while !self.stopped.load(Relaxed) {
             let (urls, number) =
                 (self.urls.read().unwrap(), self.writes.fetch_add(1, Relaxed) as usize);
-            let url = format!("{}/v1/{keyspace}/keys/k{}", urls[number % urls.len()], number % 500);
+            let url =
+                |turn: usize| format!("{}/v1/{keyspace}/keys", urls[(number + turn) % urls.len()]);
+            let (key, value) = (format!("k{}", number % 500), number.to_string());
             let start = Instant::now();
-            failures.extend(
-                client
-                    .call("PUT", &url, &[], Some(b"v"))
-                    .is(200)
-                    .err()
-                    .map(|why| format!("{url}: {why}")),
-            );
+            let written =
+                client.call("PUT", &format!("{}/{key}", url(0)), &[], Some(value.as_bytes()));
             slowest = slowest.max(start.elapsed());
+            // Other nodes read the value, and list keys.
+            let checked = written.is(200).and_then(|written| {
+                let context = [("KV-Context", written.header("kv-context"))];
+                let context = if keyspace == "causal" { &context[..] } else { &[] };
+                let read =
+                    client.call("GET", &format!("{}/{key}", url(1)), context, None).is(200)?;
+                (read.text() == value)
+                    .then_some(())
+                    .ok_or_else(|| format!("a read gives {}", read.text()))?;
+                client.call("GET", &format!("{}?limit=3", url(2)), &[], None).is(200)
+            });
+            failures.extend(checked.err().map(|why| format!("{}/{key}: {why}", url(0))));
         }
         println!("the slowest write to {keyspace} took {slowest:?}");
         failures

@@ -19,24 +19,37 @@ fn total(cluster: &Cluster, name: &str) -> u64 {
     cluster.nodes.iter().map(of).sum()
 }
 
-#[test]
-fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
-    let cluster = Cluster::start_each(14, |_| Vec::new());
+fn wait_until_dormant(cluster: &Cluster) {
     eventually("all links are up, and many are dormant", || {
         let [linked, dormant] =
-            ["kv_peers_linked", "kv_links_dormant"].map(|name| total(&cluster, name));
+            ["kv_peers_linked", "kv_links_dormant"].map(|name| total(cluster, name));
         if linked == 14 * 13 && dormant >= 20 {
             Ok(())
         } else {
             Err(format!("{dormant} of {linked}"))
         }
     });
+}
+
+#[test]
+fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
+    let mut cluster = Cluster::start_each(14, |_| Vec::new());
+    wait_until_dormant(&cluster);
     let opened = total(&cluster, "kv_links_total");
     for (number, node) in cluster.nodes.iter().cycle().take(140).enumerate() {
         let path = format!("/v1/eventual/keys/key{number}?w=3");
         eventually("all owners store the key", || node.put(&path, b"value").is(200));
     }
     assert!(total(&cluster, "kv_links_total") > opened);
+
+    // The others do not notice this crash until they have something to send.
+    wait_until_dormant(&cluster);
+    cluster.nodes[13].kill();
+    for (number, node) in cluster.nodes[..13].iter().cycle().take(260).enumerate() {
+        node.put(&format!("/v1/eventual/keys/other{number}?timeout_ms=20000"), b"value")
+            .is(200)
+            .unwrap();
+    }
 }
 
 #[test]
