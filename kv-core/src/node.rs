@@ -91,6 +91,9 @@ const STALL_TIMER: usize = 4;
 /// The slot of the timer at which a stopping node asks others to release it.
 const STOP_TIMER: usize = 5;
 
+/// The slot of the timer after which clients no longer wait for an outstanding sync.
+const GIVE_UP_TIMER: usize = 6;
+
 /// One node of a cluster, as a state machine. A clone continues independently of the original.
 ///
 /// The code around it is its *shell*. After [`Self::open`] and after each call of [`Self::handle`], the shell
@@ -113,7 +116,7 @@ pub struct Node {
     metadata_snapshot: Option<(Manifest, Bytes)>,
     /// Whether the leader of the metadata group must review who votes in it.
     voters_due: bool,
-    timers: TimerTable<6>,
+    timers: TimerTable<7>,
     sync_outstanding: bool,
     full: bool,
     /// Whether the outstanding sync has taken longer than an election timeout.
@@ -374,6 +377,7 @@ impl Node {
                 strong.leave_shards(env);
                 strong.mark_lost_changes(env.store);
                 strong.balance_leaders(env);
+                strong.note_commits(env);
             });
             self.transfer_to_first_listed(now);
             self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());

@@ -178,6 +178,15 @@ impl Outbox {
         self.ready.is_empty()
     }
 
+    /// Answers the clients whose replies are held with an error instead, because the disk hangs.
+    pub fn fail_held_replies(&mut self, error: &RequestError) {
+        for (_, output) in self.held.extract(|_, output| matches!(output, Output::Reply { .. })) {
+            if let Output::Reply { id, .. } = output {
+                self.reply(id, LogPosition::START, Err(error.clone()));
+            }
+        }
+    }
+
     /// Drops all held outputs, because the log will never become durable.
     pub fn drop_held(&mut self) {
         self.held.clear();

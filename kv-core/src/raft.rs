@@ -251,6 +251,11 @@ impl Group {
         self.core.applied = self.core.applied.max(applied);
     }
 
+    /// Sets an index that was known to be committed before this replica was opened.
+    pub fn resume_commit(&mut self, commit: Index) {
+        self.core.commit_to(commit.min(self.core.log.last().index));
+    }
+
     /// Handles a message from another replica.
     pub fn step(&mut self, now: Mono, from: Replica, message: RaftMessage) {
         if self.core.stuck {

@@ -28,6 +28,7 @@
 
 mod clock;
 mod command;
+mod commits;
 mod compaction;
 mod feed;
 mod forward;

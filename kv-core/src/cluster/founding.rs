@@ -94,14 +94,14 @@ impl Cluster {
     /// Continues the founding of the listed cluster. Returns whether this node founds it now.
     pub(super) fn seek_promises(&mut self, now: Mono, out: &mut Outbox) -> bool {
         let me = self.me.node;
-        let free = self.free_nodes();
+        let (free, knows_cluster) = (self.free_nodes(), self.knows_cluster());
         let ballot = &mut self.joining.ballot;
         if let Some((promise, at)) = ballot.promise.zip(ballot.promise_at) {
             // Repeated in case it was lost. If it no longer counts, the other node releases it.
             out.send(promise.founder, None, at, ClusterMessage::Promised { round: promise.round });
             return false;
         }
-        if free.len() < ballot.majority() || self.joining.known_member.is_some() {
+        if free.len() < ballot.majority() || knows_cluster {
             ballot.ready = None;
             return false;
         }
@@ -124,6 +124,14 @@ impl Cluster {
             out.send(node, None, LogPosition::START, message);
         }
         ballot.is_won()
+    }
+
+    /// Whether another node has said that it is in a cluster. A listed node says so in its hello, even if it cannot send
+    /// anything else, for example because its disk hangs.
+    fn knows_cluster(&self) -> bool {
+        let mut listed =
+            self.joining.ballot.nodes.iter().filter_map(|(node, _)| self.linked.get(node));
+        self.joining.known_member.is_some() || listed.any(|peer| peer.cluster.is_some())
     }
 
     /// The listed nodes that are in no cluster, as far as this node can see, in the order of the list.
@@ -160,7 +168,7 @@ impl Cluster {
     /// written.
     #[must_use]
     pub fn on_found(&mut self, from: NodeId, round: u64, list: u64, out: &mut Outbox) -> bool {
-        if self.layout.is_some() || self.joining.known_member.is_some() {
+        if self.layout.is_some() || self.knows_cluster() {
             return false; // There is a cluster to join. The other node asks to join it, too.
         }
         let ballot = &mut self.joining.ballot;

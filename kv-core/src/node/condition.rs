@@ -4,9 +4,10 @@
 //! Raft groups that it leads, and does not stand for election. Before a stop, it also waits until each member has
 //! confirmed that it expects no more answers, so that no request ends with an unknown outcome.
 
-use super::{Node, STALL_TIMER, STOP_TIMER};
+use super::{GIVE_UP_TIMER, Node, STALL_TIMER, STOP_TIMER};
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::Unknown;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::gossip::{Condition, GossipMessage};
@@ -15,6 +16,9 @@ use crate::model::time::{Micros, Now};
 
 /// How often a stopping node asks the members that have not released it.
 const ASK_AGAIN: Micros = Micros::from_millis(20);
+
+/// How often a node whose disk hangs answers the clients that wait for it.
+const GIVE_UP_AGAIN: Micros = Micros::from_millis(200);
 
 impl Node {
     /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
@@ -38,12 +42,18 @@ impl Node {
 
     /// Starts to watch a sync that has just been requested.
     pub(super) fn watch_sync(&mut self, now: Now) {
-        self.timers.set(STALL_TIMER, now.mono + self.settings.span(Setting::ElectionTimeoutMs));
+        let stalls = now.mono + self.settings.span(Setting::ElectionTimeoutMs);
+        self.timers.set(STALL_TIMER, stalls);
+        self.timers.set(
+            GIVE_UP_TIMER,
+            stalls.max(now.mono + self.settings.span(Setting::RequestTimeoutMs)),
+        );
     }
 
     /// Records that the sync has ended.
     pub(super) fn end_stall(&mut self) {
         self.timers.stop(STALL_TIMER);
+        self.timers.stop(GIVE_UP_TIMER);
         if core::mem::take(&mut self.stalled) {
             self.out.event(EventKind::DiskResumed);
         }
@@ -53,6 +63,10 @@ impl Node {
         if self.timers.take_due(STALL_TIMER, now.mono) && !is_injected(Bug::HungDiskIgnored) {
             self.stalled = true;
             self.out.event(EventKind::DiskStalled);
+        }
+        if self.timers.take_due(GIVE_UP_TIMER, now.mono) {
+            self.out.fail_held_replies(&Unknown::DiskStalled.into());
+            self.timers.set(GIVE_UP_TIMER, now.mono + GIVE_UP_AGAIN);
         }
         if self.timers.take_due(STOP_TIMER, now.mono) {
             for node in self.dependents().collect::<Set<_>>() {

@@ -11,7 +11,7 @@ use super::operation::{self, Need, Operation, Phase, unknown_outcome};
 use super::shard::ShardReplica;
 use super::{BYTES_MAX, Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::{Conflict, RequestError};
+use crate::model::error::{Conflict, ReadFault, RequestError, Unavailable};
 use crate::model::id::{Index, LogPosition, NodeId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Message};
@@ -367,7 +367,15 @@ impl Strong {
             self.end_watch(env, correlation);
             return;
         }
-        let error = operation.timeout_error();
+        let blocked_by = self.replicas.get(&operation.shard).and_then(|it| it.blocked_by.clone());
+        let error = match (operation.timeout_error(), blocked_by) {
+            (RequestError::Unavailable(_), Some(ReadFault::Unreadable(fault)))
+                if env.layout.holders(operation.shard).count() == 1 =>
+            {
+                Unavailable::OnlyCopyUnreadable(fault.into()).into()
+            }
+            (error, _) => error,
+        };
         self.finish(env, correlation, Err(StrongRefusal::Error(error)));
     }
 

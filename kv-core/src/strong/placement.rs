@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 
 use super::shard::ShardReplica;
-use super::{Env, Strong};
+use super::{Env, Strong, commits};
 use crate::codec;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
@@ -101,6 +101,7 @@ impl Strong {
             if is_complete {
                 let applied = self.replicas.get(&shard).map(|replica| replica.state.applied());
                 group.resume_at(applied.unwrap_or_default());
+                group.resume_commit(commits::noted(env, shard));
             } else {
                 let replica = ShardReplica::without_state(shard, stream, self.now);
                 self.replicas.insert(shard, replica);
@@ -214,6 +215,7 @@ impl Strong {
     fn forget_shard<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, batch: &mut Batch) {
         Group::remove(shard.group(), batch);
         batch.remove(stream_key(shard));
+        batch.remove(commits::commit_key(shard));
         env.groups.remove(shard.group());
         Self::remove(shard, batch);
         env.store.note_dead_range();

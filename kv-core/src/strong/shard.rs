@@ -76,6 +76,10 @@ pub(super) struct ShardReplica {
     pub(super) watches: Watches,
     /// The last entry in tables when a flush was last requested.
     pub(super) flush_requested_at: Option<Index>,
+    /// The last commit index that was written to the store.
+    pub(super) noted_commit: Index,
+    /// Why the next committed entry cannot be applied, if that is because of the disk.
+    pub(super) blocked_by: Option<ReadFault>,
     /// Whether an entry that only moves the clock is in the log and not applied yet.
     pub(super) has_tick_in_log: bool,
     /// The bytes that deletes have freed since the log was last emptied. It may still hold their values.
@@ -118,6 +122,8 @@ impl ShardReplica {
             confirmed: VecDeque::new(),
             watches: Watches::default(),
             flush_requested_at: None,
+            noted_commit: Index(0),
+            blocked_by: None,
             has_tick_in_log: false,
             freed: 0,
             empty_log_at: None,
@@ -398,6 +404,9 @@ impl Strong {
                         env.out.event((&fault).into());
                     }
                     self.mark_if_corrupt(shard, &fault);
+                    if let Some(replica) = self.replicas.get_mut(&shard) {
+                        replica.blocked_by = Some(fault);
+                    }
                 }
                 break;
             }
@@ -425,6 +434,7 @@ impl Strong {
         replica.feed.push(applied.changes, env.settings.limit(FEEDS_BYTES_MAX) as u64 / shards);
         replica.has_tick_in_log = false;
         replica.freed += applied.freed;
+        replica.blocked_by = None;
         if expires {
             self.shards.expiring.insert(shard);
         } else {

@@ -1,15 +1,21 @@
 //! Healthy nodes keep serving while others hang, crash, restart or join.
 
+use std::time::{Duration, Instant};
+
 use kv_tests::cluster::Cluster;
 use kv_tests::events::Events;
 use kv_tests::process::{NodeProcess, eventually};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{leader, machine, noise, put, set, status};
+use super::{kv, leader, machine, noise, put, set, status, wait_for};
 
 #[test]
 fn a_leader_whose_disk_hangs_steps_aside() {
     let cluster = machine::cluster();
+    cluster.nodes.iter().for_each(|node| put(node, "/v1/causal/keys/k", b"v"));
+    for node in &cluster.nodes {
+        wait_for(node, "/causal/settled", &json!(true));
+    }
     let hung = leader(&cluster);
     machine::begin(&cluster.nodes[hung], "hung-disk");
     for number in 0..10 {
@@ -18,8 +24,30 @@ fn a_leader_whose_disk_hangs_steps_aside() {
     let hung = &cluster.nodes[hung];
     let refusal = eventually("the node is not ready", || hung.get("/ready").is(503)).text();
     assert!(refusal.contains("disk"), "{refusal}");
+    let write = hung.put("/v1/causal/keys/k", b"v").is(504).unwrap().text();
+    assert!(write.contains("disk"), "{write}");
     machine::end(hung, "hung-disk");
     eventually("the node is ready again", || hung.get("/ready").is(200));
+}
+
+#[test]
+fn the_only_survivor_saves_a_stale_backup_after_a_restart() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    put(&cluster.nodes[0], "/v1/strong/keys/k", b"v");
+    // An idle node writes what it has left to write, and then nothing more.
+    let mut last = (Value::Null, Instant::now());
+    eventually("the node is idle", || {
+        let bytes = status(&cluster.nodes[0])["storage"]["segments"].take();
+        if bytes != last.0 {
+            last = (bytes, Instant::now());
+        }
+        (last.1.elapsed() > Duration::from_secs(2)).then_some(()).ok_or_else(String::new)
+    });
+    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    let folder = cluster.folder.path().join("backup");
+    let survivor = cluster.nodes[0].start().wait_healthy();
+    eventually("the key can be read", || survivor.get("/v1/strong/keys/k?read=stale").is(200));
+    kv(survivor, &["backup", "--stale", folder.to_str().unwrap()]);
 }
 
 #[test]

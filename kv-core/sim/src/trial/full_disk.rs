@@ -8,6 +8,7 @@ use alloc::string::String;
 use bytes::Bytes;
 use kv_core::model::error::RequestError;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 
 use super::{ANSWER_LIMIT, RECOVERY, Trial, end_state};
 use crate::checker::Guarantee;
@@ -33,9 +34,15 @@ impl Trial {
         Nemesis::end_faults_except(&mut self.world, Some(full));
         // Moving a shard's leadership may take most of the short request timeout that applies during an
         // attack.
-        let changes = alloc::vec![(Setting::RequestTimeoutMs, TIMEOUT_MS)];
-        self.act(Action::Set { node: (full + 1) % self.world.nodes(), changes });
-        self.pass(RECOVERY);
+        self.pass(Micros(RECOVERY.0 / 2));
+        // Any of the nodes may still be joining.
+        for node in 0..self.world.nodes() {
+            self.act(Action::Set {
+                node,
+                changes: [(Setting::RequestTimeoutMs, TIMEOUT_MS)].into(),
+            });
+        }
+        self.pass(Micros(RECOVERY.0 / 2));
         if end_state::healthy(&self.world).is_err() {
             return; // A node may need room to start, or to receive what it has missed.
         }

@@ -39,6 +39,8 @@ pub enum Unknown {
     Crashed,
     #[error("the node did not answer within twice the request timeout")]
     NoAnswer,
+    #[error("the disk of this node does not finish its writes")]
+    DiskStalled,
 }
 
 impl Unknown {
@@ -49,6 +51,7 @@ impl Unknown {
             | Self::ShardTimeout
             | Self::ReplicaTimeout
             | Self::ChangeTimeout
+            | Self::DiskStalled
             | Self::NoAnswer => Code::Timeout,
             Self::ReplicasRefused
             | Self::LinkLost

@@ -1,0 +1,39 @@
+//! The commit index of each shard, noted in the store now and then.
+//!
+//! Raft does not need that, because a leader tells its followers. But a replica that restarts without a majority would
+//! apply nothing beyond its tables, and stale reads would miss everything since the last flush.
+
+use alloc::vec::Vec;
+
+use super::{Env, Strong};
+use crate::codec;
+use crate::model::id::{Index, ShardId};
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+
+impl Strong {
+    /// Writes the indexes that have grown. If that fails, the earlier ones are still true.
+    pub fn note_commits<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let mut batch = Batch::default();
+        for (shard, replica) in self.replicas.iter_mut() {
+            let applied = replica.state.applied();
+            if replica.noted_commit < applied && !env.store.is_full() {
+                replica.noted_commit = applied;
+                batch.put(commit_key(*shard), codec::encode(&applied));
+            }
+        }
+        if !batch.is_empty() {
+            let _ = env.store.apply(&batch, env.disk);
+        }
+    }
+}
+
+/// The index that was last noted for a shard. Zero if none can be read, which is always safe.
+pub(super) fn noted<D: Disk>(env: &Env<'_, D>, shard: ShardId) -> Index {
+    let bytes = env.store.peek(&commit_key(shard), &*env.disk).ok().flatten();
+    bytes.and_then(|bytes| codec::decode(&bytes).ok()).unwrap_or_default()
+}
+
+pub(super) fn commit_key(shard: ShardId) -> Vec<u8> {
+    [b"m/commit/", &shard.0.to_be_bytes()[..]].concat()
+}
