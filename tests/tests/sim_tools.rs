@@ -56,6 +56,8 @@ fn only_the_selected_faults_are_injected() {
     for kind in ["| crash", "| lost unsynced write, by a crash", "| restart", "| slow disk"] {
         assert!(done.contains(&kind), "{text}");
     }
+    // This row counts what crashes cause.
+    let done: Vec<&str> = done.into_iter().filter(|kind| !kind.contains("dead node")).collect();
     for other in ["pause", "wipe", "cut", "partition", "network", "clock", "message", "link"] {
         assert!(!done.iter().any(|kind| kind.contains(other)), "{text}");
         assert!(
@@ -67,7 +69,8 @@ fn only_the_selected_faults_are_injected() {
 
 #[test]
 fn a_trace_lists_events_and_actions_and_is_reproducible() {
-    let trace = || run_kv(&["sim", "--seeds", "3", "--rounds", "5", "--nodes", "3", "--trace"]);
+    let trace =
+        || run_kv(&["sim", "--seeds", "3", "--rounds", "5", "--nodes", "3", "--trace", "--plain"]);
     let (code, out, _) = trace();
     assert_eq!(code, 0);
     assert!(out.lines().next().unwrap().starts_with("   0.000000 s  n1   opened folder"), "{out}");
