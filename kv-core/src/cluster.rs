@@ -77,6 +77,8 @@ pub struct Cluster {
     joining: joining::Joining,
     linked: Map<NodeId, Hello>,
     pending: Map<RequestId, (PendingChange, Mono)>,
+    /// Those of them that a layout has contained.
+    begun: Set<RequestId>,
     /// The stage of a move that this node has finished, named by the epoch in which the stage began.
     done: Option<Epoch>,
     /// The earliest time to report that, or to repeat the report.
@@ -159,6 +161,7 @@ impl Cluster {
             joining: joining::Joining::new(now.mono, &boot.founding, entropy),
             linked: Map::new(),
             pending: Map::new(),
+            begun: Set::new(),
             done: None,
             report_at: now.mono,
             settled: Map::new(),
@@ -495,17 +498,22 @@ impl Cluster {
 
     fn answer_fulfilled(&mut self, out: &mut Outbox) {
         let Some(layout) = &self.layout else { return };
-        let fulfilled: Vec<RequestId> = self
-            .pending
-            .iter()
-            .filter(|(_, (change, _))| {
-                self.is_in_force(layout, change) && self.is_done(layout, change)
-            })
-            .map(|(&id, _)| id)
-            .collect();
-        for id in fulfilled {
+        let (mut begun, mut answers) = (Set::new(), Vec::new());
+        for (&id, (change, _)) in &self.pending {
+            match self.is_in_force(layout, change) {
+                true if self.is_done(layout, change) => answers.push((id, Ok(Reply::Done))),
+                true => drop(begun.insert(id)),
+                // If it were proposed again, two changes would take turns in undoing each other.
+                false if self.begun.contains(&id) => {
+                    answers.push((id, Err(Unknown::Superseded.into())))
+                }
+                false => {}
+            }
+        }
+        self.begun = begun;
+        for (id, answer) in answers {
             self.pending.remove(&id);
-            out.reply(id, self.layout_at, Ok(Reply::Done));
+            out.reply(id, self.layout_at, answer);
         }
     }
 

@@ -41,6 +41,8 @@ pub enum Unknown {
     NoAnswer,
     #[error("the disk of this node does not finish its writes")]
     DiskStalled,
+    #[error("a later change replaced this one before it was complete")]
+    Superseded,
 }
 
 impl Unknown {
@@ -54,6 +56,7 @@ impl Unknown {
             | Self::DiskStalled
             | Self::NoAnswer => Code::Timeout,
             Self::ReplicasRefused
+            | Self::Superseded
             | Self::LinkLost
             | Self::Disk(_)
             | Self::Removed
