@@ -19,6 +19,7 @@ use crate::model::id::ShardId;
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
+use crate::raft::Group;
 use crate::storage::disk::Disk;
 use crate::storage::{Loan, StoreError};
 
@@ -71,8 +72,10 @@ impl Strong {
     fn transfer_leadership_once<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
         let now = env.now.mono;
-        if let Some(at) = self.shards.transferred.get(&shard)
-            && now < *at + timeout + RETURN_WINDOW
+        let term = env.groups.get(shard.group()).map(Group::term).unwrap_or_default();
+        // If the term is still the same after the timeout, the transfer has failed, and is tried again.
+        if let Some((at, then)) = self.shards.transferred.get(&shard)
+            && now < *at + timeout + if *then < term { RETURN_WINDOW } else { Micros(0) }
         {
             return now < *at + timeout;
         }
@@ -80,7 +83,7 @@ impl Strong {
         let has_room = |node| reachable.contains(&node) && !full.contains(&node);
         let has_successor = transfer_leadership(env, shard, has_room);
         if has_successor {
-            self.shards.transferred.insert(shard, now);
+            self.shards.transferred.insert(shard, (now, term));
         }
         has_successor
     }

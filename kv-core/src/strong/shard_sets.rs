@@ -4,7 +4,7 @@
 
 use crate::collections::{Map, Set};
 use crate::model::error::ReadFault;
-use crate::model::id::ShardId;
+use crate::model::id::{ShardId, Term};
 use crate::model::time::Mono;
 
 /// A shard may be in any number of these sets.
@@ -22,8 +22,8 @@ pub(super) struct ShardSets {
     pub(super) damaged: Set<ShardId>,
     /// The shards whose Raft groups have removed this node, according to other replicas.
     pub(super) dismissed: Set<ShardId>,
-    /// The shards whose leadership this node has transferred because its disk was full, and when.
-    pub(super) transferred: Map<ShardId, Mono>,
+    /// The shards whose leadership this node has transferred because its disk was full, when, and in which term.
+    pub(super) transferred: Map<ShardId, (Mono, Term)>,
 }
 
 impl ShardSets {
