@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use kv_sim::share_link;
-use kv_sim::trial::{self, Requirements, Schedule};
+use kv_sim::trial::{self, Plan, Requirements, Schedule};
 
 #[test]
 fn runs_that_once_failed_have_no_violation() {
@@ -26,4 +26,16 @@ fn runs_that_once_failed_have_no_violation() {
         count += 1;
     }
     assert!(count >= 14, "there are only {count} files");
+}
+
+/// These runs fill disks or feeds, which takes more actions than a link can hold.
+#[test]
+fn long_runs_that_once_failed_have_no_violation() {
+    let plan = Plan { moves: true, varied: true, ..Plan::default() };
+    for (seed, fault) in [
+        (15_762, "repairs that a full disk refused flooded the feeds of watches"),
+        (19_088, "a leader with a full disk did not repeat a failed transfer"),
+    ] {
+        assert_eq!(trial::of_seed(seed, &plan).unwrap().violation, None, "{fault}");
+    }
 }

@@ -596,9 +596,9 @@ impl Eventual {
         replica: NodeId,
         objects: &[(Bytes, Object)],
     ) {
-        for (key, _) in objects {
+        for (key, object) in objects {
             env.out.event(EventKind::Repaired { replica, key: hash::of(key) });
-            self.feed.push_repaired(env, key);
+            self.feed.push_repaired(env, key, object);
         }
     }
 

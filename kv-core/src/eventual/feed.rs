@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::operation::deliver;
 use super::{Env, Eventual};
+use crate::collections::Map;
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
@@ -22,6 +23,7 @@ use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchReq
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::model::version::Object;
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::disk::Disk;
@@ -48,6 +50,8 @@ pub(super) struct Feed {
     end: FeedPosition,
     /// The keys of the changes right before `end`.
     keys: VecDeque<Bytes>,
+    /// The positions of the keys that are in the feed because of a repair, by the hash of key and version.
+    repaired: Map<u64, u64>,
     /// Whether the feed began when the data folder was created.
     is_first: bool,
     is_watched: bool,
@@ -116,6 +120,7 @@ impl Feed {
         Self {
             end,
             keys: VecDeque::new(),
+            repaired: Map::new(),
             is_first: boot == BootCount(1),
             is_watched: false,
             is_recording: true,
@@ -144,9 +149,19 @@ impl Feed {
 
     /// Records that this node gives a key to an owner that lacked it. A watch may have forgotten a gap because that owner
     /// had none. So the key is in this feed, too, in case the owner restarts before the watch has read it there.
-    pub(super) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
+    pub(super) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8], object: &Object) {
         // A move sends every key, although none has changed.
-        if env.layout.moving.is_none() {
+        if env.layout.moving.is_some() || !self.is_recording {
+            return;
+        }
+        // An owner with a full disk is sent the same versions again and again. Once in the feed is enough.
+        let first = self.end.changes - self.keys.len() as u64;
+        if self.repaired.len() > 2 * self.keys.len() {
+            self.repaired.retain(|_, position| first <= *position);
+        }
+        let version = hash::of_value(&(key, object.digest()));
+        if self.repaired.get(&version).is_none_or(|position| *position < first) {
+            self.repaired.insert(version, self.end.changes);
             self.push(env, key);
         }
     }
