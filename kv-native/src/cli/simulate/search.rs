@@ -211,8 +211,9 @@ impl Search {
         report: &Report,
         mut text: String,
     ) -> String {
-        let link = format!("#run={}", share_link::encode(&report.run));
-        let saved = self.args.save.as_ref().map(|folder| save(folder, seed, report));
+        let link = share_link::share(&report.run).ok().map(|link| format!("#run={link}"));
+        let folder = self.args.save.as_ref().filter(|_| link.is_some());
+        let saved = folder.map(|folder| save(folder, seed, report));
         if is_json() {
             return json_line(&json!({
                 "type": kind,
@@ -223,7 +224,13 @@ impl Search {
                 "save_error": saved.as_ref().and_then(|saved| saved.as_ref().err()),
             }));
         }
-        let _ = writeln!(text, "  link {link}");
+        let _ = match link {
+            Some(link) => writeln!(text, "  link {link}"),
+            None => writeln!(
+                text,
+                "  the run is too long for a link, and was not saved; repeat it with --seeds {seed}"
+            ),
+        };
         if let Some(saved) = saved {
             let _ = match saved {
                 Ok(file) => writeln!(text, "  saved as {}", file.display()),
