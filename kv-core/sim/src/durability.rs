@@ -153,9 +153,7 @@ impl DurabilityChecker {
                 }
             }
             EventualMessage::Forward { correlation, request, .. } => {
-                if let EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } =
-                    &**request
-                {
+                if let Some(key) = written_key(request) {
                     self.remember(as_request, *correlation, || OpenRequest::Write(key.clone()));
                 }
             }
@@ -257,6 +255,15 @@ impl Sender<'_> {
     /// Whether the sender's current incarnation coordinated this write.
     fn coordinated(self, dot: Dot) -> bool {
         self.machine.node().is_some_and(|node| node.hello().incarnation == dot.actor)
+    }
+}
+
+/// The key that a request writes. The keys of a batch are stored together, so the first stands for all.
+fn written_key(request: &EventualRequest) -> Option<&Bytes> {
+    match request {
+        EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } => Some(key),
+        EventualRequest::Batch { writes, .. } => writes.first().map(|write| &write.key),
+        EventualRequest::Get { .. } | EventualRequest::Watch(_) | EventualRequest::Scan(_) => None,
     }
 }
 

@@ -31,11 +31,13 @@ fn runs_that_once_failed_have_no_violation() {
 /// These runs fill disks or feeds, which takes more actions than a link can hold.
 #[test]
 fn long_runs_that_once_failed_have_no_violation() {
-    let plan = Plan { moves: true, varied: true, ..Plan::default() };
-    for (seed, fault) in [
-        (15_762, "repairs that a full disk refused flooded the feeds of watches"),
-        (19_088, "a leader with a full disk did not repeat a failed transfer"),
+    for (seed, moves, fault) in [
+        (7_464, false, "the checker took the reply to a batch for that to an older write"),
+        (7_696, false, "the checker objected to a vote request that a slow sync had delayed"),
+        (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
+        (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
     ] {
+        let plan = Plan { moves, varied: true, ..Plan::default() };
         assert_eq!(trial::of_seed(seed, &plan).unwrap().violation, None, "{fault}");
     }
 }

@@ -112,8 +112,8 @@ impl Sent {
 }
 
 /// Whether the claim no longer matters: the sender no longer has a replica of the group, or asks for votes in
-/// a term whose leader it already follows. That leader may have replaced the entries that the message refers
-/// to.
+/// a term that it has left, or whose leader it already follows. A leader may have replaced the entries that the
+/// message refers to.
 fn is_obsolete<D: Disk>(
     message: &RaftMessage,
     sender: Replica,
@@ -123,5 +123,6 @@ fn is_obsolete<D: Disk>(
     let Some(view) = view(message.group) else { return !stored.exists() };
     let asks_for_votes = matches!(message.body, RaftBody::Vote { .. });
     let follows = view.term == message.term && view.leader.is_some_and(|leader| leader != sender);
-    asks_for_votes && follows && stored.state() == (message.term, Some(sender))
+    let has_lost = follows || message.term < view.term;
+    asks_for_votes && has_lost && stored.state() == (message.term, Some(sender))
 }
