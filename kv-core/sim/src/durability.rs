@@ -131,6 +131,13 @@ impl DurabilityChecker {
                 let own = |dot: &Dot| dot.actor == envelope.incarnation && from.owns(key);
                 self.check_versions(from, "sends", key, dots(object).filter(own));
             }
+            EventualMessage::StoreBatch { correlation, objects, .. } => {
+                self.remember(as_request, *correlation, || OpenRequest::Store(objects.clone()));
+                for (key, object) in objects.iter().filter(|(key, _)| from.owns(key)) {
+                    let own = |dot: &Dot| dot.actor == envelope.incarnation;
+                    self.check_versions(from, "sends", key, dots(object).filter(own));
+                }
+            }
             EventualMessage::HandOff { correlation, objects, .. } => {
                 self.remember(as_request, *correlation, || OpenRequest::Store(objects.clone()));
                 for (key, object) in objects {

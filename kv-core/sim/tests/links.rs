@@ -34,6 +34,7 @@ fn long_runs_that_once_failed_have_no_violation() {
     for (seed, moves, fault) in [
         (7_464, false, "the checker took the reply to a batch for that to an older write"),
         (7_696, false, "the checker objected to a vote request that a slow sync had delayed"),
+        (8_211, false, "a node with a new disk used the correlation ids of its predecessor"),
         (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
         (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
     ] {
