@@ -35,7 +35,7 @@ use alloc::vec::Vec;
 
 use crate::collections::{Map, Set};
 use crate::model::causality::{Actor, Span};
-use crate::model::id::{BootCount, Generation, LogPosition, NodeId, RequestId};
+use crate::model::id::{BootCount, Generation, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
 use crate::model::message::Message;
 use crate::model::message::causal::{CausalMessage, Update};
@@ -128,8 +128,8 @@ pub struct Causal {
 impl Causal {
     /// Creates the machine of a node that has just been opened.
     #[must_use]
-    pub fn new(me: NodeId, boot: BootCount) -> Self {
-        Self { me, operations: Requests::new(boot), ..Self::default() }
+    pub fn new(me: NodeId, incarnation: Incarnation, boot: BootCount) -> Self {
+        Self { me, operations: Requests::new(incarnation, boot), ..Self::default() }
     }
 
     /// Starts a client's request.

@@ -141,7 +141,7 @@ impl Eventual {
             me,
             actor,
             counters,
-            operations: Requests::new(boot),
+            operations: Requests::new(actor, boot),
             restoring: Map::new(),
             handoff: None,
             hints: hints::Hints::default(),

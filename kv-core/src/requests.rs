@@ -11,7 +11,7 @@ use core::mem;
 
 use self::replay_window::ReplayWindow;
 use crate::collections::{Map, Set};
-use crate::model::id::{BootCount, NodeId, RequestId};
+use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Mono;
@@ -58,8 +58,11 @@ pub(crate) trait OpenRequest {
 
 impl<T: OpenRequest> Requests<T> {
     /// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
-    pub(crate) fn new(boot: BootCount) -> Self {
-        Self { last_correlation: boot.0 << 40, ..Self::default() }
+    /// A node with a new disk keeps its name and counts its boots from 1 again, so the random incarnation decides
+    /// where in the first half of that range they begin.
+    pub(crate) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
+        let last_correlation = (boot.0 << 40) + incarnation.0 % (1 << 39);
+        Self { last_correlation, ..Self::default() }
     }
 
     /// Returns an id that is greater than all earlier ones.
@@ -229,7 +232,7 @@ mod tests {
     #[test]
     fn every_way_of_removing_a_request_frees_its_room() {
         let state = |it: &Requests<Write>| (it.len(), it.clients(), it.bytes(), it.next_deadline());
-        let mut requests = Requests::new(BootCount(1));
+        let mut requests = Requests::new(Incarnation(1), BootCount(1));
         let ids = [1, 2, 3, 4].map(|number| add(&mut requests, number, number));
         assert!(requests.fits(10, 50) && !requests.fits(10, 49));
         requests.remove(&ids[0]);
@@ -244,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_detached_request_does_not_disturb_the_next_one_of_its_client() {
-        let mut requests = Requests::new(BootCount(1));
+        let mut requests = Requests::new(Incarnation(1), BootCount(1));
         let first = add(&mut requests, 7, 1);
         assert_eq!(requests.detach(RequestId(7)), Some(first));
         let second = add(&mut requests, 7, 2);
@@ -253,8 +256,19 @@ mod tests {
     }
 
     #[test]
+    fn an_answer_to_an_earlier_boot_or_a_lost_disk_matches_no_request() {
+        let [old, new] = [0xdcc5_b67b_4a9f_0f56, 0x6925_b940_b54c_fe00].map(Incarnation);
+        let late = add(&mut Requests::new(old, BootCount(1)), 1, 1);
+        for (incarnation, boot) in [(old, 2), (new, 1)] {
+            let mut requests = Requests::new(incarnation, BootCount(boot));
+            add(&mut requests, 1, 1);
+            assert!(requests.get(&late).is_none());
+        }
+    }
+
+    #[test]
     fn requests_expire_once_and_in_the_order_of_their_deadlines() {
-        let mut requests = Requests::new(BootCount(1));
+        let mut requests = Requests::new(Incarnation(1), BootCount(1));
         let ids = [6, 5, 4].map(|number| add(&mut requests, number, number));
         let expired = [(); 3].map(|()| requests.pop_expired(Mono(5)));
         assert_eq!(expired, [Some(ids[2]), Some(ids[1]), None]);

@@ -56,7 +56,9 @@ use self::shard::ShardReplica;
 use self::shard_sets::ShardSets;
 pub use self::store_key::{describe_key, value_of};
 use crate::collections::{Map, Set};
-use crate::model::id::{BootCount, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::model::id::{
+    BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
+};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongMessage;
 use crate::model::request::strong::StrongRequest;
@@ -139,11 +141,11 @@ pub const WATCHES_MAX: usize = 1 << 17;
 impl Strong {
     /// Creates the state of a node that was just opened. It holds no shards yet.
     #[must_use]
-    pub fn new(me: NodeId, boot: BootCount, now: Mono) -> Self {
+    pub fn new(me: NodeId, incarnation: Incarnation, boot: BootCount, now: Mono) -> Self {
         Self {
             me,
             replicas: Map::new(),
-            operations: Requests::new(boot),
+            operations: Requests::new(incarnation, boot),
             watches: 0,
             retries: Set::new(),
             attempts: Map::new(),
