@@ -167,7 +167,8 @@ impl Leader {
             self.peers.values_mut().for_each(|progress| progress.check_stalled(last, patience));
             if !self.try_to_sleep(core, now) {
                 self.asleep_since = None;
-                self.send_heartbeats(core, now);
+                self.heartbeat_at = now + core.limits.heartbeat;
+                self.send_heartbeats(core, false);
             }
         }
         Leadership::Leads
@@ -210,12 +211,7 @@ impl Leader {
     }
 
     /// Sends a heartbeat to every peer, with the commit index and the current round of reads.
-    pub(super) fn send_heartbeats(&mut self, core: &mut Core, now: Mono) {
-        self.heartbeat_at = now + core.limits.heartbeat;
-        self.send_to_peers(core, false);
-    }
-
-    fn send_to_peers(&mut self, core: &mut Core, sleeps: bool) {
+    pub(super) fn send_heartbeats(&mut self, core: &mut Core, sleeps: bool) {
         let (read, leader_commit) = (self.reads.round(), core.commit);
         for (peer, progress) in self.peers.iter_mut() {
             let commit = core.commit.min(progress.matched);

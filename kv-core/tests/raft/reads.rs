@@ -54,6 +54,22 @@ fn a_read_is_served_after_the_replicas_it_waits_for_are_removed() {
     assert_eq!((cluster.clients.served, cluster.violation), (1, None));
 }
 
+#[test]
+fn a_replica_that_has_missed_entries_catches_up_while_the_leader_serves_reads() {
+    let mut cluster = three_replicas();
+    cluster.crash(2);
+    cluster.write(1, GROUP, 0).unwrap();
+    cluster.stabilize();
+    cluster.start(2);
+    // Each read causes heartbeats, much more often than the timer would.
+    for _ in 0..500 {
+        cluster.read(1, GROUP);
+        cluster.run_for(Micros::from_millis(2));
+    }
+    let [leader, follower] = [1, 2].map(|number| cluster.group(number, GROUP).unwrap().applied());
+    assert_eq!((follower, cluster.violation), (leader, None));
+}
+
 fn is_read_reply(envelope: &Envelope) -> bool {
     matches!(envelope.message.body, RaftBody::ReadReply { .. })
 }

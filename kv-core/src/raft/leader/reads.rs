@@ -77,7 +77,8 @@ impl Leader {
         let index = core.commit;
         let waiting = core::mem::take(&mut self.reads.waiting);
         self.reads.in_round = waiting.into_iter().map(|reader| (reader, index)).collect();
-        self.send_heartbeats(core, now);
+        // The timer is not reset, because it also detects lost entries. Steady reads would keep it from firing.
+        self.send_heartbeats(core, false);
         self.confirm_reads(core, now);
     }
 

@@ -24,7 +24,7 @@ impl Leader {
         if self.has_work(core, since) || !self.has_heard_quorum(core, since) {
             return false;
         }
-        self.send_to_peers(core, true);
+        self.send_heartbeats(core, true);
         self.asleep_since = Some(now);
         self.heartbeat_at = now + core.sleep_pause();
         self.quorum_at = self.heartbeat_at + timeout;

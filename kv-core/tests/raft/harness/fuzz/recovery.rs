@@ -3,6 +3,7 @@
 use kv_core::collections::Set;
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::Membership;
+use kv_core::model::time::Micros;
 use kv_core::raft::RaftRole;
 
 use super::{Nemesis, RECOVERY_TIMEOUTS, TIMEOUT};
@@ -24,7 +25,7 @@ impl Nemesis {
     pub(super) fn recover(&mut self) {
         for _ in 0..RECOVERY_TIMEOUTS {
             self.replace_lost_replicas();
-            self.cluster.run_for(TIMEOUT);
+            self.read_for_a_timeout();
             if self.cluster.violation.is_some() {
                 return;
             }
@@ -51,6 +52,19 @@ impl Nemesis {
             let groups: String = self.cluster.groups().map(|group| self.describe(group)).collect();
             let violation = || format!("n{number} never answers a read\n{groups}");
             self.cluster.violation.get_or_insert_with(violation);
+        }
+    }
+
+    /// Lets an election timeout pass, while the leaders get reads more often than they would send heartbeats.
+    fn read_for_a_timeout(&mut self) {
+        const READS: u64 = 20;
+        for _ in 0..READS {
+            for group in self.cluster.groups() {
+                if let Some(leader) = self.cluster.leader(group) {
+                    self.cluster.read(leader, group);
+                }
+            }
+            self.cluster.run_for(Micros(TIMEOUT.0 / READS));
         }
     }
 
