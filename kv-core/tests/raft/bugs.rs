@@ -35,7 +35,8 @@ const RARE: [(Bug, Profile, u64); 6] = [
     (Bug::LateReplyConfirmsRead, Profile::Leaders, BUDGET),
     // Needs two elections, a truncated log, and a message older than both: about one seed in 200.
     (Bug::OldAcknowledgementCounts, Profile::Duplicates, 2_000),
-    (Bug::SnapshotOverCommitted, Profile::Compaction, BUDGET),
+    // Needs entries that overtake the last chunk of a snapshot: one seed in several hundred.
+    (Bug::SnapshotOverCommitted, Profile::Compaction, 2_000),
     (Bug::LongerLogIsNewer, Profile::Leaders, BUDGET),
     (Bug::DepartingVoterNeverStands, Profile::Membership, BUDGET),
 ];
