@@ -226,6 +226,10 @@ impl MixedClients {
             {
                 Ok(())
             }
+            // So may any scan that needs all replicas, until the lost keys are restored.
+            Err(RequestError::Unavailable(Unavailable::ScanTimeout)) if has_lost_keys(world) => {
+                Ok(())
+            }
             Err(error) if self.healthy_since.is_some() => failure(Guarantee::AnswersInTime, error),
             Err(_) => Ok(()),
         }
@@ -235,4 +239,9 @@ impl MixedClients {
 fn is_damaged(world: &World, name: &str) -> bool {
     let is_flipped = |it: &TimedAction| matches!(it.action, Action::Flip { node, .. } | Action::Misread { node } if world.node_id(node) == NodeId::of_name(name));
     world.actions().iter().any(is_flipped)
+}
+
+fn has_lost_keys(world: &World) -> bool {
+    let mut nodes = (0..world.nodes()).filter_map(|node| world.node(node));
+    nodes.any(|node| !node.status(world.now()).storage.suspects.is_empty())
 }

@@ -18,7 +18,7 @@ mod sharding;
 use alloc::vec::Vec;
 
 use kv_core::collections::Map;
-use kv_core::model::id::{FileKind, Incarnation, ShardId};
+use kv_core::model::id::{FileKind, Incarnation, NodeId, ShardId};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
@@ -424,7 +424,10 @@ impl Nemesis {
         let file = *tables.get(place.checked_rem(tables.len() as u64)? as usize)?;
         let length = disk.len(file).ok().filter(|length| *length > 0)?;
         let all_placed = layout.shards.iter().all(|shard| shard.settled);
-        let may_be_lost = all_placed && layout.replicas > 2 && voters_stay(&founder, layout);
+        let may_be_lost = all_placed
+            && layout.replicas > 2
+            && voters_stay(&founder, layout)
+            && !is_sole_voter(&founder, world.node_id(node));
         if !misreads && !may_be_lost {
             return None;
         }
@@ -516,15 +519,19 @@ fn voters_stay(founder: &NodeView, layout: &Layout) -> bool {
     })
 }
 
+/// Whether a node is the only voter of a Raft group, as the founder is at first.
+fn is_sole_voter(founder: &NodeView, node: NodeId) -> bool {
+    founder
+        .groups
+        .iter()
+        .any(|group| group.membership.voters.iter().map(|voter| voter.node).eq([node]))
+}
+
 /// Whether all Raft groups survive the loss of a node's disk.
 fn groups_survive_loss(world: &World, founder: &NodeView, layout: &Layout, node: u16) -> bool {
     let mut shards = (0..layout.shards.len() as u32).map(ShardId);
-    let sole_voter = founder.groups.iter().any(|group| {
-        let voters = &group.membership.voters;
-        voters.len() == 1 && voters.iter().any(|voter| voter.node == world.node_id(node))
-    });
     voters_stay(founder, layout)
-        && !sole_voter
+        && !is_sole_voter(founder, world.node_id(node))
         && shards.all(|shard| survives_loss(world, layout, shard, node))
 }
 
