@@ -47,6 +47,7 @@ mod leader;
 pub mod log;
 mod persist;
 mod progress;
+mod promises;
 mod quorum;
 mod snapshot;
 mod step;
@@ -76,6 +77,7 @@ use crate::model::message::raft::{
 pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
+pub use promises::Promises;
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -214,6 +216,7 @@ impl Group {
             applied: opened.log.base().index,
             compacted: Index(0),
             log: opened.log,
+            former_last: opened.former_last,
             leader: None,
             last_contact: now,
             deadline: now,
@@ -238,6 +241,7 @@ impl Group {
         }
         core.out.installed = opened.installed;
         core.unwritten.base = opened.is_new;
+        core.unwritten.state = opened.is_new && core.log.base().term < core.term;
         core.unwritten.forget = opened.has_old_chunks;
         Self { core, role: Role::Follower(Follower::default()) }
     }

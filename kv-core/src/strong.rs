@@ -66,6 +66,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
+use crate::raft::Promises;
 use crate::raft::groups::Groups;
 use crate::requests::{Origin, Requests};
 use crate::rng::Rng;
@@ -117,6 +118,8 @@ pub struct Strong {
     /// The messages to send at the end of the turn.
     outgoing: Map<NodeId, Vec<StrongMessage>>,
     shards: ShardSets,
+    /// For the shards that this node has left, what their replicas had promised.
+    promises: Map<ShardId, Promises>,
     /// Whether the leaders of shards must review who votes in their groups.
     review_due: bool,
     /// When the next entry that only moves a clock is due.
@@ -152,6 +155,7 @@ impl Strong {
             last_round: 0,
             outgoing: Map::new(),
             shards: ShardSets::default(),
+            promises: Map::new(),
             review_due: false,
             tick_at: None,
             now,

@@ -32,6 +32,8 @@ pub(super) struct Core {
     pub(super) term: Term,
     pub(super) vote: Option<Replica>,
     pub(super) log: Log,
+    /// The last entry of the log that this replica deleted when it left the group earlier, if it did.
+    pub(super) former_last: EntryId,
     pub(super) commit: Index,
     pub(super) applied: Index,
     /// Compaction has already removed what it can of the entries up to this one.

@@ -115,7 +115,7 @@ pub(super) fn may_vote(core: &Core, from: Replica, term: Term, last: EntryId) ->
     let has_free_vote = core.term < term
         || core.vote == Some(from)
         || (core.vote.is_none() && core.leader.is_none());
-    let own = core.log.last();
+    let own = core.log.last().max(core.former_last);
     if is_injected(Bug::LongerLogIsNewer) {
         return has_free_vote && own.index <= last.index;
     }

@@ -44,6 +44,7 @@ pub struct Opened {
     pub(super) term: Term,
     pub(super) vote: Option<Replica>,
     pub(super) log: Log,
+    pub(super) former_last: EntryId,
     pub(super) incoming: Option<Incoming>,
     pub(super) installed: Option<Manifest>,
     pub(super) at: LogPosition,
@@ -100,8 +101,20 @@ impl Opened {
     ) -> Self {
         let log = Log::new(base, (base.index, membership), VecDeque::new(), at);
         let (term, vote, incoming, installed) = (base.term, None, None, None);
-        let (is_new, has_old_chunks) = (true, false);
-        Self { group, me, term, vote, log, incoming, installed, at, is_new, has_old_chunks }
+        let (is_new, has_old_chunks, former_last) = (true, false, EntryId::default());
+        Self {
+            group,
+            me,
+            term,
+            vote,
+            log,
+            former_last,
+            incoming,
+            installed,
+            at,
+            is_new,
+            has_old_chunks,
+        }
     }
 
     /// Reads a replica from the store. Returns `None` if the store does not contain the group.
@@ -139,9 +152,20 @@ impl Opened {
         if term < log.last().term {
             return Err(OpenError::Malformed("the term"));
         }
-        let is_new = false;
-        let opened =
-            Self { group, me, term, vote, log, incoming, installed, at, is_new, has_old_chunks };
+        let (is_new, former_last) = (false, EntryId::default());
+        let opened = Self {
+            group,
+            me,
+            term,
+            vote,
+            log,
+            former_last,
+            incoming,
+            installed,
+            at,
+            is_new,
+            has_old_chunks,
+        };
         Ok(Some(opened))
     }
 

@@ -265,7 +265,10 @@ impl Group {
     }
 
     pub(super) fn may_campaign(&self) -> bool {
-        self.core.may_lead() && !self.core.stuck && !self.core.abstains
+        self.core.may_lead()
+            && self.core.former_last <= self.core.log.last()
+            && !self.core.stuck
+            && !self.core.abstains
     }
 
     pub(super) fn tick_election(&mut self, now: Mono) {

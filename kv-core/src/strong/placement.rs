@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use super::shard::ShardReplica;
 use super::{Env, Strong, commits};
 use crate::codec;
+use crate::collections::Map;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
@@ -21,12 +22,15 @@ use crate::model::limit::Limit;
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
-use crate::raft::{Group, Limits, OpenError, Opened, RaftEvent};
+use crate::raft::{Group, Limits, OpenError, Opened, Promises, RaftEvent};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
 /// The prefix of the keys that contain the stream of each shard.
 const STREAMS: &[u8] = b"m/stream/";
+
+/// The prefix of the keys that contain the [`Promises`] for each shard that this node has left, and the end of them.
+const PROMISES: (&[u8], &[u8]) = (b"m/promises/", b"m/promises0");
 
 /// The maximum size of the logs of all shards on a node before they are compacted, in bytes. This is
 /// the size of a memtable, so the state is usually in tables by then, without an extra flush.
@@ -75,13 +79,17 @@ pub struct NewShard {
 impl Strong {
     /// Opens the shards that are in the store.
     pub fn open<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Result<(), OpenError> {
+        self.promises = read_promises(env.store, env.disk)?;
         for id in Opened::list(env.store, env.disk)? {
             let Some(shard) = ShardId::of_group(id) else { continue };
             let opened = Opened::read(id, env.me, env.store, env.disk)?;
             let stream = stream_of(shard, env.store, env.disk)?;
-            let (Some(opened), Some(stream)) = (opened, stream) else {
+            let (Some(mut opened), Some(stream)) = (opened, stream) else {
                 return Err(OpenError::Malformed("a shard"));
             };
+            if let Some(promises) = self.promises.get(&shard) {
+                opened.keep(*promises);
+            }
             let base = opened.log().base().index;
             let needed = opened.installed().map_or(base, |manifest| manifest.last.index);
             let in_tables = env.store.flushed_position(stream).unwrap_or_default();
@@ -162,8 +170,12 @@ impl Strong {
             let mut batch = Batch::default();
             // The store may still contain data of an earlier copy.
             Self::remove(shard, &mut batch);
+            Group::remove(shard.group(), &mut batch);
             let end = env.store.end();
-            let opened = Opened::new(shard.group(), env.me, Membership::default(), end);
+            let mut opened = Opened::new(shard.group(), env.me, Membership::default(), end);
+            if let Some(promises) = self.promises.get(&shard) {
+                opened.keep(*promises);
+            }
             let new = create_shard(env, opened, shard, &mut batch);
             new.group.write(&mut batch);
             // If the disk is full, this is tried again with the next layout or timer.
@@ -195,6 +207,12 @@ impl Strong {
                 }
                 continue;
             }
+            let (mut batch, promises) = (Batch::default(), group.promises());
+            batch.put([PROMISES.0, &shard.0.to_be_bytes()].concat(), codec::encode(&promises));
+            if env.store.apply_always(&batch, env.disk).is_err() {
+                continue;
+            }
+            self.promises.insert(shard, promises);
             let mut batch = Batch::default();
             self.forget_shard(env, shard, &mut batch);
             // If a crash restores the shard, the other replicas report again that this node has left.
@@ -206,6 +224,9 @@ impl Strong {
     /// Removes all shards, because this node joins or founds another cluster. The caller writes the batch.
     pub fn forget_shards<D: Disk>(&mut self, env: &mut Env<'_, D>, batch: &mut Batch) {
         self.now = env.now.mono;
+        if !core::mem::take(&mut self.promises).is_empty() {
+            batch.remove_range(PROMISES.0, PROMISES.1);
+        }
         for shard in self.replicas.keys().copied().collect::<Vec<_>>() {
             self.forget_shard(env, shard, batch);
         }
@@ -333,4 +354,16 @@ pub(super) fn stream_key(shard: ShardId) -> Vec<u8> {
 fn stream_of(shard: ShardId, store: &Store, disk: &impl Disk) -> Result<Option<u64>, Unreadable> {
     let found = store.peek(&stream_key(shard), disk)?;
     Ok(found.and_then(|bytes| codec::decode(&bytes).ok()))
+}
+
+fn read_promises(store: &Store, disk: &impl Disk) -> Result<Map<ShardId, Promises>, OpenError> {
+    let (mut all, mut scan) = (Map::new(), store.scan_prefix(PROMISES.0, &[]));
+    while let Some(item) = scan.next(disk)? {
+        let shard = item.key[PROMISES.0.len()..].try_into().map(u32::from_be_bytes);
+        let (Ok(shard), Ok(promises)) = (shard, codec::decode(item.value)) else {
+            return Err(OpenError::Malformed("the last vote in a shard"));
+        };
+        all.insert(ShardId(shard), promises);
+    }
+    Ok(all)
 }

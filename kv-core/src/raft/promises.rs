@@ -1,0 +1,85 @@
+//! What a replica must remember after it has left its group and deleted its log.
+//!
+//! A voter that was down for long may still have an old membership, in which the replica votes. If the replica is
+//! added again and begins with nothing, the two would elect a leader that lacks committed entries. So it keeps its term
+//! and its vote, and votes as if it still had its last entry.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Group, Opened};
+use crate::model::id::{Replica, Term};
+use crate::model::message::raft::EntryId;
+
+/// The part of a replica's state that others have relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Promises {
+    term: Term,
+    vote: Option<Replica>,
+    last: EntryId,
+}
+
+impl Group {
+    /// What the owner must store before it removes this replica, if it may ever create it again.
+    #[must_use]
+    pub fn promises(&self) -> Promises {
+        let core = &self.core;
+        Promises { term: core.term, vote: core.vote, last: core.log.last().max(core.former_last) }
+    }
+}
+
+impl Opened {
+    /// Binds this replica to the promises of its predecessor. The owner calls this whenever it opens the replica.
+    pub fn keep(&mut self, promises: Promises) {
+        if self.term < promises.term || self.term == promises.term && self.vote.is_none() {
+            (self.term, self.vote) = (promises.term, promises.vote);
+        }
+        self.former_last = promises.last;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::{GroupId, Incarnation, Index, LogPosition, NodeId};
+    use crate::model::message::raft::{Membership, RaftBody, RaftMessage};
+    use crate::model::time::Mono;
+    use crate::raft::Limits;
+
+    fn replica(number: u64) -> Replica {
+        Replica { node: NodeId(number), incarnation: Incarnation(number) }
+    }
+
+    /// Replica 1 of three, whose log ends with this entry of term 2.
+    fn opened(last: u64) -> Opened {
+        let (last, all) = (EntryId { term: Term(2), index: Index(last) }, [1, 2, 3].map(replica));
+        Opened::starting_after(
+            GroupId(1),
+            replica(1),
+            last,
+            Membership::of(all),
+            LogPosition::START,
+        )
+    }
+
+    /// The replica after it has left with ten entries, and has caught up with only five since.
+    fn returned() -> Group {
+        let open = |opened| Group::open(opened, Limits::default(), 1, Mono(0));
+        let mut again = opened(5);
+        again.keep(open(opened(10)).promises());
+        open(again)
+    }
+
+    #[test]
+    fn a_replica_that_returns_votes_as_if_it_still_had_its_log() {
+        for (last, expected) in [(9, None), (10, Some(replica(2)))] {
+            let (mut group, last) = (returned(), EntryId { term: Term(2), index: Index(last) });
+            let body = RaftBody::Vote { last, transfer: true };
+            let vote = RaftMessage { group: GroupId(1), to: Incarnation(1), term: Term(3), body };
+            group.step(Mono(0), replica(2), vote);
+            assert_eq!(group.promises().vote, expected);
+        }
+        let mut group = returned();
+        group.campaign(Mono(0));
+        assert_eq!(group.term(), Term(2), "it does not vote for itself either");
+    }
+}
