@@ -26,7 +26,12 @@ pub(crate) use folder::{make_folder, sync_folder};
 #[derive(Debug)]
 pub struct FileDisk {
     folder: Arc<Folder>,
+    /// Whether it syncs a file after every [`STEP_BYTES`] that it appends.
+    syncs_in_steps: bool,
 }
+
+/// A sync of the log waits behind at most this many bytes of a compaction, as with `bytes_per_sync` in `RocksDB`.
+const STEP_BYTES: u64 = 2 << 20;
 
 impl FileDisk {
     /// Opens a data folder, creating it if necessary, and keeps every other process out.
@@ -43,19 +48,25 @@ impl FileDisk {
                 error: io::Error::other(error),
             })?;
         }
-        Ok(Self { folder })
+        Ok(Self { folder, syncs_in_steps: false })
     }
 
     /// Opens a data folder for reading. The folder must exist. Nothing in it is changed, and no node can
     /// open it meanwhile.
     pub fn open_to_read(path: &Path) -> Result<impl Disk + use<>, FolderError> {
-        Ok(Self { folder: Arc::new(Folder::open_to_read(path)?) })
+        Ok(Self { folder: Arc::new(Folder::open_to_read(path)?), syncs_in_steps: false })
     }
 
     /// Another handle to the same files, for jobs.
     #[must_use]
     pub fn another(&self) -> Self {
-        Self { folder: Arc::clone(&self.folder) }
+        Self { folder: Arc::clone(&self.folder), syncs_in_steps: false }
+    }
+
+    /// Another handle, for long jobs. It gives its writes to the device in small steps.
+    #[must_use]
+    pub fn for_long_jobs(&self) -> Self {
+        Self { syncs_in_steps: true, ..self.another() }
     }
 
     /// A handle that makes this folder's log durable.
@@ -72,7 +83,12 @@ impl Disk for FileDisk {
 
     fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<(), DiskError> {
         let file = self.folder.file(file)?;
-        file.write(file.len(), bytes)
+        let before = file.len();
+        file.write(before, bytes)?;
+        if self.syncs_in_steps && before / STEP_BYTES < file.len() / STEP_BYTES {
+            file.sync()?;
+        }
+        Ok(())
     }
 
     fn write_at(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
@@ -223,6 +239,18 @@ mod tests {
     fn assert_waited_for(paths: &[&Path]) {
         let inodes = paths.iter().map(|path| fs::metadata(path).unwrap().ino()).collect();
         assert_eq!(WAITED.take(), inodes, "{paths:?}");
+    }
+
+    #[test]
+    fn a_long_job_syncs_in_steps() {
+        let (_parent, path, disk) = disk();
+        let (mut disk, table) = (disk.for_long_jobs(), FileId::table(1));
+        disk.create(table, 0).unwrap();
+        WAITED.take();
+        disk.append(table, &vec![0; STEP_BYTES as usize - 1]).unwrap();
+        assert_waited_for(&[]);
+        disk.append(table, b"more").unwrap();
+        assert_waited_for(&[&path.join(table.name())]);
     }
 
     /// A crash of the machine cannot be tested here, so this checks which files are synced.

@@ -42,7 +42,7 @@ impl Workers {
             }
         })?;
         let short_jobs = worker("kv-jobs", disk.another(), report.clone())?;
-        let long_jobs = worker("kv-long-jobs", disk.another(), report)?;
+        let long_jobs = worker("kv-long-jobs", disk.for_long_jobs(), report)?;
         Ok(Self { syncs, short_jobs, long_jobs })
     }
 
