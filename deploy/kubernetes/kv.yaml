@@ -105,6 +105,8 @@ spec:
             timeoutSeconds: 3
           resources:
             requests: { cpu: 500m, memory: 1Gi }
+            # The node takes three quarters of this as its memory budget.
+            limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

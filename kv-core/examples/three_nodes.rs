@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use kv_core::error::RequestError;
 use kv_core::id::{NodeId, RequestId};
 use kv_core::model::limit::Scale;
+use kv_core::model::request::Room;
 use kv_core::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
@@ -115,7 +116,8 @@ impl Cluster {
         let timeout = Some(Micros::from_millis(10_000));
         let request = Box::new(Request::Strong { request, timeout });
         // Only one request is open at a time, so all can have the same id.
-        self.inputs.push_back((node, Input::Request { id: RequestId(1), request }));
+        self.inputs
+            .push_back((node, Input::Request { id: RequestId(1), request, room: Room::ANY }));
         loop {
             self.step();
             if let Some(reply) = self.reply.take() {

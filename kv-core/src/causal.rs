@@ -39,6 +39,7 @@ use crate::model::id::{BootCount, Generation, Incarnation, LogPosition, NodeId, 
 use crate::model::limit::Limit;
 use crate::model::message::Message;
 use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::request::Room;
 use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
@@ -83,6 +84,8 @@ pub struct Env<'a, D> {
     pub settings: &'a Settings,
     /// The members that are linked and not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
+    /// The reachable members that are behind with the writes that they get.
+    pub slow: &'a Set<NodeId>,
     /// The members that take no new requests, but still answer the earlier ones.
     pub stopping: &'a Set<NodeId>,
     /// The node's store.
@@ -139,12 +142,13 @@ impl Causal {
         id: RequestId,
         request: CausalRequest,
         timeout: Option<Micros>,
+        room: Room,
     ) {
         let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
         match request {
             CausalRequest::Reshard(count) => self.reshard(env, id, count, timeout),
             CausalRequest::Change(change) => self.request_change(env, id, change, timeout),
-            request => self.start(env, Origin::Client(id), request, timeout),
+            request => self.start(env, Origin::Client(id), request, timeout, room),
         }
     }
 
@@ -157,11 +161,11 @@ impl Causal {
     ) {
         let current = Some(self.state.generation).filter(|_| self.ready);
         match message {
-            CausalMessage::Forward { correlation, request, timeout } => {
+            CausalMessage::Forward { correlation, request, timeout, room } => {
                 if let Some(origin) =
                     self.operations.accept_forwarded(env.layout, from, correlation)
                 {
-                    self.start(env, origin, *request, timeout);
+                    self.start(env, origin, *request, timeout, room);
                 }
             }
             CausalMessage::Answer { correlation, result } => {

@@ -54,6 +54,7 @@ use crate::model::error::{ReadFault, RequestError, Unavailable, Unknown};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
+use crate::model::request::Room;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
@@ -76,9 +77,6 @@ pub const OPERATIONS_MAX: usize = 10_000;
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
 
-/// The maximum size of all values in the writes that a node coordinates at a time, in bytes.
-const BYTES_MAX: u64 = 256 << 20;
-
 /// The parts of the node that the eventual keyspace uses during a call.
 pub struct Env<'a, D> {
     /// The time of the input.
@@ -93,6 +91,8 @@ pub struct Env<'a, D> {
     pub settings_stamp: Stamp,
     /// The members that are linked and not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
+    /// The reachable members that are behind with the writes that they get.
+    pub slow: &'a Set<NodeId>,
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.
@@ -184,10 +184,11 @@ impl Eventual {
         env: &mut Env<'_, D>,
         id: RequestId,
         request: EventualRequest,
+        room: Room,
     ) {
         match request {
-            EventualRequest::Scan(request) => self.scan(env, id, request),
-            request => self.start(env, Origin::Client(id), request, None),
+            EventualRequest::Scan(request) => self.scan(env, id, request, room),
+            request => self.start(env, Origin::Client(id), request, None, room),
         }
     }
 
@@ -215,8 +216,8 @@ impl Eventual {
             EventualMessage::Stored { correlation, refused } => {
                 self.on_stored(env, from, correlation, refused)
             }
-            EventualMessage::Fetch { correlation, epoch, key } => {
-                self.on_fetch(env, from, correlation, epoch, &key)
+            EventualMessage::Fetch { correlation, epoch, key, room } => {
+                self.on_fetch(env, from, correlation, epoch, &key, room)
             }
             EventualMessage::Fetched { correlation, object, seen } => {
                 self.on_fetched(env, from, correlation, object, seen);
@@ -264,7 +265,13 @@ impl Eventual {
         if operation.is_some_and(|it| matches!(it.phase, Phase::Forward { to } if to == peer))
             && let Some(operation) = self.operations.remove(&correlation)
         {
-            self.start(env, operation.origin, *request, Some(operation.deadline - env.now.mono));
+            self.start(
+                env,
+                operation.origin,
+                *request,
+                Some(operation.deadline - env.now.mono),
+                Room::ANY,
+            );
         }
     }
 
@@ -379,7 +386,7 @@ impl Eventual {
         timeout: Micros,
     ) {
         if let Some(origin) = self.operations.accept_forwarded(env.layout, from, correlation) {
-            self.start(env, origin, request, Some(timeout));
+            self.start(env, origin, request, Some(timeout), Room::ANY);
         }
     }
 
@@ -405,18 +412,22 @@ impl Eventual {
         origin: Origin,
         request: EventualRequest,
         timeout: Option<Micros>,
+        room: Room,
     ) {
         if let EventualRequest::Watch(request) = request {
             return self.watch(env, origin, request);
         }
-        let operation = match Operation::new(env, self.me, origin, &request, timeout) {
-            Ok(operation) if self.has_capacity(&operation) => Box::new(operation),
+        let operation = match Operation::new(env, self.me, origin, &request, timeout, room) {
+            Ok(operation) if self.has_capacity(&operation, env.settings) => Box::new(operation),
             Ok(_) => return self.refuse(env, origin, RequestError::Busy),
             Err(error) => return self.refuse(env, origin, error),
         };
         let correlation = self.operations.new_correlation();
         let writes = operation.intent.writes();
         let forwards = !writes.is_empty() && !self.may_coordinate(env, &operation);
+        if !writes.is_empty() && !forwards && must_wait(env, operation.partition) {
+            return self.refuse(env, origin, RequestError::Busy);
+        }
         let is_batch = writes.len() > 1;
         let reads_first = operation.intent.reads_first();
         self.operations.insert(correlation, operation);
@@ -453,9 +464,9 @@ impl Eventual {
                 && StandIns::choose(env, partition).contains(self.me)
     }
 
-    /// Whether another operation may start. A single value always fits, whatever its size.
-    fn has_capacity(&self, operation: &Operation) -> bool {
-        self.operations.len() < OPERATIONS_MAX && self.operations.fits(operation.bytes(), BYTES_MAX)
+    /// Whether another operation may start.
+    fn has_capacity(&self, operation: &Operation, settings: &Settings) -> bool {
+        self.operations.len() < OPERATIONS_MAX && self.operations.fits(operation.bytes(), settings)
     }
 
     /// An owner of a partition that can be reached, other than this node.
@@ -566,6 +577,13 @@ impl Eventual {
         }
         self.forget(correlation);
     }
+}
+
+/// Whether a new write must wait, because this node or another owner is behind with the earlier ones.
+fn must_wait<D>(env: &Env<'_, D>, partition: PartitionId) -> bool {
+    env.store.is_behind()
+        || !env.slow.is_empty()
+            && env.layout.writers(partition).iter().any(|owner| env.slow.contains(owner))
 }
 
 fn decode(bytes: &[u8]) -> Result<Object, ReadFault> {

@@ -27,6 +27,7 @@ use alloc::vec::Vec;
 use self::clocks::Clocks;
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId};
 use crate::model::message::gossip::{Condition, GossipMessage, Heartbeat};
@@ -66,6 +67,9 @@ pub struct Gossip {
     /// The other members whose disks are full.
     full: Set<NodeId>,
     stopping: Set<NodeId>,
+    /// The members whose links carry less than is written to them.
+    congested: Set<NodeId>,
+    slow: Set<NodeId>,
     clocks: Clocks,
     clock_error_ms: Option<i64>,
     /// All members in ascending order, if the cluster is large.
@@ -124,6 +128,8 @@ impl Gossip {
             reachable: Set::new(),
             full: Set::new(),
             stopping: Set::new(),
+            congested: Set::new(),
+            slow: Set::new(),
             clocks: Clocks::default(),
             clock_error_ms: None,
             large: None,
@@ -166,8 +172,25 @@ impl Gossip {
             self.linked.insert(node);
         } else {
             self.linked.remove(&node);
+            self.congested.remove(&node);
         }
         self.refresh_reachable();
+    }
+
+    /// Records that a link has become congested, or no longer is.
+    pub fn set_congested(&mut self, node: NodeId, congested: bool) {
+        if congested {
+            self.congested.insert(node);
+        } else {
+            self.congested.remove(&node);
+        }
+        self.refresh_reachable();
+    }
+
+    /// The other reachable members whose disks or links are behind with the writes that they get.
+    #[must_use]
+    pub fn slow(&self) -> &Set<NodeId> {
+        &self.slow
     }
 
     /// The members that are linked, are not suspected and take work. It always includes this node.
@@ -385,12 +408,13 @@ impl Gossip {
     /// makes it durable and calls [`Self::document_written`].
     pub fn on_settings(
         &mut self,
+        now: Now,
         from: NodeId,
         theirs: &SettingsDocument,
         answer: bool,
         out: &mut Outbox,
     ) -> bool {
-        let changed = self.document.merge(theirs);
+        let changed = self.document.merge(theirs, self.agreed_time(now).latest);
         for &setting in &changed {
             if let Some(choice) = self.document.choice(setting) {
                 let (value, author) = (choice.value, choice.author);
@@ -489,6 +513,11 @@ impl Gossip {
             self.peers.iter().filter(|(_, peer)| is_stopping(peer)).map(|(node, _)| node).collect();
         self.reachable.clear();
         self.reachable.extend(self.others.iter().copied().filter(is_reachable));
+        let is_slow = |node: &NodeId| {
+            (self.congested.contains(node) || self.condition(*node) == Condition::Behind)
+                && !is_injected(Bug::SlowReplicaIgnored)
+        };
+        self.slow = self.reachable.iter().copied().filter(is_slow).collect();
         self.reachable.insert(self.me.node);
         // Without a majority, a member that may have begun to hear again is better than none.
         if 2 * self.reachable.len() <= self.peers.len() + 1 {

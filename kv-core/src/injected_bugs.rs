@@ -173,6 +173,8 @@ pub enum Bug {
     UnsentReportedAsUnknown,
     /// A watch of `eventual` never forgets a gap.
     GapNeverForgotten,
+    /// Writes do not wait for a replica whose link or disk is behind.
+    SlowReplicaIgnored,
 }
 
 impl Bug {
@@ -253,7 +255,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 19] = [
+    pub const PROMISES: [Self; 20] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -273,6 +275,7 @@ impl Bug {
         Self::LogCompactedDuringTransfer,
         Self::UnsentReportedAsUnknown,
         Self::GapNeverForgotten,
+        Self::SlowReplicaIgnored,
     ];
 }
 

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::error::RequestError;
 use crate::model::event::Event;
-use crate::model::id::{JobId, LogPosition, RequestId};
+use crate::model::id::{JobId, LogPosition, NodeId, RequestId};
 use crate::model::limit::Scale;
 use crate::model::message::{Envelope, Hello, Lane};
-use crate::model::request::{Reply, Request};
+use crate::model::request::{Reply, Request, Room};
 use crate::model::ring::Placement;
 use crate::model::ring::sharding::ContextKey;
 use crate::storage::disk::DiskError;
@@ -46,7 +46,7 @@ pub struct Boot {
     pub placement: Placement,
     /// The sizes and limits of its store.
     pub storage: StoreOptions,
-    /// How far the built-in limits are lowered. Only simulations do that.
+    /// How far the built-in limits are lowered, for a memory budget or for a simulation.
     pub scale: Scale,
 }
 
@@ -79,6 +79,8 @@ pub enum Input {
         id: RequestId,
         /// What the client asks for.
         request: Box<Request>,
+        /// How large the reply may be.
+        room: Room,
     },
     /// A client no longer waits for its answer. An operation that has begun may still take effect.
     Cancel {
@@ -114,6 +116,15 @@ pub enum Input {
     /// A message never left this node, because no connection could be opened for it. The link must go down next.
     /// Without this input, the node assumes that the message may have arrived.
     Unsent(Box<Envelope>),
+    /// The [copies of writes](crate::model::message::Message::is_copy) pile up on a link that still delivers, or no
+    /// longer do. Meanwhile, new writes that need a copy there are refused as busy. A link that goes down is no longer
+    /// congested.
+    Congested {
+        /// The node at the other end.
+        peer: NodeId,
+        /// Whether the link is congested now.
+        congested: bool,
+    },
 }
 
 /// Something for the shell to do at once. The node itself holds messages and replies back until

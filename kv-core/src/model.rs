@@ -9,6 +9,7 @@ pub mod event;
 pub mod id;
 mod keyspace;
 pub mod limit;
+pub mod memory;
 pub mod message;
 pub mod request;
 pub mod ring;

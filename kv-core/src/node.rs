@@ -47,8 +47,8 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
 use crate::model::message::{Envelope, Hello, Message};
-use crate::model::request::Request;
 use crate::model::request::eventual::EventualRequest;
+use crate::model::request::{Request, Room};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::status::NodeStatus;
@@ -121,6 +121,8 @@ pub struct Node {
     full: bool,
     /// Whether the outstanding sync has taken longer than an election timeout.
     stalled: bool,
+    /// Since when the store has been behind, if it is.
+    behind_since: Option<Mono>,
     /// Once the node is stopping, the members that no longer need it.
     released_by: Option<Set<NodeId>>,
     /// The entry or snapshot of the metadata group that was last reported as undecodable.
@@ -148,9 +150,10 @@ impl Node {
         let concerns_groups = concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
-            Input::Request { id, request } => self.on_request(now, id, *request, disk),
+            Input::Request { id, request, room } => self.on_request(now, id, *request, room, disk),
             Input::Cancel { id } => self.on_cancel(id),
             Input::Link { peer, up } => self.on_link(now, peer, up, disk),
+            Input::Congested { peer, congested } => self.gossip.set_congested(peer, congested),
             Input::Synced { upto, result } => self.on_synced(now, upto, result),
             Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Timer => self.on_timer(now, disk),
@@ -244,6 +247,7 @@ impl Node {
             settings_stamp: self.gossip.document().latest(),
             time: self.gossip.agreed_time(now),
             reachable: self.gossip.reachable(),
+            slow: self.gossip.slow(),
             store: &mut self.store,
             disk,
             clock: &mut self.clock,
@@ -266,6 +270,7 @@ impl Node {
             layout,
             settings: &self.settings,
             reachable: self.gossip.reachable(),
+            slow: self.gossip.slow(),
             store: &mut self.store,
             disk,
             clock: &mut self.clock,
@@ -301,6 +306,7 @@ impl Node {
             settings: &self.settings,
             reachable: self.gossip.reachable(),
             full: self.gossip.full(),
+            slow: self.gossip.slow(),
             stalled: self.stalled,
             groups: &mut self.groups,
             rng: &mut self.rng,
@@ -378,6 +384,7 @@ impl Node {
                 strong.mark_lost_changes(env.store);
                 strong.balance_leaders(env);
                 strong.note_commits(env);
+                strong.compact_logs(env);
             });
             self.transfer_to_first_listed(now);
             self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
@@ -542,7 +549,14 @@ impl Node {
         self.compactions.remove(&id);
     }
 
-    fn on_request(&mut self, now: Now, id: RequestId, request: Request, disk: &mut impl Disk) {
+    fn on_request(
+        &mut self,
+        now: Now,
+        id: RequestId,
+        request: Request,
+        room: Room,
+        disk: &mut impl Disk,
+    ) {
         let operation = admin::operation_of(&request);
         self.out.event(EventKind::Requested { request: id, operation });
         if self.cluster.membership().is_none() {
@@ -553,18 +567,18 @@ impl Node {
         match request {
             Request::Eventual(request) => {
                 self.with_eventual(now, disk, |eventual, env| {
-                    eventual.on_request(env, id, request);
+                    eventual.on_request(env, id, request, room);
                 });
             }
             Request::Admin(request) => self.on_admin_request(now, id, request, disk),
             Request::Causal { request, timeout } => {
                 self.with_causal(now, disk, |causal, env| {
-                    causal.on_request(env, id, request, timeout);
+                    causal.on_request(env, id, request, timeout, room);
                 });
             }
             Request::Strong { request, timeout } => {
                 self.with_strong(now, disk, |strong, env| {
-                    strong.on_request(env, id, request, timeout);
+                    strong.on_request(env, id, request, timeout, room);
                 });
             }
         }
@@ -604,6 +618,7 @@ fn cause_of(input: &Input) -> Cause {
         Input::Message(envelope) => Cause::Message { from: envelope.from, id: envelope.id },
         Input::Request { id, .. } | Input::Cancel { id } => Cause::Request(*id),
         Input::Link { peer, .. } => Cause::Link(peer.node),
+        Input::Congested { peer, .. } => Cause::Link(*peer),
         Input::Unsent(envelope) => Cause::Link(envelope.to),
         Input::Synced { upto, .. } => Cause::Synced(*upto),
         Input::JobDone { id, .. } => Cause::Job(*id),

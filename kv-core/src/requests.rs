@@ -12,9 +12,14 @@ use core::mem;
 use self::replay_window::ReplayWindow;
 use crate::collections::{Map, Set};
 use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
+use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::ring::layout::Layout;
+use crate::model::settings::Settings;
 use crate::model::time::Mono;
+
+/// Requests with values of up to this many bytes are limited only by their number.
+const SMALL_BYTES: u64 = 4 << 10;
 
 /// Open requests, in the order of their correlation ids.
 #[derive(Clone, Debug)]
@@ -84,9 +89,9 @@ impl<T: OpenRequest> Requests<T> {
         is_new.then_some(Origin::Peer(from, correlation))
     }
 
-    /// Whether this many more bytes stay within a limit for all requests. A single write always does.
-    pub(crate) fn fits(&self, bytes: u64, bytes_max: u64) -> bool {
-        self.bytes == 0 || self.bytes + bytes <= bytes_max
+    /// Whether there is memory for another request with values of this size. There always is for a small one.
+    pub(crate) fn fits(&self, bytes: u64, settings: &Settings) -> bool {
+        bytes <= SMALL_BYTES || self.bytes < settings.share(memory::OPEN_WRITES) as u64
     }
 
     /// Adds a request under an id that no open request has.
@@ -171,11 +176,6 @@ impl<T: OpenRequest> Requests<T> {
         self.clients.len()
     }
 
-    /// The size of what all requests write, in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
     /// Updates the indexes and the totals for a request that has left `open`.
     fn release(&mut self, correlation: CorrelationId, mut request: T) -> T {
         if let Origin::Client(id) = *request.origin() {
@@ -206,6 +206,7 @@ impl<T> Default for Requests<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::limit::Scale;
 
     struct Write(Origin, Mono);
 
@@ -219,7 +220,7 @@ mod tests {
         }
 
         fn bytes(&self) -> u64 {
-            10
+            8 << 10
         }
     }
 
@@ -231,17 +232,20 @@ mod tests {
 
     #[test]
     fn every_way_of_removing_a_request_frees_its_room() {
-        let state = |it: &Requests<Write>| (it.len(), it.clients(), it.bytes(), it.next_deadline());
+        let state = |it: &Requests<Write>| (it.len(), it.clients(), it.bytes, it.next_deadline());
         let mut requests = Requests::new(Incarnation(1), BootCount(1));
         let ids = [1, 2, 3, 4].map(|number| add(&mut requests, number, number));
-        assert!(requests.fits(10, 50) && !requests.fits(10, 49));
+        let settings = Settings::default().scaled(Scale::Divided(u32::MAX));
+        assert!(
+            requests.fits(SMALL_BYTES, &settings) && !requests.fits(SMALL_BYTES + 1, &settings)
+        );
         requests.remove(&ids[0]);
         requests.cancel(RequestId(2));
         assert_eq!(requests.extract(&mut |write| write.1 == Mono(3)).len(), 1);
-        assert_eq!(state(&requests), (1, 1, 10, Some(Mono(4))));
+        assert_eq!(state(&requests), (1, 1, 8 << 10, Some(Mono(4))));
         assert_eq!(requests.take_all().count(), 1);
         assert_eq!(state(&requests), (0, 0, 0, None));
-        assert!(requests.fits(10, 1), "a single write always fits");
+        assert!(requests.fits(u64::MAX, &settings), "a single write always fits");
         assert!(ids[3] < requests.new_correlation());
     }
 

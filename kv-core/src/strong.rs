@@ -61,6 +61,7 @@ use crate::model::id::{
 };
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongMessage;
+use crate::model::request::Room;
 use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
@@ -88,6 +89,8 @@ pub struct Env<'a, D> {
     pub reachable: &'a Set<NodeId>,
     /// The other members whose disks are full.
     pub full: &'a Set<NodeId>,
+    /// The other reachable members whose disks or links are behind.
+    pub slow: &'a Set<NodeId>,
     /// Whether this node's disk hangs, so that its replicas apply nothing.
     pub stalled: bool,
     /// The Raft groups of this node: one for each shard, and that of the cluster's metadata.
@@ -134,9 +137,6 @@ pub struct Strong {
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;
-
-/// The maximum total size of the writes in open operations.
-const BYTES_MAX: u64 = 256 << 20;
 
 /// The maximum number of open watches on a node.
 pub const WATCHES_MAX: usize = 1 << 17;
@@ -261,9 +261,10 @@ impl Strong {
         id: RequestId,
         request: StrongRequest,
         timeout: Option<Micros>,
+        room: Room,
     ) {
         self.now = env.now.mono;
-        self.start(env, Origin::Client(id), request, timeout);
+        self.start(env, Origin::Client(id), request, timeout, room);
     }
 
     /// Handles requests and answers from another member.
@@ -276,11 +277,11 @@ impl Strong {
         self.now = env.now.mono;
         for message in messages {
             match message {
-                StrongMessage::Forward { correlation, request, timeout } => {
+                StrongMessage::Forward { correlation, request, timeout, room } => {
                     if let Some(origin) =
                         self.operations.accept_forwarded(env.layout, from, correlation)
                     {
-                        self.start(env, origin, *request, Some(timeout));
+                        self.start(env, origin, *request, Some(timeout), room);
                     }
                 }
                 StrongMessage::Answer { correlation, result } => {

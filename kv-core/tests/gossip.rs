@@ -200,6 +200,6 @@ fn a_heartbeat_with_different_settings_is_answered_with_the_settings() {
         answers[..],
         [Message::Gossip(GossipMessage::SettingsAre { answer: true, .. })]
     ));
-    assert!(n1.gossip.on_settings(n2.id, &document, false, &mut n1.out));
+    assert!(n1.gossip.on_settings(Now::default(), n2.id, &document, false, &mut n1.out));
     assert_eq!(n1.gossip.document(), &document);
 }

@@ -58,12 +58,16 @@ async fn check_all<G: Guarded>(
     request: Request,
     next: Next,
 ) -> Response {
-    let identify = |request| program.identify(&peer, request, next);
-    let serve = |request| headers::serve(request, identify);
-    let busy = |message| Failure::new(Code::Busy, message).into();
-    let admit = |request| connections::admit(&peer, request, busy, serve);
+    let (program, peer) = (&*program, &peer);
+    let authorize = |request| program.authorize(peer, request, next);
+    let serve = |request| headers::serve(request, authorize);
+    let busy = |message: &str| Failure::new(Code::Busy, message).into();
+    let admit = |mut request: Request| {
+        let claim = program.identify(peer, &mut request);
+        connections::admit(peer, claim, request, busy, serve)
+    };
     let dialect = Dialect::of(&request);
-    dialect.translate(guard::check(&*program, &peer, request, admit).await)
+    dialect.translate(guard::check(program, peer, request, admit).await)
 }
 
 async fn accept_link(

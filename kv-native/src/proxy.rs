@@ -30,6 +30,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api::http::error::Failure;
+use crate::server::connections::Connections;
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use placement::Placement;
@@ -48,6 +49,7 @@ pub(crate) fn start(
     servers: Vec<String>,
     authorization: Option<HeaderValue>,
     hosts: Vec<String>,
+    connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
 ) -> Router {
@@ -57,7 +59,8 @@ pub(crate) fn start(
     let waiting = "no server has answered yet; nothing was changed. Try again shortly";
     let waiting = Failure::new(Code::NodeUnreachable, waiting);
     let placement = watch::Sender::new(Arc::new(Placement::Unknown(waiting)));
-    let proxy = Arc::new(Proxy { headers, servers, placement, security, audit_log, hosts });
+    let proxy =
+        Arc::new(Proxy { headers, servers, placement, connections, security, audit_log, hosts });
     tokio::spawn(Arc::clone(&proxy).follow_servers());
     routes::router(proxy)
 }
@@ -69,6 +72,7 @@ struct Proxy {
     /// The servers that the user has named.
     servers: Vec<Arc<Server>>,
     placement: watch::Sender<Arc<Placement>>,
+    connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
     /// The host names by which browsers reach the proxy.

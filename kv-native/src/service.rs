@@ -10,7 +10,8 @@
 //! | [`status`], [`metrics`] | the state of the node, for people and for monitoring |
 //!
 //! A call runs in the task of its caller, with the caller's rights. Dropping its future cancels it, but a write
-//! may still take effect.
+//! may still take effect. Every call is subject to the [limits](crate::server::limits): what it returns counts towards
+//! the caller's [reservation](Service::reservation), and it fails as busy if the node has too much to do.
 //!
 //! Left out: HTTP, gRPC and JSON.
 
@@ -35,6 +36,7 @@ use kv_core::node::NodeView;
 use tokio::sync::watch::Receiver;
 
 use crate::server::driver::{Caller, Handle, PublishedState};
+use crate::server::limits::Reservation;
 use crate::server::secure::Security;
 use crate::server::transport::Transport;
 pub(crate) use error::Error;
@@ -78,6 +80,22 @@ impl Service {
     /// The same service with the rights of another caller.
     pub(crate) fn on_behalf_of(self, caller: Caller) -> Self {
         Self { handle: self.handle.on_behalf_of(caller), ..self }
+    }
+
+    /// The same service, whose results count towards another reservation.
+    pub(crate) fn reserving(self, reservation: Reservation) -> Self {
+        Self { handle: self.handle.reserving(reservation), ..self }
+    }
+
+    /// The memory that the results of calls take.
+    pub(crate) fn reservation(&self) -> &Reservation {
+        self.handle.reservation()
+    }
+
+    /// The same service for a step of a longer call. The memory of its results is given back when it is dropped. The
+    /// caller has reserved `included` bytes for them.
+    fn for_step(&self, included: u64) -> Self {
+        self.clone().reserving(self.reservation().part(included))
     }
 
     /// The same service with all rights.

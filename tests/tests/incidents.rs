@@ -1,5 +1,6 @@
 //! Incidents on real nodes: the drills of the simulator, with real disks, clocks and sockets.
 
+mod back_pressure;
 mod cleanup;
 mod copies;
 mod machine;

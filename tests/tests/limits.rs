@@ -1,7 +1,14 @@
 //! Clients that use up file descriptors, connections or memory. The node keeps running, and other nodes can
 //! still connect to it.
 
-use std::io::{ErrorKind, Read, Write};
+#[cfg(target_os = "linux")]
+mod attacker;
+#[cfg(target_os = "linux")]
+mod memory;
+#[cfg(target_os = "linux")]
+mod outsiders;
+
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -57,6 +64,20 @@ fn metric(node: &NodeProcess, name: &str) -> usize {
     line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("{name} in {text}"))
 }
 
+/// How often a limit was reached.
+fn refusals(node: &NodeProcess, cause: &str) -> usize {
+    metric(node, &format!("kv_requests_refused_total{{cause=\"{cause}\"}}"))
+}
+
+fn wait_for_refusals(node: &NodeProcess, cause: &str, least: usize) {
+    eventually(&format!("{least} refusals are counted as {cause}"), || {
+        match refusals(node, cause) {
+            count if count >= least => Ok(()),
+            count => Err(format!("only {count}")),
+        }
+    });
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn without_free_file_descriptors_writes_are_refused() {
@@ -109,7 +130,8 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
     first.start().wait_healthy();
     let silent: Vec<TcpStream> = (0..100).map(|_| connect(&first)).collect();
     let busy: Vec<TcpStream> = (0..100).map(|_| unfinished(&first, "k", 10)).collect();
-    eventually("the node refuses requests", || first.get("/health").is(503));
+    eventually("the node refuses requests", || first.get("/items/k").is(503));
+    first.get("/health").is(200).unwrap();
 
     let second = NodeProcess::new(folder, "n2", &["--join", &first.address]);
     cluster.nodes = vec![first, second];
@@ -126,55 +148,65 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
 }
 
 #[test]
-fn the_memory_for_bodies_is_limited() {
-    let (_folder, node) = node(&[("KV_BODY_MEMORY", "96")]);
-    node.put("/v1/eventual/keys/large", &vec![b'x'; LARGE]).is(200).unwrap();
-    let before = node.memory();
-    let growth_mib = || node.memory().saturating_sub(before) >> 20;
+fn a_body_that_is_too_large_gets_its_answer_while_it_is_sent() {
+    let (_folder, node) = node(&[]);
+    let mut stream = connect(&node);
+    let head = "PUT /v1/eventual/keys/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue\r\nConnection: close\r\n\r\n";
+    stream.write_all(head.as_bytes()).unwrap();
+    let mut go_ahead = [0; 25];
+    stream.read_exact(&mut go_ahead).unwrap();
+    assert_eq!(&go_ahead, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let chunk = format!("{MIB:x}\r\n{}\r\n", "x".repeat(MIB));
+    for _ in 0..40 {
+        stream.write_all(chunk.as_bytes()).expect("the node reads on");
+    }
+    stream.write_all(b"0\r\n\r\n").unwrap();
+    assert!(read_until_closed(stream).starts_with(b"HTTP/1.1 413"));
+}
 
-    let upload = |number| unfinished(&node, &format!("k{number}"), LARGE);
-    let mut uploads: Vec<TcpStream> = (0..40).map(upload).collect();
-    eventually("most of the memory for bodies is used", || match metric(&node, "kv_body_bytes") {
-        used if used > 80 * MIB => Ok(()),
-        used => Err(format!("{used} bytes")),
-    });
-    assert!(growth_mib() < 250, "{} MiB", growth_mib());
-    node.put("/items/small", b"{\"value\":1}").is(200).unwrap();
-    let error = node.get("/v1/eventual/keys/large").is(503).unwrap().text();
-    assert!(error.contains("--body-memory"), "{error}");
-    let mut refused = 0;
-    for upload in &mut uploads {
-        upload.write_all(b"x").unwrap();
-        let mut status = [0; 12];
-        upload.read_exact(&mut status).unwrap();
-        match &status {
-            b"HTTP/1.1 200" => {}
-            b"HTTP/1.1 503" => refused += 1,
-            other => panic!("{}", String::from_utf8_lossy(other)),
-        }
-    }
-    assert!((28..40).contains(&refused), "{refused} of 40");
-    drop(uploads);
-    eventually("all memory for bodies is free again", || match metric(&node, "kv_body_bytes") {
-        0 => Ok(()),
-        used => Err(format!("{used} bytes")),
-    });
+#[test]
+fn headers_are_small() {
+    let (_folder, node) = node(&[]);
+    let mut stream = connect(&node);
+    // The node closes the connection before all of it is sent.
+    let _ = write!(stream, "GET /health HTTP/1.1\r\nHost: localhost\r\nX: {}", "x".repeat(400_000));
+    wait_for_refusals(&node, "headers", 1);
+}
 
-    // Clients that request large values, but read only the beginning of the responses.
-    let mut downloads: Vec<TcpStream> = (0..40).map(|_| connect(&node)).collect();
-    for download in &mut downloads {
-        write!(download, "GET /v1/eventual/keys/large HTTP/1.1\r\nHost: localhost\r\n\r\n")
-            .unwrap();
-    }
-    for download in &mut downloads {
-        download.read_exact(&mut [0; 12]).unwrap();
-    }
-    assert!(metric(&node, "kv_body_bytes") <= 96 * MIB);
-    node.get("/items/small").is(200).unwrap();
-    drop(downloads);
-    eventually("the node serves large values again", || {
-        node.get("/v1/eventual/keys/large").is(200)
+#[test]
+fn a_body_that_trickles_in_is_given_up() {
+    let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
+    let mut stream = connect(&node);
+    write!(stream, "PUT /items/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n")
+        .unwrap();
+    eventually("the node gives up", || {
+        // The node closes the connection in the end.
+        let _ = stream.write_all(b" ");
+        (refusals(&node, "slow_upload") == 1).then_some(()).ok_or_else(String::new)
     });
+    assert!(node.log().contains("arrives too slowly"), "{}", node.log());
+}
+
+#[test]
+fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
+    let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
+    let mut watcher = connect(&node);
+    write!(watcher, "GET /v1/strong/watch HTTP/1.0\r\n\r\n").unwrap();
+    watcher.peek(&mut [0]).unwrap();
+    let value = vec![b'x'; MIB];
+    for number in 0..12 {
+        node.put(&format!("/v1/strong/keys/k{number}"), &value).is(200).unwrap();
+    }
+    wait_for_refusals(&node, "slow_download", 1);
+    assert_eq!(metric(&node, "kv_body_bytes"), 0);
+    let text = String::from_utf8(read_until_closed(watcher)).unwrap();
+    let (complete, _) = text.rsplit_once("\n\n").unwrap();
+    let last = complete.lines().rev().find_map(|line| line.strip_prefix("id: ")).unwrap();
+    let next = format!("\"key\":\"k{}\"", complete.matches("\"key\":").count());
+    let mut resumed = connect(&node);
+    write!(resumed, "GET /v1/strong/watch?after={last} HTTP/1.0\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(resumed).lines().map(Result::unwrap);
+    assert!(lines.find(|line| line.starts_with("data: ")).unwrap().contains(&next), "{next}");
 }
 
 #[test]

@@ -258,6 +258,8 @@ until "$KV" status --addr 127.0.0.1:7101 > answer 2>&1; do
 done
 echo "here: $("$KV" status --addr 10.77.0.1:7101 2>&1 | head -1)"
 echo "there: $(other "$KV" status --addr 10.77.0.1:7101 2>&1 | head -1)"
+link='exec 3<>/dev/tcp/10.77.0.1/7101; printf "GET /ws/peer HTTP/1.0\r\n\r\n" >&3; head -1 <&3'
+echo "link: $(other bash -c "$link")"
 "#;
 
 /// Starts a node on the first machine, and requests its status from both. Returns the output.
@@ -313,7 +315,10 @@ fn other_machines_are_served_only_if_this_was_configured() {
     ] {
         let output = from_two_machines(start, variables);
         assert!(output.contains(expected), "{start:?} {variables:?}: {output}");
+        // An option for clients opens no links.
+        let has_links = start.contains(&"--insecure") || variables == private;
         let started = !expected.starts_with("not started");
         assert_eq!(output.contains("here: node     a at"), started, "{start:?}: {output}");
+        assert_eq!(output.contains(" 403 "), started && !has_links, "{start:?}: {output}");
     }
 }

@@ -8,6 +8,7 @@ mod requests;
 pub(crate) mod sessions;
 pub(crate) mod workload;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -81,17 +82,23 @@ pub(crate) struct Clients {
     pub(crate) causal: Map<u16, CausalClient>,
     /// Whether any operation has used the `causal` keyspace.
     pub(crate) uses_causal: bool,
+    /// Whether a request waits for a busy node, as on a server: for half of its timeout.
+    pub(crate) waits_while_busy: bool,
     /// The outcomes that a drill has not taken yet.
     pub(crate) of_drill: Map<u64, Outcome>,
 }
 
 /// A request that has not been answered yet.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Open {
     pub(crate) node: u16,
     pub(crate) purpose: Purpose,
     /// The queue entry at which the client gives up, if it does.
     pub(crate) gives_up: Option<Ticket>,
+    /// The request, which is repeated if it has too little room or the node is busy.
+    pub(crate) request: Box<Request>,
+    /// Until when it is repeated for a busy node.
+    pub(crate) patient_until: Mono,
 }
 
 /// The number of recent operations that are always kept.
@@ -107,6 +114,7 @@ impl Clients {
             contexts: Map::new(),
             causal: Map::new(),
             uses_causal: false,
+            waits_while_busy: true,
             of_drill: Map::new(),
         }
     }

@@ -33,7 +33,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 20] = [
+pub const DRILLS: [Drill; 21] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill {
         promise: "answers",
@@ -54,6 +54,7 @@ pub const DRILLS: [Drill; 20] = [
     Drill { promise: "progress", name: "catching up under load", stage: catch_up::under_load },
     Drill { promise: "copies", name: "replacement", stage: copies::replacement },
     Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
+    Drill { promise: "copies", name: "bulk load", stage: copies::bulk_load },
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
     Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
     Drill {

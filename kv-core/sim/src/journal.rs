@@ -196,6 +196,9 @@ fn describe(step: &Step) -> String {
             Input::Timer => String::from("a deadline"),
             Input::Stopping => String::from("the request to stop"),
             Input::Unsent(_) => String::from("a message that was not sent"),
+            Input::Congested { peer, .. } => {
+                format!("a change of congestion on the link to {peer}")
+            }
         },
     }
 }

@@ -17,13 +17,10 @@ use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::limit::Limit;
+use crate::model::memory;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::time::{Micros, Mono, Now};
 use crate::storage::disk::Disk;
-
-/// The size of all backlogs of a node together, in bytes.
-const BACKLOG_BYTES: Limit = Limit { usual: 16 << 20, lowest: 1 << 10 };
 
 /// A repair is large if its size times this exceeds that of a full message.
 const LARGE_PER_MESSAGE: u64 = 16;
@@ -204,7 +201,7 @@ impl Causal {
     }
 
     fn trim_backlogs<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let share = (env.settings.limit(BACKLOG_BYTES) / self.backlogs.len().max(1)) as u64;
+        let share = (env.settings.share(memory::BACKLOGS) / self.backlogs.len().max(1)) as u64;
         let mut early = Vec::new();
         for (actor, backlog) in self.backlogs.iter_mut() {
             while backlog.bytes > share

@@ -14,16 +14,15 @@ use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
+use crate::model::request::Room;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::ring::sharding::ShardingChange;
+use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin};
 use crate::storage::disk::Disk;
-
-/// The size of the values in waiting requests from which on large ones are refused, in bytes.
-const BYTES_MAX: u64 = 64 << 20;
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
@@ -35,6 +34,7 @@ pub(super) struct Operation {
     request: CausalRequest,
     partition: u16,
     deadline: Mono,
+    room: Room,
     awaits: Awaited,
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
@@ -72,6 +72,7 @@ impl Causal {
         origin: Origin,
         request: CausalRequest,
         timeout: Micros,
+        room: Room,
     ) {
         let partition = match &request {
             CausalRequest::Key { key, .. } => {
@@ -97,6 +98,7 @@ impl Causal {
                 request,
                 partition,
                 deadline,
+                room,
                 awaits: Awaited::Shards,
                 barrier: None,
             },
@@ -138,7 +140,9 @@ impl Causal {
             self.choose_replica(env, partition, is_replica)
         };
         operation.awaits = match (origin, replica) {
-            _ if !self.has_room(&operation) => return fail(env.out, origin, RequestError::Busy),
+            _ if !self.has_room(&operation, env.settings) => {
+                return fail(env.out, origin, RequestError::Busy);
+            }
             _ if sharding.shards.is_empty() => Awaited::Shards,
             (Origin::Client(_), Some(replica)) => operation.forward(env, replica, correlation),
             _ if is_replica => Awaited::Writes,
@@ -154,7 +158,8 @@ impl Causal {
         self.tick_soon(env.now);
     }
 
-    /// Like [`Self::serve`], but a complete scan must pass its barrier first.
+    /// Like [`Self::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a write,
+    /// and what is read must fit its room.
     fn serve_when_allowed<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
@@ -163,7 +168,18 @@ impl Causal {
         if !self.is_allowed(env, operation)? {
             return Ok(None);
         }
-        self.serve(env, &operation.request, operation.partition)
+        let is_slow = |node| env.slow.contains(&node);
+        if operation.is_write()
+            && (env.store.is_behind()
+                || env.layout.causal.replicas(operation.partition).any(is_slow))
+        {
+            return Err(RequestError::Busy);
+        }
+        let served = self.serve(env, &operation.request, operation.partition)?;
+        if let Some((reply, _)) = served.as_ref().filter(|_| !operation.is_write()) {
+            operation.room.check(reply.bytes())?;
+        }
+        Ok(served)
     }
 
     fn is_allowed<D>(
@@ -205,10 +221,9 @@ impl Causal {
     }
 
     /// Whether another operation may wait. Those that can be served at once need no room.
-    fn has_room(&self, operation: &Operation) -> bool {
-        let is_small = operation.bytes() <= BYTES_MAX / OPERATIONS_MAX as u64;
+    fn has_room(&self, operation: &Operation, settings: &Settings) -> bool {
         self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
-            && (is_small || self.operations.bytes() < BYTES_MAX)
+            && self.operations.fits(operation.bytes(), settings)
     }
 
     /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
@@ -302,7 +317,7 @@ impl Operation {
             env.out,
             replica,
             LogPosition::START,
-            CausalMessage::Forward { correlation, request, timeout },
+            CausalMessage::Forward { correlation, request, timeout, room: self.room },
         );
         Awaited::Answer(replica)
     }

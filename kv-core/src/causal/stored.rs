@@ -12,7 +12,7 @@ use crate::model::limit::Limit;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, Store};
+use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store};
 
 /// The key of the state.
 pub(super) const STATE: &[u8] = b"m/causal";
@@ -91,7 +91,15 @@ pub(super) fn walk<D: Disk>(
         scan = scan.skipping_damage();
     }
     let (mut visited, mut previous) = (0, start.partition);
-    while let Some(item) = scan.next(&*env.disk)? {
+    let mut patience = env.settings.limit(PASSED_MAX);
+    while let Some(step) = scan.step(&*env.disk, &mut patience)? {
+        let item = match step {
+            Step::Found(item) => item,
+            Step::Passed(key) => match parse_key(key) {
+                Some((partition, _)) if partition != previous => return Ok(Cursor::at(partition)),
+                _ => continue,
+            },
+        };
         let (partition, key, version) = match (parse_key(item.key), decode(item.value)) {
             (Some((partition, key)), Ok(version)) => (partition, key, version),
             _ if skips_damage => continue,

@@ -15,6 +15,7 @@ use super::operation::{Intent, Phase};
 use super::{Env, Eventual};
 use crate::model::error::{Invalid, RequestError};
 use crate::model::message::CorrelationId;
+use crate::model::request::Room;
 use crate::model::request::check_sizes;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::requests::Origin;
@@ -65,6 +66,7 @@ impl Eventual {
                 Origin::Batch { correlation, write },
                 EventualRequest::Get { key, options },
                 None,
+                Room::ANY,
             );
         }
     }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::{Env, Eventual};
 use crate::model::id::PartitionId;
 use crate::model::limit::Limit;
+use crate::model::request::Room;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
@@ -59,6 +60,7 @@ impl Eventual {
                     Origin::Nobody,
                     EventualRequest::Delete { key, basis, options },
                     None,
+                    Room::ANY,
                 );
             }
         }

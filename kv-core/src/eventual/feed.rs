@@ -17,6 +17,7 @@ use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
 use crate::model::limit::Limit;
+use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchRequest};
@@ -28,9 +29,6 @@ use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
-
-/// How many changes a feed keeps.
-const CHANGES_MAX: Limit = Limit { usual: 50_000, lowest: 64 };
 
 /// The maximum number of keys in one answer.
 const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };
@@ -134,7 +132,7 @@ impl Feed {
         if !self.is_recording {
             return;
         }
-        if self.keys.len() == env.settings.limit(CHANGES_MAX) {
+        if self.keys.len() == env.settings.share(memory::EVENTUAL_FEED) {
             if !self.is_watched {
                 self.is_recording = false;
                 return self.interrupt();

@@ -39,6 +39,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, Step};
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;
@@ -279,7 +280,15 @@ impl Eventual {
     ) -> Result<(Batches, u64), ReadFault> {
         let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
         let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
-        while let Some(stored) = objects.next(&*env.disk)? {
+        let mut patience = env.settings.limit(PASSED_MAX);
+        while let Some(step) = objects.step(&*env.disk, &mut patience)? {
+            let stored = match step {
+                Step::Found(stored) => stored,
+                Step::Passed(key) => {
+                    handoff.cursor = Some([key, &[0]].concat());
+                    break;
+                }
+            };
             if bytes >= BATCH_BYTES || examined >= env.settings.limit(BATCH_OBJECTS) {
                 handoff.cursor = Some(object_key(stored.partition, stored.key));
                 break;

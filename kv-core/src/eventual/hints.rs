@@ -22,16 +22,13 @@ use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::limit::Limit;
+use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
-
-/// The maximum number of keys to remember for all owners together.
-const ALL_KEYS_MAX: Limit = Limit { usual: 100_000, lowest: 4 };
 
 /// How long an owner may take to answer.
 const PATIENCE: Micros = Micros::from_millis(2_000);
@@ -135,7 +132,7 @@ impl Hints {
         keys: &[Bytes],
     ) {
         let has_room =
-            self.missed.values().map(Set::len).sum::<usize>() < env.settings.limit(ALL_KEYS_MAX);
+            self.missed.values().map(Set::len).sum::<usize>() < env.settings.share(memory::HINTS);
         let is_wanted =
             env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
         if !has_room || !is_wanted {

@@ -9,7 +9,7 @@ use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
-use crate::storage::{Item, Scan};
+use crate::storage::{Item, Scan, Step};
 
 /// The objects in a range of the store, ordered by partition and then by key.
 pub(super) struct Objects<'a> {
@@ -44,14 +44,29 @@ impl<'a> Objects<'a> {
     }
 
     pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Option<StoredObject<'_>>, ReadFault> {
-        let item = self.scan.next(disk)?;
-        let Some(Item { key, value, at }) = item else { return Ok(None) };
-        let (partition, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
-        Ok(Some(StoredObject { partition, key, encoded: value, at, on_damage: self.on_damage }))
+        self.scan.next(disk)?.map(|item| StoredObject::of(item, self.on_damage)).transpose()
+    }
+
+    /// Like [`Scan::step`].
+    pub(super) fn step(
+        &mut self,
+        disk: &impl Disk,
+        patience: &mut usize,
+    ) -> Result<Option<Step<'_, StoredObject<'_>>>, ReadFault> {
+        Ok(match self.scan.step(disk, patience)? {
+            Some(Step::Found(item)) => Some(Step::Found(StoredObject::of(item, self.on_damage)?)),
+            Some(Step::Passed(key)) => Some(Step::Passed(key)),
+            None => None,
+        })
     }
 }
 
-impl StoredObject<'_> {
+impl<'a> StoredObject<'a> {
+    fn of(Item { key, value, at }: Item<'a>, on_damage: OnDamage) -> Result<Self, ReadFault> {
+        let (partition, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
+        Ok(Self { partition, key, encoded: value, at, on_damage })
+    }
+
     /// Returns `None` for a damaged object that is skipped.
     pub(super) fn decode(&self) -> Result<Option<Object>, ReadFault> {
         match (codec::decode(self.encoded), self.on_damage) {

@@ -13,6 +13,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::eventual::EventualMessage;
+use crate::model::request::Room;
 use crate::model::request::eventual::{
     Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, Receipt,
 };
@@ -31,6 +32,8 @@ pub(super) struct Operation {
     pub(super) partition: PartitionId,
     pub(super) deadline: Mono,
     pub(super) intent: Intent,
+    /// How large the values that it reads may be. `None` if it reads only to learn what a write replaces.
+    pub(super) room: Option<Room>,
     /// The settings and options in force when the operation began.
     pub(super) quorums: Quorums,
     /// Whether stale replicas are repaired, pinned when the operation began.
@@ -287,6 +290,7 @@ impl Operation {
         origin: Origin,
         request: &EventualRequest,
         time_left: Option<Micros>,
+        room: Room,
     ) -> Result<Self, RequestError> {
         let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
@@ -309,18 +313,17 @@ impl Operation {
         };
         let settings = env.settings;
         check_sizes(key, intent.bytes(), settings)?;
+        let needs_values = intent.writes().is_empty() && !matches!(origin, Origin::Batch { .. });
         Ok(Self {
             origin,
+            room: needs_values.then_some(room),
             partition: env.layout.ring.partition_of(key),
             key: key.clone(),
             deadline: env.now.mono + timeout(env, time_left.or(options.timeout)),
             intent,
             quorums: Quorums::new(options, settings, env.layout.replicas)?,
-            repair: match origin {
-                // The write that follows brings the replicas up to date.
-                Origin::Batch { .. } => ReadRepair::Off,
-                _ => ReadRepair::of(settings),
-            },
+            // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
+            repair: if needs_values { ReadRepair::of(settings) } else { ReadRepair::Off },
             clock_threshold: settings.get(Setting::ClockThreshold),
             siblings_max: settings
                 .get(Setting::SiblingsMax)

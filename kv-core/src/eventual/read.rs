@@ -12,6 +12,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::operation::{Group, Intent, Operation, Phase, ReadRepair, Repair, StandIns};
+use super::replica::fit;
 use super::{Env, Eventual};
 use crate::collections::pairs::Pairs;
 use crate::collections::{self, Set};
@@ -89,17 +90,24 @@ impl Eventual {
 
     fn ask_readers<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get(&correlation) else { return };
-        let (mut local, mut lost) = (None, None);
+        let (mut local, mut lost, mut refused) = (None, None, None);
         for node in operation.nodes_asked() {
             if node == self.me {
                 match Self::load(env, operation.partition, &operation.key) {
-                    Ok(found) => local = Some(found),
+                    Ok(None) => local = Some(None),
+                    Ok(Some((object, at))) => match fit(object, operation.room) {
+                        Ok(object) => local = Some(Some((object, at))),
+                        Err(refusal) => refused = Some(refusal),
+                    },
                     // This node must restore the key from the others.
                     Err(_) => lost = Some(operation.key.clone()),
                 }
                 continue;
             }
             operation.ask_reader(env, correlation, node);
+        }
+        if let Some(refusal) = refused {
+            return self.on_refused_read(env, correlation, refusal);
         }
         if let Some(key) = lost {
             return self.restore(env, &key);
@@ -108,6 +116,21 @@ impl Eventual {
             self.answer_from_own_copy(correlation, found);
             self.check_read(env, correlation);
         }
+    }
+
+    /// Ends a read that has too little room. Its client asks again with more.
+    fn on_refused_read<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        refusal: Refusal,
+    ) {
+        // A reader that refuses the epoch also sends its layout, and the read starts again under that.
+        let Refusal::NoRoom(bytes) = refusal else { return };
+        if self.operations.get(&correlation).is_some_and(|operation| !operation.answered) {
+            self.finish(env, correlation, Err(Unavailable::NoRoom { bytes }.into()));
+        }
+        self.forget(correlation);
     }
 
     /// Adds this node's own copy to the answers of a read.
@@ -166,8 +189,11 @@ impl Eventual {
     ) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let was_asked = operation.nodes_asked().any(|node| node == from);
-        // A reader that refuses the epoch also sends its layout, and the read starts again under that.
-        let (Ok(object), true) = (object, was_asked) else { return };
+        let object = match object {
+            _ if !was_asked => return,
+            Ok(object) => object,
+            Err(refusal) => return self.on_refused_read(env, correlation, refusal),
+        };
         if object.is_none() && !operation.counts_absence_on(from) {
             return;
         }
@@ -328,8 +354,8 @@ impl Eventual {
 
 impl Operation {
     fn ask_reader<D>(&self, env: &mut Env<'_, D>, correlation: CorrelationId, node: NodeId) {
-        let message =
-            EventualMessage::Fetch { correlation, epoch: env.layout.epoch, key: self.key.clone() };
+        let (epoch, key) = (env.layout.epoch, self.key.clone());
+        let message = EventualMessage::Fetch { correlation, epoch, key, room: self.room };
         env.out.send(node, Some(self.partition), LogPosition::START, message);
     }
 

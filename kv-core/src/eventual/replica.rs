@@ -20,6 +20,7 @@ use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::Room;
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
@@ -54,6 +55,7 @@ impl Eventual {
         correlation: CorrelationId,
         epoch: Epoch,
         key: &Bytes,
+        room: Option<Room>,
     ) {
         let partition = env.layout.ring.partition_of(key);
         let (seen, seen_at) = self.learned(partition);
@@ -64,7 +66,7 @@ impl Eventual {
                 Ok(Some((object, _))) if is_injected(Bug::ReadBeforeSync) => {
                     (Ok(Some(object)), LogPosition::START)
                 }
-                Ok(Some((object, at))) => (Ok(Some(object)), at.max(seen_at)),
+                Ok(Some((object, at))) => (fit(object, room).map(Some), at.max(seen_at)),
                 Ok(None) => (Ok(None), seen_at),
                 Err(_) => {
                     self.restore(env, key);
@@ -195,6 +197,18 @@ impl Changes {
         let (before, after) = (Summary::of(key, Some(object)), Summary::default());
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }
+}
+
+/// An object as a reader wants it: with values that fit their room, or without them.
+pub(super) fn fit(object: Object, room: Option<Room>) -> Result<Object, Refusal> {
+    match room {
+        None => Ok(object.with_empty_values()),
+        Some(room) => check_room(room, object.value_bytes() as u64).map(|()| object),
+    }
+}
+
+pub(super) fn check_room(room: Room, bytes: u64) -> Result<(), Refusal> {
+    room.check(bytes).map_err(|_| Refusal::NoRoom(u32::try_from(bytes).unwrap_or(u32::MAX)))
 }
 
 /// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use super::objects::{Objects, OnDamage};
 use super::operation::{check_nodes, deliver, timeout};
 use super::read::{Copy, merge_all, values_of};
-use super::replica::refuses_epoch;
-use super::{Env, Eventual, object_key};
+use super::replica::{check_room, refuses_epoch};
+use super::{Env, Eventual, UNDECODABLE, object_key, parse_object_key};
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, ReadFault, RequestError, Unavailable};
@@ -31,12 +31,14 @@ use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scann
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::Coverage;
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
+use crate::model::request::{RECORD_BYTES, Room};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
-use crate::model::time::{Mono, Wall};
+use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
 use crate::requests::{OpenRequest, Origin};
 use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, Step};
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;
@@ -54,6 +56,9 @@ const PART_BYTES: usize = 1 << 20;
 /// How many partitions the first round of a page covers. Each further round covers four times as many, so that
 /// a page of a small keyspace needs few rounds, and one of a large keyspace little more than it returns.
 const FIRST_PARTITIONS: u16 = 4;
+
+/// The pause before a round is repeated that needs a replica whose copy is damaged. It may be repaired by then.
+const REPAIR_WAIT: Micros = Micros::from_millis(100);
 
 /// A page that this node is collecting for a client.
 #[derive(Clone, Debug)]
@@ -171,6 +176,13 @@ impl Scan {
                 self.records.push(Record { key: position.key, values });
             }
         }
+        // A round that has only passed removed keys has made progress, too.
+        if let Some(passed) = end.key.strip_suffix(&[0])
+            && !passed.is_empty()
+            && layout.ring.partition_of(passed) == end.partition
+        {
+            self.examined = Some(Bytes::copy_from_slice(passed));
+        }
         end
     }
 
@@ -186,6 +198,7 @@ impl Eventual {
         env: &mut Env<'_, D>,
         id: RequestId,
         mut request: ScanRequest,
+        room: Room,
     ) {
         if is_injected(Bug::IncompleteScan) {
             request.coverage = Coverage::Usual;
@@ -209,6 +222,7 @@ impl Eventual {
             values: request.values,
             salvages: false,
             unowned: false,
+            room: Some(room),
         };
         let scan = Scan {
             origin: Origin::Client(id),
@@ -276,6 +290,11 @@ impl Eventual {
         if asks_me {
             match self.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
                 Ok((part, at)) => {
+                    if let Some(Err(cause)) =
+                        scan.range.room.map(|room| room.check(bytes_of(&part)))
+                    {
+                        return end_without_room(env, &scan, cause);
+                    }
                     scan.after = scan.after.max(at);
                     scan.answers.insert(self.me, part);
                 }
@@ -312,7 +331,7 @@ impl Eventual {
                     }),
                 };
                 let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
-                let part = part.map(|(part, _)| part);
+                let part = part.and_then(|(part, _)| fit(part, range.room));
                 let message = EventualMessage::Scanning(Scanning::Scanned { correlation, part });
                 env.out.send(from, None, after, message);
             }
@@ -327,6 +346,11 @@ impl Eventual {
                 if let Some(scan) = self.scans.get_mut(&correlation) {
                     scan.available.remove(&from);
                     self.continue_scan(env, correlation);
+                }
+            }
+            Scanning::Scanned { correlation, part: Err(Refusal::NoRoom(bytes)) } => {
+                if let Some(scan) = self.scans.remove(&correlation) {
+                    end_without_room(env, &scan, Unavailable::NoRoom { bytes });
                 }
             }
             // If the epoch was refused, the layout that follows starts the round again.
@@ -345,6 +369,7 @@ impl Eventual {
     ) -> Result<(ScanPart, LogPosition), ReadFault> {
         let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
         let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
+        let mut patience = env.settings.limit(PASSED_MAX);
         for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
             let partition = PartitionId(partition);
             // The sender may already count owners that this node does not count yet.
@@ -364,7 +389,15 @@ impl Eventual {
             let (prefix, start) =
                 (object_key(partition, &range.prefix), object_key(partition, &start));
             let mut objects = Objects::new(env.store.scan_prefix(&prefix, &start), on_damage);
-            while let Some(stored) = objects.next(&*env.disk)? {
+            while let Some(step) = objects.step(&*env.disk, &mut patience)? {
+                let stored = match step {
+                    Step::Found(stored) => stored,
+                    Step::Passed(key) => {
+                        let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
+                        part.next = Some(Position { partition, key: [key, &[0]].concat().into() });
+                        return Ok((part, after));
+                    }
+                };
                 let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
                 if part.objects.len() >= limit || bytes >= PART_BYTES {
                     part.next = Some(position);
@@ -387,7 +420,20 @@ impl Eventual {
             let (readers, need) = scan.readers(env.layout, self.me, partition);
             readers.iter().filter(|node| scan.answers.contains_key(*node)).count() >= need
         };
-        if scan.next_round.is_some() || !scan.partitions().all(has_quorum) {
+        let may_get_quorum = |partition| {
+            let (readers, need) = scan.readers(env.layout, self.me, partition);
+            scan.is_complete()
+                || readers.iter().filter(|node| scan.available.contains(*node)).count() >= need
+        };
+        if scan.next_round.is_some() {
+            return;
+        }
+        if !scan.partitions().all(has_quorum) {
+            if !scan.partitions().all(may_get_quorum)
+                && let Some(scan) = self.scans.get_mut(&correlation)
+            {
+                scan.next_round = Some(env.now.mono + REPAIR_WAIT);
+            }
             return;
         }
         let Some(mut scan) = self.scans.remove(&correlation) else { return };
@@ -396,6 +442,9 @@ impl Eventual {
             return self.begin_round(env, scan);
         }
         let next = scan.merge(env.layout, self.me, env.time.earliest);
+        if let Some(Err(cause)) = scan.range.room.map(|room| room.check(scan.bytes as u64)) {
+            return end_without_room(env, &scan, cause);
+        }
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
             let (origin, after, records) = (scan.origin, scan.after, scan.records);
@@ -420,10 +469,14 @@ impl Eventual {
         self.scans.iter().map(|(_, scan)| scan.next_deadline()).min()
     }
 
-    /// Ends the scans that have timed out, and begins the next rounds.
+    /// Continues the scan that has waited longest, or ends it if it has timed out. A round may take long, so the others
+    /// wait for the next timer, which is then due at once.
     pub(super) fn continue_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        for correlation in self.scans.select(|scan| scan.next_deadline() <= env.now.mono) {
-            let Some(scan) = self.scans.remove(&correlation) else { continue };
+        let first =
+            self.scans.iter().map(|(correlation, scan)| (scan.next_deadline(), correlation)).min();
+        if let Some((_, correlation)) = first.filter(|(due, _)| *due <= env.now.mono)
+            && let Some(scan) = self.scans.remove(&correlation)
+        {
             if scan.deadline > env.now.mono {
                 self.begin_round(env, scan);
             } else {
@@ -467,6 +520,21 @@ fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range:
     let (epoch, range) = (env.layout.epoch, range.clone());
     let message = EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range });
     env.out.send(node, None, LogPosition::START, message);
+}
+
+/// Refuses to send a part that does not fit its room.
+fn fit(part: ScanPart, room: Option<Room>) -> Result<ScanPart, Refusal> {
+    room.map_or(Ok(()), |room| check_room(room, bytes_of(&part))).map(|()| part)
+}
+
+fn bytes_of(part: &ScanPart) -> u64 {
+    let bytes = part.objects.iter().map(|(at, object)| at.key.len() + object.value_bytes());
+    bytes.map(|bytes| bytes as u64 + RECORD_BYTES).sum()
+}
+
+/// Tells the client to ask again with more room.
+fn end_without_room<D>(env: &mut Env<'_, D>, scan: &Scan, cause: Unavailable) {
+    deliver(env, scan.origin, None, LogPosition::START, Err(cause.into()));
 }
 
 /// Answers with the records found so far. The next page continues after the last key that was examined.

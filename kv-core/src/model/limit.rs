@@ -19,9 +19,11 @@ pub struct Limit {
 /// How far the limits of a node are lowered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scale {
-    /// Not at all. Real nodes use this.
+    /// Not at all.
     #[default]
     Full,
+    /// Only the [shares](super::memory) are lowered, to fit a memory budget of this many MiB. Real nodes use this.
+    Budget(u32),
     /// All are divided by this number.
     Divided(u32),
     /// Each has a value that follows from this seed. About half of them have their lowest value.
@@ -33,7 +35,7 @@ impl Scale {
     #[must_use]
     pub fn of(self, Limit { usual, lowest }: Limit) -> u32 {
         let lowered = match self {
-            Self::Full => usual,
+            Self::Full | Self::Budget(_) => usual,
             Self::Divided(divisor) => usual / divisor.max(1),
             Self::Random(seed) => {
                 let bits = (usual / lowest.max(1)).max(1).ilog2() + 1;

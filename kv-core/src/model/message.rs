@@ -106,6 +106,17 @@ impl Message {
         matches!(self, Self::Eventual(message) if message.is_independent())
     }
 
+    /// Whether it carries copies of writes that may be answered before they arrive. Nothing but back pressure limits
+    /// how many of these are under way.
+    #[must_use]
+    pub fn is_copy(&self) -> bool {
+        matches!(
+            self,
+            Self::Eventual(EventualMessage::Store { .. } | EventualMessage::StoreBatch { .. })
+                | Self::Causal(CausalMessage::Updates(_))
+        )
+    }
+
     /// The kind of message, for metrics and the page.
     #[must_use]
     pub fn name(&self) -> &'static str {

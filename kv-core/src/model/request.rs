@@ -7,6 +7,7 @@ pub mod admin;
 pub mod causal;
 pub mod eventual;
 mod permission;
+mod size;
 pub mod strong;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ use admin::AdminRequest;
 use causal::{CausalReply, CausalRequest};
 use eventual::{EventualReply, EventualRequest};
 use strong::{StrongReply, StrongRequest};
+
+pub(crate) use size::RECORD_BYTES;
+pub use size::Room;
 
 /// How many bytes a key may have.
 pub const KEY_BYTES: core::ops::RangeInclusive<usize> = 1..=1_024;

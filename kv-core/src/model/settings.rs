@@ -20,7 +20,8 @@ use crate::collections::Map;
 use crate::hash;
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
-use crate::model::time::{Micros, Stamp};
+use crate::model::memory::Share;
+use crate::model::time::{Micros, Stamp, Wall};
 pub use error::SettingError;
 
 /// A live setting. Its discriminant is its index in [`TABLE`] and its encoding on the wire.
@@ -388,6 +389,12 @@ impl Settings {
         self.1.of(limit) as usize
     }
 
+    /// The size of a share of the memory budget.
+    #[must_use]
+    pub fn share(&self, share: Share) -> usize {
+        share.at(self.1) as usize
+    }
+
     /// How far the built-in limits are lowered.
     #[must_use]
     pub fn scale(&self) -> Scale {
@@ -470,12 +477,13 @@ impl SettingsDocument {
     }
 
     /// Merges the choices of another node: for each setting, the later one stays. Ignores values outside
-    /// the setting's range and stamps after [`Stamp::LATEST`]. Returns the settings that changed.
-    pub fn merge(&mut self, other: &Self) -> Vec<Setting> {
+    /// the setting's range and stamps that are [implausible](Stamp::is_plausible) `now`. Returns the settings that
+    /// changed.
+    pub fn merge(&mut self, other: &Self, now: Wall) -> Vec<Setting> {
         let mut changed = Vec::new();
         for (&setting, choice) in &other.0 {
             let later = self.0.get(&setting).is_none_or(|own| choice > own);
-            let valid = choice.stamp <= Stamp::LATEST && setting.check(choice.value).is_ok();
+            let valid = choice.stamp.is_plausible(now) && setting.check(choice.value).is_ok();
             if later && valid && setting != Setting::Replicas {
                 self.0.insert(setting, *choice);
                 changed.push(setting);
@@ -567,8 +575,8 @@ mod tests {
         right.choose(&[(Setting::ReadQuorum, 3)], Stamp(5), NodeId(2));
         right.choose(&[(Setting::WriteQuorum, 1)], Stamp(4), NodeId(2));
         let (mut a, mut b) = (left.clone(), right.clone());
-        assert_eq!(a.merge(&right).len(), 2);
-        assert_eq!(b.merge(&left).len(), 0);
+        assert_eq!(a.merge(&right, Wall(0)).len(), 2);
+        assert_eq!(b.merge(&left, Wall(0)).len(), 0);
         assert_eq!(a, b);
         assert_eq!(a.digest(), b.digest());
         assert_eq!(a.values(3).get(Setting::ReadQuorum), 3);
@@ -583,7 +591,7 @@ mod tests {
         let mut other = SettingsDocument::default();
         other.choose(&[(Setting::RaftHeartbeatMs, 200)], Stamp(1), NodeId(2));
         document.choose(&[(Setting::ElectionTimeoutMs, 500)], Stamp(1), NodeId(1));
-        document.merge(&other);
+        document.merge(&other, Wall(0));
         assert_eq!(document.values(3).check_combination(), Ok(()));
     }
 
@@ -593,10 +601,22 @@ mod tests {
         ahead.choose(&[(Setting::ReadQuorum, 1)], Stamp(9_000), NodeId(9));
         let mut here = ahead.clone();
         here.choose(&[(Setting::ReadQuorum, 2)], Stamp(5), NodeId(1));
-        ahead.merge(&here);
+        ahead.merge(&here, Wall(0));
         assert_eq!(ahead.values(3).get(Setting::ReadQuorum), 2);
         let mut forged = SettingsDocument::default();
         forged.choose(&[(Setting::ReadQuorum, 3)], Stamp(u64::MAX), NodeId(9));
-        assert_eq!(here.merge(&forged), []);
+        assert_eq!(here.merge(&forged, Wall(0)), []);
+    }
+
+    #[test]
+    fn the_latest_stamp_that_a_node_accepts_can_still_be_replaced() {
+        let now = Wall(1_800_000_000_000_000);
+        let stamps = (0..300).map(|years| Stamp::at(Wall(now.0 + years * 31_536_000_000_000)));
+        let latest = stamps.take_while(|stamp| stamp.is_plausible(now)).last().unwrap();
+        let mut here = SettingsDocument::default();
+        here.choose(&[(Setting::ReadQuorum, 1)], latest, NodeId(9));
+        let mut there = here.clone();
+        here.choose(&[(Setting::ReadQuorum, 3)], Stamp::at(now), NodeId(1));
+        assert_eq!(there.merge(&here, Wall(now.0 + 1_000)), [Setting::ReadQuorum]);
     }
 }

@@ -150,8 +150,13 @@ pub struct Now {
 pub struct Stamp(pub u64);
 
 impl Stamp {
-    /// The beginning of the year 2200. A later stamp was not made by a clock.
-    pub const LATEST: Self = Self(7_258_118_400_000 << 16);
+    /// Whether a clock may have made this stamp: it is less than a century ahead of `now`, so a receiver whose clock
+    /// was never set still accepts it. The bound moves with time, so every accepted stamp soon has a successor.
+    #[must_use]
+    pub fn is_plausible(self, now: Wall) -> bool {
+        const CENTURY: Micros = Micros::from_millis(100 * 365 * 24 * 3_600 * 1_000);
+        self <= Self::at(Wall(now.0.saturating_add(CENTURY.0)))
+    }
 
     /// The civil time of the stamp, in milliseconds since 1970-01-01 00:00 UTC.
     #[must_use]
@@ -165,7 +170,9 @@ impl Stamp {
         Self(self.0.saturating_add(1))
     }
 
-    const fn at(wall: Wall) -> Self {
+    /// The first stamp of a civil time.
+    #[must_use]
+    pub const fn at(wall: Wall) -> Self {
         Self((wall.0 / 1_000) << 16)
     }
 }

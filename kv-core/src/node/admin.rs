@@ -15,7 +15,7 @@ use crate::model::request::strong::StrongRequest;
 use crate::model::request::{Reply, Request};
 use crate::model::ring::layout::Shard;
 use crate::model::settings::{Setting, SettingsDocument};
-use crate::model::time::Now;
+use crate::model::time::{Now, Stamp};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
 
@@ -161,7 +161,7 @@ impl Node {
         let me = self.cluster.hello().node;
         let mut document = self.gossip.document().clone();
         // A new choice is later than those it replaces, even if the clock was set back.
-        let stamp = self.clock.tick(now.wall).max(document.latest().next());
+        let stamp = Stamp::at(self.gossip.agreed_time(now).earliest).max(document.latest().next());
         document.choose(changes, stamp, me);
         if document == *self.gossip.document() {
             return Ok(LogPosition::START);

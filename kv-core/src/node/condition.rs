@@ -3,6 +3,8 @@
 //! In both cases, the node says so in its heartbeats, and the others stop sending it requests. It hands over the
 //! Raft groups that it leads, and does not stand for election. Before a stop, it also waits until each member has
 //! confirmed that it expects no more answers, so that no request ends with an unknown outcome.
+//!
+//! A node whose disk is merely behind stays at work, but asks the others to hold back new writes for a while.
 
 use super::{GIVE_UP_TIMER, Node, STALL_TIMER, STOP_TIMER};
 use crate::collections::Set;
@@ -19,6 +21,10 @@ const ASK_AGAIN: Micros = Micros::from_millis(20);
 
 /// How often a node whose disk hangs answers the clients that wait for it.
 const GIVE_UP_AGAIN: Micros = Micros::from_millis(200);
+
+/// For how long a disk that does not catch up holds back the writes of other nodes. After that, they go on without
+/// it, and it is repaired later.
+const BEHIND_MAX: Micros = Micros::from_millis(5_000);
 
 impl Node {
     /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
@@ -78,11 +84,14 @@ impl Node {
 
     /// Tells the other members and the Raft groups if the condition has changed.
     pub(super) fn announce_condition(&mut self, now: Now) {
+        self.behind_since = self.store.is_behind().then(|| self.behind_since.unwrap_or(now.mono));
+        let is_behind = self.behind_since.is_some_and(|since| now.mono < since + BEHIND_MAX);
         let condition = match () {
             () if self.released_by.is_some() => Condition::Stopping,
             () if self.stalled => Condition::Stalled,
             () if self.gossip.is_isolated() => Condition::Isolated,
             () if self.full => Condition::Full,
+            () if is_behind => Condition::Behind,
             () => Condition::Working,
         };
         // An isolated node cannot win an election anyway, and must be free to try as soon as it hears others.

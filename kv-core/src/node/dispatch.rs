@@ -161,7 +161,7 @@ impl Node {
                 }
             }
             GossipMessage::SettingsAre { document, answer } => {
-                if self.gossip.on_settings(from, &document, answer, &mut self.out) {
+                if self.gossip.on_settings(now, from, &document, answer, &mut self.out) {
                     self.write_settings(now, disk);
                 }
             }

@@ -163,6 +163,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         sync_outstanding: false,
         full: false,
         stalled: false,
+        behind_since: None,
         released_by: None,
         undecodable_at: None,
         compactions: Set::new(),

@@ -57,6 +57,21 @@ impl StoreOptions {
         reserve_bytes: 96 * Self::MIB,
     };
 
+    /// For a node with a memory budget of this many MiB. A memtable gets a 64th of it, and the block cache a 16th.
+    #[must_use]
+    pub fn within(budget_mib: u32) -> Self {
+        let budget = u64::from(budget_mib) * Self::MIB;
+        let memtable_bytes = (budget / 64).min(Self::SERVER.memtable_bytes);
+        Self {
+            memtable_bytes,
+            table_bytes: memtable_bytes.max(16 * Self::MIB),
+            // The same ratio to level 0, or each of its compactions would rewrite far more than it adds.
+            level_bytes: 4 * memtable_bytes,
+            cache_bytes: budget / 16,
+            ..Self::SERVER
+        }
+    }
+
     /// For simulated nodes. The sizes are so small that a short run exercises every part of the store.
     pub const SIMULATED: Self = Self {
         segment_bytes: 128 * Self::KIB,

@@ -13,7 +13,7 @@ mod scheduler;
 mod view;
 
 pub use loan::Loan;
-pub use scan::{Item, Scan};
+pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
 pub use view::{LevelView, StoreView, TableView};
 
@@ -87,9 +87,12 @@ enum FlushState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot(u64);
 
-/// Writes of clients are refused while this many memtables wait for a flush. Large values can make a
-/// memtable exceed its planned size, so the bytes of this many planned memtables are a limit too.
-const MEMTABLES_SOFT_LIMIT: usize = 4;
+/// The store [is behind](Store::is_behind) while this many memtables wait for a flush.
+const MEMTABLES_BEHIND: usize = 3;
+
+/// Writes are refused while this many memtables wait for a flush. Large values can make a memtable exceed its
+/// planned size, so the bytes of this many planned memtables are a limit too.
+const MEMTABLES_SOFT_LIMIT: usize = 6;
 
 /// If this many memtables wait, even Raft state is refused. [`Store::flush`] may add one more.
 pub const MEMTABLES_HARD_LIMIT: usize = 8;
@@ -99,6 +102,12 @@ const SMALL_SEGMENT: u64 = 16;
 
 /// Writes are refused while level 0 has this many tables.
 pub const LEVEL_0_MAX: usize = 40;
+
+/// The store is behind while level 0 has this many tables.
+const LEVEL_0_BEHIND: usize = LEVEL_0_MAX - MEMTABLES_SOFT_LIMIT;
+
+/// With very large values, it is behind sooner: once a compaction of level 0 takes the memory of this many memtables.
+const LEVEL_0_MEMTABLES: u64 = 10;
 
 impl Store {
     /// Opens the store on a disk. An empty disk is an empty store. A torn end of the log is cut off and
@@ -321,6 +330,19 @@ impl Store {
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.log.full || !self.reserved || (self.is_crowded() && self.work.compaction_starved)
+    }
+
+    /// Whether writes come faster than the disk takes them. New ones should then wait, so that there is still room for
+    /// those that other nodes have already accepted. A full disk is not behind, because waiting does not help.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        let level_0 = self.tables.root.levels[0].len();
+        (self.has_waiting(MEMTABLES_BEHIND)
+            || LEVEL_0_BEHIND <= level_0
+            || self.options.level_0_tables <= level_0 as u64
+                && LEVEL_0_MEMTABLES * self.options.memtable_bytes <= self.tables.level_0_blocks
+            || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes)
+            && !self.is_full()
     }
 
     /// The number of memtables waiting for a flush, and of tables in level 0 waiting for a compaction.

@@ -1,16 +1,23 @@
 //! Removes log entries and received snapshot chunks once the state that they produce is in tables.
 
+use alloc::vec::Vec;
+
 use super::{Env, Strong};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, ShardId};
-
-/// How large the logs of all shards may grow for replicas that are catching up, in bytes.
-const CATCH_UP_BYTES_MAX: u64 = 512 << 20;
+use crate::model::memory;
 
 /// Unless the disk is full, a log is emptied only once its size divided by this has been deleted.
 const LOG_PER_DEAD: u64 = 8;
 
 impl Strong {
+    /// Compacts the logs of shards that have become idle before their state was in tables.
+    pub fn compact_logs<D>(&mut self, env: &mut Env<'_, D>) {
+        for shard in self.shards().collect::<Vec<_>>() {
+            self.compact_log(env, shard);
+        }
+    }
+
     /// Compacts the log of a shard if it is long, or holds many values that have been deleted since.
     pub(super) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
         let shards = self.replicas.len() as u64;
@@ -33,7 +40,7 @@ impl Strong {
             return;
         }
         let has_memory = is_long
-            && env.groups.log_bytes() < CATCH_UP_BYTES_MAX
+            && env.groups.log_bytes() < env.settings.share(memory::LOGS_FOR_CATCH_UP) as u64
             && !is_injected(Bug::LogCompactedDuringTransfer);
         let Some(group) = env.groups.touch(shard.group()) else { return };
         if group.has_installed_chunks()

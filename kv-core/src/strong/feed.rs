@@ -6,9 +6,12 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use super::Strong;
 use crate::model::error::{Conflict, RequestError};
-use crate::model::id::Index;
+use crate::model::id::{Index, ShardId};
+use crate::model::memory;
 use crate::model::request::strong::KeyChange;
+use crate::model::settings::Settings;
 
 /// The approximate memory of a change without its key and value.
 const CHANGE_BYTES: u64 = 96;
@@ -36,9 +39,14 @@ impl Feed {
             self.changes.push_back(change);
         }
         let last = self.changes.back().map(|change| change.revision);
+        self.trim(bytes_max, last);
+    }
+
+    /// Removes the oldest revisions until at most `bytes_max` bytes are left, or only the revision `keep`.
+    fn trim(&mut self, bytes_max: u64, keep: Option<Index>) {
         while bytes_max < self.bytes
             && let Some(oldest) = self.changes.front().map(|change| change.revision)
-            && Some(oldest) != last
+            && Some(oldest) != keep
         {
             while let Some(change) = self.changes.pop_front_if(|change| change.revision == oldest) {
                 self.bytes -= bytes_of(&change);
@@ -71,6 +79,29 @@ impl Feed {
             }
         }
         Ok((found, false))
+    }
+}
+
+impl Strong {
+    /// Adds the changes of one entry to the feed of a shard. If the last revisions of all shards are too large
+    /// together, those of the other shards go.
+    pub(super) fn add_to_feed(
+        &mut self,
+        shard: ShardId,
+        changes: Vec<KeyChange>,
+        settings: &Settings,
+    ) {
+        let share = (settings.share(memory::STRONG_FEEDS) / self.replicas.len().max(1)) as u64;
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.feed.push(changes, share);
+        if replica.feed.bytes <= share {
+            return;
+        }
+        let total: u64 = self.replicas.values().map(|replica| replica.feed.bytes).sum();
+        if total > settings.share(memory::STRONG_FEEDS_WITH_LARGE) as u64 {
+            let others = self.replicas.iter_mut().filter(|(other, _)| **other != shard);
+            others.for_each(|(_, replica)| replica.feed.trim(share, None));
+        }
     }
 }
 

@@ -9,14 +9,15 @@ use alloc::vec::Vec;
 
 use super::operation::{self, Need, Operation, Phase, unknown_outcome};
 use super::shard::ShardReplica;
-use super::{BYTES_MAX, Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
+use super::{Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, ReadFault, RequestError, Unavailable};
 use crate::model::id::{Index, LogPosition, NodeId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Message};
-use crate::model::request::Reply;
 use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::model::request::{Reply, Room};
+use crate::model::settings::Settings;
 use crate::model::time::Micros;
 use crate::outbox::Outbox;
 use crate::raft::Group;
@@ -49,9 +50,10 @@ impl Strong {
         origin: Origin,
         request: StrongRequest,
         timeout: Option<Micros>,
+        room: Room,
     ) {
-        let operation = match Operation::new(env, origin, request, timeout) {
-            Ok(operation) if self.has_capacity(&operation) => operation,
+        let operation = match Operation::new(env, origin, request, timeout, room) {
+            Ok(operation) if self.has_capacity(&operation, env.settings) => operation,
             Ok(_) => {
                 self.answer(env, origin, Err(StrongRefusal::Error(RequestError::Busy)));
                 return;
@@ -67,15 +69,14 @@ impl Strong {
         self.route(env, correlation);
     }
 
-    /// Whether another operation may be opened. A single write always fits. Watches have their own limit,
-    /// and the last eighth of it is reserved for those that continue. A new watch begins with a `limit` of
-    /// 0.
-    fn has_capacity(&self, operation: &Operation) -> bool {
+    /// Whether another operation may be opened. Watches have their own limit, and the last eighth of it is
+    /// reserved for those that continue. A new watch begins with a `limit` of 0.
+    fn has_capacity(&self, operation: &Operation, settings: &Settings) -> bool {
         if let StrongRequest::Watch { limit, .. } = operation.request {
             let reserved = if limit == 0 { WATCHES_MAX / 8 } else { 0 };
             return self.watches < WATCHES_MAX - reserved;
         }
-        self.operations() < OPERATIONS_MAX && self.operations.fits(operation.bytes, BYTES_MAX)
+        self.operations() < OPERATIONS_MAX && self.operations.fits(operation.bytes, settings)
     }
 
     /// Carries out an operation here, asks another node, or waits.
@@ -92,6 +93,11 @@ impl Strong {
             && operation.hint.is_none()
             && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
         match (need, replica) {
+            (Need::Leader, Some(replica))
+                if replica.leader == Some(self.me) && must_wait(env, operation.shard) =>
+            {
+                self.finish(env, correlation, Err(StrongRefusal::Error(RequestError::Busy)));
+            }
             (Need::Leader, Some(replica))
                 if replica.leader == Some(self.me) && !replica.awaits_snapshot =>
             {
@@ -178,11 +184,14 @@ impl Strong {
         if let Some(at) = retry_at {
             self.retries.insert((at, correlation));
         }
-        let request = Box::new(operation.request.clone());
+        let (request, room) = (Box::new(operation.request.clone()), operation.room);
         // Leave time for the answer that nothing has changed.
         let watch_timeout = Micros(left.0 - left.0 / 8).min(WATCH_WAIT);
         let timeout = if operation.is_watch() { watch_timeout } else { left };
-        self.queue_message(to, StrongMessage::Forward { correlation: attempt, request, timeout });
+        self.queue_message(
+            to,
+            StrongMessage::Forward { correlation: attempt, request, timeout, room },
+        );
     }
 
     /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can
@@ -466,25 +475,22 @@ impl Strong {
 
 /// The approximate size of a request or an answer.
 fn bytes_of(message: &StrongMessage) -> u64 {
-    let bytes = match message {
-        StrongMessage::Forward { request, .. } => {
-            return operation::bytes_of(request) + MESSAGE_HEAD;
-        }
-        StrongMessage::Answer { result: Ok(reply), .. } => match &**reply {
-            StrongReply::Value { record: Some(record), .. } => record.value.len(),
-            StrongReply::Page { records, .. } => {
-                records.iter().map(|(key, record)| key.len() + record.value.len()).sum()
+    MESSAGE_HEAD
+        + match message {
+            StrongMessage::Forward { request, .. } => operation::bytes_of(request),
+            StrongMessage::Answer { result, .. } => {
+                result.as_ref().map_or(0, |reply| reply.bytes())
             }
-            StrongReply::Changes { changes, .. } => changes
-                .iter()
-                .map(|change| {
-                    let value = change.record.as_ref().map_or(0, |record| record.value.len());
-                    change.key.len() + value
-                })
-                .sum(),
-            _ => 0,
-        },
-        StrongMessage::Answer { .. } => 0,
-    };
-    bytes as u64 + MESSAGE_HEAD
+        }
+}
+
+/// Whether the leader must refuse a new write, because it or every majority is behind with the earlier ones. If it
+/// accepted the write, that might time out with an unknown outcome.
+fn must_wait<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+    let holders = || env.layout.holders(shard);
+    let is_ready = |node: &NodeId| env.reachable.contains(node) && !env.slow.contains(node);
+    let needs_slow = !env.slow.is_empty()
+        && holders().any(|node| env.slow.contains(&node))
+        && 2 * holders().filter(is_ready).count() <= holders().count();
+    (env.store.is_behind() || needs_slow) && !env.stalled
 }

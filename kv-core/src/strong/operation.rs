@@ -10,6 +10,7 @@ use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown}
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::request::KEY_BYTES;
+use crate::model::request::Room;
 use crate::model::request::strong::{
     Action, Freshness, OPERATIONS_MAX, PAGE_MAX, StrongRequest, TTL_MAX, WriteOperation,
 };
@@ -26,6 +27,7 @@ pub(super) struct Operation {
     pub(super) deadline: Mono,
     /// The size of the write, with keys and values.
     pub(super) bytes: u64,
+    pub(super) room: Room,
     pub(super) phase: Phase,
     /// How many attempts have failed.
     pub(super) tries: u32,
@@ -87,6 +89,7 @@ impl Operation {
         origin: Origin,
         request: StrongRequest,
         timeout: Option<Micros>,
+        room: Room,
     ) -> Result<Self, RequestError> {
         check(env, &request)?;
         let shard = shard_of(env, &request)?;
@@ -99,6 +102,7 @@ impl Operation {
             shard,
             deadline: env.now.mono + timeout,
             bytes,
+            room,
             phase: Phase::Here,
             tries: 0,
             overdue: Vec::new(),

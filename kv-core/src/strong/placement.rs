@@ -19,6 +19,7 @@ use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
 use crate::model::limit::Limit;
+use crate::model::memory;
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
@@ -32,11 +33,7 @@ const STREAMS: &[u8] = b"m/stream/";
 /// The prefix of the keys that contain the [`Promises`] for each shard that this node has left, and the end of them.
 const PROMISES: (&[u8], &[u8]) = (b"m/promises/", b"m/promises0");
 
-/// The maximum size of the logs of all shards on a node before they are compacted, in bytes. This is
-/// the size of a memtable, so the state is usually in tables by then, without an extra flush.
-const LOGS_BYTES_MAX: Limit = Limit { usual: 64 << 20, lowest: 8 << 10 };
-
-/// The log of a single shard may always reach [`LOGS_BYTES_MAX`] divided by this.
+/// The log of a single shard may always reach [`memory::LOGS`] divided by this.
 const LOG_SHARES_MAX: usize = 16;
 
 /// How much a command may exceed the maximum size of a value, in bytes: for keys, conditions and names.
@@ -58,7 +55,7 @@ pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
     Limits {
         election_timeout: settings.span(Setting::ElectionTimeoutMs),
         heartbeat: settings.span(Setting::RaftHeartbeatMs),
-        log_bytes_max: (settings.limit(LOGS_BYTES_MAX) / shards.clamp(1, LOG_SHARES_MAX)) as u64,
+        log_bytes_max: (settings.share(memory::LOGS) / shards.clamp(1, LOG_SHARES_MAX)) as u64,
         command_bytes_max: settings.get(Setting::ValueBytesMax) + COMMAND_EXTRA,
         append_bytes_max: settings.limit(APPEND_BYTES) as u64,
         in_flight_bytes_max: settings.limit(APPEND_BYTES) as u64 * u64::from(CHUNKS_IN_FLIGHT),

@@ -12,6 +12,7 @@ use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::storage::PASSED_MAX;
 use crate::storage::disk::Disk;
 
 /// The approximate maximum size of the records in one answer.
@@ -33,7 +34,7 @@ impl Strong {
                 .state
                 .scan(
                     (prefix, after.as_deref()),
-                    (*limit, page_bytes),
+                    (*limit, page_bytes, env.settings.limit(PASSED_MAX)),
                     replica.clock.at(self.now),
                     env.store,
                     &*env.disk,
@@ -68,7 +69,7 @@ impl Strong {
         };
         let shard = operation.shard;
         let reply = match reply {
-            Ok(reply) => Ok(reply),
+            Ok(reply) => operation.room.check(reply.bytes()).map(|()| reply).map_err(Into::into),
             Err(fault) => {
                 env.out.event((&fault).into());
                 if env.layout.holders(shard).count() > 1 {
@@ -77,14 +78,14 @@ impl Strong {
                     self.on_failed_attempt(env, correlation, false, None);
                     return;
                 }
-                Err(StrongRefusal::Error(match fault {
+                Err(match fault {
                     ReadFault::Unreadable(fault) => {
                         Unavailable::OnlyCopyUnreadable(fault.into()).into()
                     }
                     ReadFault::Undecodable(_) => fault.into(),
-                }))
+                })
             }
         };
-        self.finish(env, correlation, reply);
+        self.finish(env, correlation, reply.map_err(StrongRefusal::Error));
     }
 }

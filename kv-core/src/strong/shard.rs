@@ -23,7 +23,6 @@ use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, ReadFault, RequestError};
 use crate::model::id::{Index, NodeId, ShardId, Term};
-use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::{Entry, EntryId};
 use crate::model::message::strong::StrongRefusal;
@@ -36,10 +35,6 @@ use crate::timers::earliest;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;
-
-/// The approximate total size of the recent changes that a node keeps for watches. A few values of the
-/// maximum size fit.
-const FEEDS_BYTES_MAX: Limit = Limit { usual: 32 << 20, lowest: 4 << 10 };
 
 /// The minimum time between two entries that only move the clock of a log.
 const TICK_INTERVAL_MIN: Micros = Micros::from_millis(10);
@@ -421,7 +416,6 @@ impl Strong {
         shard: ShardId,
         entry: &Entry,
     ) -> Result<(), NotApplied> {
-        let shards = self.replicas.len().max(1) as u64;
         let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
         if entry.id.index <= replica.state.applied() {
             return Ok(()); // A snapshot already covers it.
@@ -431,7 +425,6 @@ impl Strong {
         replica.clock.follow(replica.state.clock(), env.now.mono, is_leader);
         let expires = replica.state.next_expiry().is_some();
         let watches = replica.watches.take(&applied.changes);
-        replica.feed.push(applied.changes, env.settings.limit(FEEDS_BYTES_MAX) as u64 / shards);
         replica.has_tick_in_log = false;
         replica.freed += applied.freed;
         replica.blocked_by = None;
@@ -442,6 +435,7 @@ impl Strong {
         }
         let proposal = replica.proposed.remove(&entry.id.index);
         let answerable = replica.take_answerable();
+        self.add_to_feed(shard, applied.changes, env.settings);
         if let Some((term, correlation)) = proposal {
             self.answer_proposer(env, correlation, term == entry.id.term, applied.answer);
         }

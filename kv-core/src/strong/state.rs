@@ -26,6 +26,7 @@ use crate::model::request::strong::{
     Action, Condition, KeyChange, Record, StrongReply, WriteOperation,
 };
 use crate::model::time::LogTime;
+use crate::storage::Step;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
 
@@ -42,6 +43,8 @@ pub(super) struct State {
     sessions: Sessions,
     /// When the next key expires.
     next_expiry: Option<LogTime>,
+    /// No stored key expires before this time.
+    expiries_from: LogTime,
 }
 
 /// Why an entry was not applied. It must be applied again before any later one.
@@ -103,6 +106,7 @@ impl State {
             clock: LogTime(0),
             sessions: Sessions::default(),
             next_expiry: None,
+            expiries_from: LogTime(0),
         }
     }
 
@@ -218,7 +222,7 @@ impl State {
     pub(super) fn scan(
         &self,
         (prefix, after): (&[u8], Option<&[u8]>),
-        (limit, bytes_max): (u32, u64),
+        (limit, bytes_max, mut patience): (u32, u64, usize),
         now: LogTime,
         store: &Store,
         disk: &impl Disk,
@@ -233,7 +237,14 @@ impl State {
         let (mut records, mut bytes) = (Vec::new(), 0_u64);
         let mut last = None;
         let mut examined = 0_u32;
-        while let Some(item) = scan.next(disk)? {
+        while let Some(step) = scan.step(disk, &mut patience)? {
+            let item = match step {
+                Step::Found(item) => item,
+                Step::Passed(key) => {
+                    let key = Bytes::copy_from_slice(key.get(6..).unwrap_or_default());
+                    return Ok((records, Some(key)));
+                }
+            };
             if limit <= examined || bytes_max <= bytes {
                 return Ok((records, last));
             }
@@ -384,7 +395,11 @@ impl State {
         }
         if draft.expiries_changed {
             // If this cannot be read now, the next entry tries again.
-            self.next_expiry = self.find_expiry(store, &*disk).unwrap_or(Some(draft.clock));
+            let found = self.find_expiry(store, &*disk);
+            if let Ok(first) = found {
+                self.expiries_from = first.unwrap_or(draft.clock).min(draft.clock);
+            }
+            self.next_expiry = found.unwrap_or(Some(draft.clock));
         }
         Ok(draft.applied)
     }

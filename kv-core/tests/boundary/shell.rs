@@ -8,6 +8,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{LogPosition, RequestId};
 use kv_core::model::limit::Scale;
+use kv_core::model::request::Room;
 use kv_core::model::request::eventual::{
     Basis, EventualReply, EventualRequest, QuorumOptions, Record, ScanRequest,
 };
@@ -70,7 +71,7 @@ impl Shell {
     pub(crate) fn request(&mut self, request: Request) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.handle(Input::Request { id, request: Box::new(request) });
+        self.handle(Input::Request { id, request: Box::new(request), room: Room::ANY });
         id
     }
 

@@ -10,6 +10,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::request::Room;
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
@@ -238,7 +239,7 @@ impl Net {
     pub(crate) fn request(&mut self, index: usize, request: Request) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.handle(index, Input::Request { id, request: Box::new(request) });
+        self.handle(index, Input::Request { id, request: Box::new(request), room: Room::ANY });
         self.deliver();
         id
     }

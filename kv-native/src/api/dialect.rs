@@ -35,12 +35,20 @@ impl Dialect {
     }
 
     /// Rewrites the response of a [`Failure`], and keeps the headers that were added to it.
-    pub(super) fn translate(self, mut response: Response) -> Response {
+    pub(super) fn translate(self, response: Response) -> Response {
+        let mut response = self.translated(response);
+        if matches!(self, Self::Grpc) {
+            dkv::error::add_pushback(response.headers_mut());
+        }
+        response
+    }
+
+    fn translated(&self, mut response: Response) -> Response {
         let Some(failure) = response.extensions_mut().remove::<Failure>() else { return response };
         let translated = match self {
             Self::Native => return response,
             Self::Items => ItemsError::from(failure).into_response(),
-            Self::Causal(method) => causal::error::response(&failure, &method),
+            Self::Causal(method) => causal::error::response(&failure, method),
             Self::DkvRest => dkv::error::refused_request(&failure),
             Self::Grpc => dkv::error::refusal(&failure).into_http(),
         };

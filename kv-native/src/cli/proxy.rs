@@ -12,7 +12,8 @@ use tracing::{info, warn};
 use crate::cli::{Exit, serve};
 use crate::proxy;
 use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
-use crate::server::connections::{Connections, LimitedListener};
+use crate::server::connections::Connections;
+use crate::server::limits::Program;
 use crate::server::log;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, SecurityFiles};
@@ -85,23 +86,27 @@ async fn run_until_stopped(
     servers: Vec<String>,
 ) -> Result<(), Exit> {
     let stop = serve::stop_requested(false)?;
-    let limits = args.limits.of_process(serve::allow_many_files());
+    let limits = args.limits.of_process(Program::Proxy, serve::allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = serve::listen(std::slice::from_ref(listen)).await?;
     let files = SecurityFiles { secret: None, certificate: args.clients.certificate() };
     let plain_from = args.clients.plain_http_from.unwrap_or(Reach::Loopback);
     let audit_log = Arc::new(AuditLog::default());
-    let security = Security::open(&files, plain_from, Arc::clone(&audit_log));
+    let security = Security::open(&files, plain_from, Reach::Loopback, Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);
     let authorization = args.token_file.as_deref().map(authorization).transpose()?;
     let connections = Connections::new(limits);
-    tokio::spawn(Arc::clone(&connections).close_idle());
-    let limited = |listener| LimitedListener::new(listener, &connections, &security);
-    let listeners = listeners.into_iter().map(limited).collect();
     let (closing, close) = watch::channel(false);
     info!("listening on {listen}, number of servers: {}", servers.len());
-    let router = proxy::start(servers, authorization, args.clients.hosts(), security, audit_log);
-    let serving = serve::Servers::start(listeners, &router, &close);
+    let router = proxy::start(
+        servers,
+        authorization,
+        args.clients.hosts(),
+        Arc::clone(&connections),
+        Arc::clone(&security),
+        audit_log,
+    );
+    let serving = serve::Servers::start(listeners, &connections, &security, &router, &close);
     stop.await;
     info!("stopping");
     closing.send_replace(true);

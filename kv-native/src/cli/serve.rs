@@ -27,9 +27,10 @@ use crate::api;
 use crate::api::http::app::App;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
-use crate::server::connections::{Connections, LimitedListener, Peer};
+use crate::server::connections::{self, Connections};
 use crate::server::disk::{FileDisk, FolderError};
 use crate::server::driver::{Control, Ending};
+use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, is_local_name};
 use crate::server::transport::{Transport, keep_dialling};
@@ -103,7 +104,8 @@ fn check_clock(now: SystemTime) -> Result<(), Exit> {
 /// Loads the secret and the certificate.
 fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit> {
     let audit_log = Arc::new(AuditLog::default());
-    let security = Security::open(&access.files, access.plain_from, Arc::clone(&audit_log));
+    let security =
+        Security::open(&access.files, access.plain_from, access.links_from, Arc::clone(&audit_log));
     Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
 }
 
@@ -111,7 +113,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     // Before everything else, so that a signal during the start is not missed.
     let mut stop = Box::pin(stop_requested(with_parent)?);
     check_clock(SystemTime::now())?;
-    let limits = config.limits.of_process(allow_many_files());
+    let limits = config.limits.of_process(Program::Node, allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = listen(&config.listen).await?;
     let setup = NodeSetup::of(&config, &listeners)?;
@@ -119,23 +121,20 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     let mut disk = FileDisk::open(&setup.data).map_err(|error| unusable_folder(&error))?;
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
-    let boot = boot(&config, &setup)?;
+    let boot = boot(&config, &setup, limits.budget)?;
     let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
         // The error names a segment by its number, which is also the name of its file.
         Exit::failed(format!("the data folder {} cannot be used: {error}", setup.data.display()))
     })?;
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
-    let (handle, mut ended) = driver::start(node, disk, clock).map_err(threads)?;
+    let (handle, mut ended) = driver::start(node, disk, clock, &limits).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle);
 
     let connections = Connections::new(limits);
-    tokio::spawn(Arc::clone(&connections).close_idle());
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security));
     tokio::spawn(keep_dialling(transport.clone(), config.seeds));
     setup.log_listening(&config.access);
     let (closing, close) = watch::channel(false);
-    let limited = |listener| LimitedListener::new(listener, &connections, &security);
-    let listeners = listeners.into_iter().map(limited).collect();
     let shared = Shared {
         transport: transport.clone(),
         security: Arc::clone(&security),
@@ -148,7 +147,13 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     tokio::spawn(async move { node.causal().choose_first_shards().await });
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
     let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
-    let servers = Servers::start(listeners, &api::router(app), &close);
+    let servers = Servers::start(
+        listeners,
+        &app.connections,
+        &app.security,
+        &api::router(app.clone()),
+        &close,
+    );
 
     tokio::select! {
         ending = &mut ended => {
@@ -168,7 +173,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     }
 }
 
-fn boot(config: &NodeConfig, setup: &NodeSetup) -> Result<Boot, Exit> {
+fn boot(config: &NodeConfig, setup: &NodeSetup, Budget { mib, .. }: Budget) -> Result<Boot, Exit> {
     Ok(Boot {
         name: setup.name.clone(),
         address: setup.advertise.to_string(),
@@ -178,8 +183,8 @@ fn boot(config: &NodeConfig, setup: &NodeSetup) -> Result<Boot, Exit> {
         shards: config.shards.unwrap_or(1),
         founding: config.founding.clone(),
         placement: config.placement.clone(),
-        scale: Scale::Full,
-        storage: StoreOptions::SERVER,
+        scale: Scale::Budget(mib),
+        storage: StoreOptions::within(mib),
     })
 }
 
@@ -309,6 +314,9 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
             };
             Exit::failed(format!("cannot listen on {address}: {error}; {advice}"))
         })?;
+        // The default of 128 drops a burst of connections, and probes with them. The system may allow fewer.
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&listener).listen(4_096);
         listeners.push(listener);
     }
     Ok(listeners)
@@ -327,24 +335,24 @@ pub(crate) struct Servers(Vec<tokio::task::JoinHandle<()>>);
 impl Servers {
     /// Serves connections until `close` becomes true.
     pub(crate) fn start(
-        listeners: Vec<LimitedListener>,
+        listeners: Vec<TcpListener>,
+        connections: &Arc<Connections>,
+        security: &Arc<Security>,
         router: &Router,
         close: &watch::Receiver<bool>,
     ) -> Self {
-        let start = |listener: LimitedListener| {
-            let service = router.clone().into_make_service_with_connect_info::<Peer>();
-            let mut close = close.clone();
-            tokio::spawn(async move {
-                let closing = async move {
-                    // An error means that the sender was dropped, because the process ends.
-                    let _ = close.wait_for(|closing| *closing).await;
-                };
-                if let Err(error) =
-                    axum::serve(listener, service).with_graceful_shutdown(closing).await
-                {
-                    error!("an HTTP server stopped: {error}");
-                }
-            })
+        let Limits { budget, connections: most, .. } = *connections.limits;
+        info!("memory budget: {} MiB; at most {most} connections", budget.mib);
+        tokio::spawn(Arc::clone(connections).keep_deadlines());
+        let start = |listener| {
+            let (connections, security) = (Arc::clone(connections), Arc::clone(security));
+            tokio::spawn(connections::serve(
+                listener,
+                connections,
+                security,
+                router.clone(),
+                close.clone(),
+            ))
         };
         Self(listeners.into_iter().map(start).collect())
     }

@@ -1,7 +1,8 @@
 //! Spreads the keys of a list over their servers, and sends each server its keys in one request.
 //!
 //! What fails is sent to the next server that can serve the key, if there is one: reads always, and writes
-//! only if they have certainly not taken effect.
+//! only if they have certainly not taken effect. What a busy server refuses is not sent again, because that would
+//! multiply the load just when there is too much.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -146,6 +147,7 @@ impl RemotePairs {
                         Some(Err(failure))
                             if !servers.is_empty()
                                 && I::may_repeat(&failure)
+                                && failure.code() != Code::Busy
                                 && Instant::now() < patience =>
                         {
                             waiting.push(Waiting { item, servers });

@@ -14,6 +14,7 @@ use super::Proxy;
 use super::placement::Placement;
 use super::server::Server;
 use crate::api::http::error::Failure;
+use crate::server::limits::Reservation;
 use crate::service::status::Ring;
 
 /// How long a server may take to answer.
@@ -49,7 +50,8 @@ impl Proxy {
     }
 
     async fn ring_of(&self, server: Arc<Server>) -> Result<(Arc<Server>, Ring), Failure> {
-        let call = server.call(Method::GET, "/v1/ring", &self.headers, Bytes::new());
+        let reservation = Reservation::own(&self.connections.limits);
+        let call = server.call(Method::GET, "/v1/ring", &self.headers, Bytes::new(), &reservation);
         let answer = timeout(WAIT, call).await.map_err(|_| server.late())??;
         match serde_json::from_slice(&answer.body) {
             Ok(ring) if answer.status == StatusCode::OK => Ok((server, ring)),

@@ -13,6 +13,7 @@ use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use kv_core::model::error::Code;
 use tracing::debug;
 
 use super::placement::Placement;
@@ -91,26 +92,39 @@ impl RemotePairs {
         next.zip(join_all(searches).await).collect()
     }
 
-    /// Reads the copies of some keys on their former homes, before the keys are written.
+    /// Reads the copies of some keys on their former homes, before the keys are written. Also returns the keys
+    /// that must not be written now, because a server that may have a copy is busy.
     pub(super) async fn find_copies(
         &self,
         keys: Vec<&Element>,
         placement: &Placement,
-    ) -> Vec<OldCopy> {
-        let mut places = Vec::new();
+    ) -> (Vec<OldCopy>, BTreeMap<Element, Failure>) {
+        let (mut places, mut copies, mut failed) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (position, found) in self.search(keys, placement).await {
-            let keys = found.into_iter().filter(|(_, value)| value.is_ok());
-            places.extend(keys.filter_map(|(key, _)| {
-                Some((placement.servers_of(&key.to_key(), position).pop()?, key))
-            }));
+            for (key, value) in found {
+                match value {
+                    Ok(_) => places
+                        .extend(placement.servers_of(&key.to_key(), position).pop().zip(Some(key))),
+                    Err(failure) => drop(failed.insert(key, failure)),
+                }
+            }
         }
         let read = |(server, key): (Arc<Server>, Element)| async move {
             let read = self.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
-            Some(OldCopy { key, server, read: read.ok()? })
+            (key, server, read)
         };
-        let copies: Vec<_> =
-            stream::iter(places).map(read).buffer_unordered(MOVES_AT_ONCE).collect().await;
-        copies.into_iter().flatten().collect()
+        let mut reads = stream::iter(places).map(read).buffer_unordered(MOVES_AT_ONCE);
+        while let Some((key, server, read)) = reads.next().await {
+            match read {
+                Ok(read) if read.status.is_server_error() => {
+                    drop(failed.insert(key, read.failure(&server)))
+                }
+                Ok(read) => copies.push(OldCopy { key, server, read }),
+                Err(failure) => drop(failed.insert(key, failure)),
+            }
+        }
+        failed.retain(|_, failure| failure.code() == Code::Busy);
+        (copies, failed)
     }
 
     /// Deletes copies whose keys have been written at home. Each delete covers only what was read before that write,

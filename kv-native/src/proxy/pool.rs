@@ -8,15 +8,20 @@ use std::error::Error;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
-use axum::http::{Request, Response};
+use axum::body::{Body, HttpBody, to_bytes};
+use axum::http::{Method, Request, Response};
 use bytes::Bytes;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use crate::api::compat::pairs::ANSWER_BYTES_MAX;
+use crate::server::limits::{Reservation, Shortage, with_copies};
+
+/// The most bytes of a response without a length. Nodes always send one.
+const UNANNOUNCED_MAX: u64 = 1 << 20;
+/// The size of the buffers of a connection, in bytes.
+const BUFFER_BYTES: usize = 40 << 10;
 
 /// How long a connection may take to open.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
@@ -36,6 +41,8 @@ pub(super) enum NoResponse {
     NotSent(String),
     /// The server may have received it.
     Interrupted(String),
+    /// There is no memory for the response to a read.
+    NoRoom(Shortage),
 }
 
 impl Pool {
@@ -44,7 +51,9 @@ impl Pool {
         &self,
         address: &str,
         mut request: Request<Body>,
+        reservation: &Reservation,
     ) -> Result<Response<Bytes>, NoResponse> {
+        let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
         let (connection, response) = loop {
             let unused = self.unused().pop_back();
             let (mut connection, is_new) = match unused {
@@ -64,7 +73,18 @@ impl Pool {
             }
         };
         let (head, body) = response.into_parts();
-        let body = to_bytes(Body::new(body), 2 * ANSWER_BYTES_MAX).await;
+        let bytes = body.size_hint().exact().unwrap_or(UNANNOUNCED_MAX);
+        match is_write && bytes <= UNANNOUNCED_MAX {
+            // The client must learn the outcome. The response is no longer than the request.
+            true => reservation.force(with_copies(bytes)),
+            false => {
+                reservation.grow(with_copies(bytes)).await.map_err(|shortage| match is_write {
+                    true => NoResponse::Interrupted("the proxy has no memory for it".into()),
+                    false => NoResponse::NoRoom(shortage),
+                })?
+            }
+        }
+        let body = to_bytes(Body::new(body), usize::try_from(bytes).unwrap_or(usize::MAX)).await;
         let body = body.map_err(|error| NoResponse::Interrupted(cause(&error)))?;
         self.put_back(connection);
         Ok(Response::from_parts(head, body))
@@ -86,7 +106,8 @@ async fn connect(address: &str) -> Result<SendRequest<Body>, String> {
     let stream = timeout(CONNECT_WAIT, TcpStream::connect(address)).await;
     let stream = stream.map_err(|_| "timed out")?.map_err(|error| cause(&error))?;
     stream.set_nodelay(true).map_err(|error| cause(&error))?;
-    let handshake = http1::handshake(TokioIo::new(stream)).await;
+    let handshake =
+        http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(stream)).await;
     let (sender, connection) = handshake.map_err(|error| cause(&error))?;
     // The task ends when the sender is dropped. Its errors reach the request that they affect.
     tokio::spawn(connection);

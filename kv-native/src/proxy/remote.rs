@@ -15,6 +15,7 @@ use super::{PROXY, Proxy};
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
+use crate::server::limits::Reservation;
 
 /// The pairs on all servers, for one request of a client.
 #[derive(Clone)]
@@ -22,6 +23,7 @@ pub(super) struct RemotePairs {
     pub(super) proxy: Arc<Proxy>,
     /// The headers of the requests to servers: the client's token, which they check.
     headers: HeaderMap,
+    reservation: Reservation,
 }
 
 impl FromRequestParts<Arc<Proxy>> for RemotePairs {
@@ -34,7 +36,10 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
                 headers.insert(name, token.clone());
             }
         }
-        Ok(Self { proxy: Arc::clone(proxy), headers })
+        let reservation = parts.extensions.get().cloned();
+        let reservation =
+            reservation.unwrap_or_else(|| Reservation::own(&proxy.connections.limits));
+        Ok(Self { proxy: Arc::clone(proxy), headers, reservation })
     }
 }
 
@@ -48,7 +53,7 @@ impl RemotePairs {
         body: Bytes,
     ) -> Result<Answer, Failure> {
         server.check()?;
-        server.call(method, path, &self.headers, body).await
+        server.call(method, path, &self.headers, body, &self.reservation).await
     }
 
     /// Sends a write that replaces only what an earlier read on that server has seen.
@@ -63,24 +68,28 @@ impl RemotePairs {
         let context = read.headers.get(CONTEXT).ok_or_else(|| read.failure(server))?;
         let mut headers = self.headers.clone();
         headers.insert(CONTEXT, context.clone());
-        let answer = server.call(method, path, &headers, body).await?;
+        let answer = server.call(method, path, &headers, body, &self.reservation).await?;
         if answer.status.is_success() { Ok(()) } else { Err(answer.failure(server)) }
     }
 }
 
 impl PairStore for RemotePairs {
+    fn reservation(&self) -> &Reservation {
+        &self.reservation
+    }
+
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let placement = self.proxy.placement().await;
-        let mut copies = Vec::new();
+        let (mut copies, mut failed) = (Vec::new(), BTreeMap::new());
         if placement.positions() > 1 {
-            copies = Box::pin(
+            (copies, failed) = Box::pin(
                 self.find_copies(pairs.iter().map(|pair| &pair.key).collect(), &placement),
             )
             .await;
         }
-        let outcomes = self.send(pairs.iter().collect(), &placement, 0).await.into_iter();
-        let failed: BTreeMap<Element, Failure> =
-            outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))).collect();
+        let ready = pairs.iter().filter(|pair| !failed.contains_key(&pair.key)).collect();
+        let outcomes = self.send(ready, &placement, 0).await.into_iter();
+        failed.extend(outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))));
         copies.retain(|copy| !failed.contains_key(&copy.key));
         if !copies.is_empty() {
             Box::pin(self.remove_copies(copies)).await;

@@ -22,8 +22,11 @@ use crate::api::compat::pairs::Wanted;
 use crate::api::http::error::Failure;
 use crate::api::http::guard::Guarded;
 use crate::server::connections::Peer;
+use crate::server::limits::{Claim, Class, Client};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
+use crate::service::metrics;
+use axum::http::header::CONTENT_TYPE;
 
 /// The router of a proxy.
 pub(super) fn router(proxy: Arc<Proxy>) -> Router {
@@ -45,6 +48,7 @@ pub(super) fn router(proxy: Arc<Proxy>) -> Router {
         )
         .route("/locate", get(locate))
         .route("/health", get(health))
+        .route("/metrics", get(metrics))
         .method_not_allowed_fallback(api::wrong_method)
         .fallback(unknown_path);
     api::guarded(router, Arc::clone(&proxy)).with_state(proxy)
@@ -81,6 +85,14 @@ async fn health(State(proxy): State<Arc<Proxy>>) -> Result<Response, Failure> {
     }
 }
 
+/// The use of the proxy's limits, for Prometheus.
+async fn metrics(State(proxy): State<Arc<Proxy>>) -> Result<Response, Failure> {
+    let text = metrics::encode(proxy.connections.usage());
+    let text =
+        text.map_err(|_| Failure::new(Code::Internal, "the metrics could not be encoded"))?;
+    Ok(([(CONTENT_TYPE, metrics::MEDIA_TYPE)], text).into_response())
+}
+
 async fn unknown_path() -> Response {
     let body = json!({ "errors": [{ "error": "invalid_api_key" }] });
     (StatusCode::NOT_IMPLEMENTED, Json(body)).into_response()
@@ -100,8 +112,15 @@ impl Guarded for Proxy {
         false
     }
 
-    /// Refuses other proxies. The servers check tokens.
-    async fn identify(&self, _: &Peer, request: Request, next: Next) -> Response {
+    /// Only the servers can check tokens, so the limits apply to addresses.
+    fn identify(&self, peer: &Peer, request: &mut Request) -> Claim {
+        let is_control = matches!(request.uri().path(), "/health" | "/metrics");
+        let class = if is_control { Class::Control } else { Class::Data };
+        Claim { client: Client::at(peer.address.ip()), class, is_known: true }
+    }
+
+    /// Refuses other proxies.
+    async fn authorize(&self, _: &Peer, request: Request, next: Next) -> Response {
         if !request.headers().contains_key(PROXY) {
             return next.run(request).await;
         }

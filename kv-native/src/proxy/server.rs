@@ -9,16 +9,21 @@ use axum::http::header::HOST;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
 use kv_core::hash;
-use kv_core::model::error::Code;
+use kv_core::model::error::{Code, RequestError};
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};
 use crate::api::compat::pairs::ERROR;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::server::config::normalized;
+use crate::server::limits::{self, Cause, Reservation, Shortage};
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
+/// The most requests to a server at a time. Each takes a connection there, too.
+const REQUESTS_MAX: u64 = 256;
+/// How long a further request waits for its turn.
+const TURN_WAIT: Duration = Duration::from_secs(1);
 /// The most bytes of a request or an answer whose duration says how fast a server is. Longer ones take longer
 /// on every server.
 const SHORT: usize = 4 << 10;
@@ -31,6 +36,8 @@ pub(super) struct Server {
     /// The hash of the address, in which all names of this machine are the same.
     pub(super) hash: u64,
     pool: Pool,
+    /// The turns of the clients.
+    turns: Arc<limits::Pool>,
     /// How many keys it is working on for this proxy.
     keys: AtomicU64,
     /// How long short requests take on average, in microseconds; 0 if unknown.
@@ -48,6 +55,7 @@ impl Server {
             hash: hash::of(normalized(&address).as_bytes()),
             address,
             pool: Pool::default(),
+            turns: limits::Pool::new(REQUESTS_MAX),
             keys: AtomicU64::new(0),
             latency: AtomicU64::new(0),
             is_failing: AtomicBool::new(false),
@@ -63,7 +71,12 @@ impl Server {
         path: &str,
         headers: &HeaderMap,
         body: Bytes,
+        reservation: &Reservation,
     ) -> Result<Answer, Failure> {
+        let Some(_turn) = self.turns.take(reservation.client(), 1, 0, TURN_WAIT).await else {
+            reservation.limits().refusals.count(Cause::Overload, reservation.client());
+            return Err(RequestError::Busy.into());
+        };
         let is_short = body.len() <= SHORT;
         let request = Request::builder().method(method).uri(path).header(HOST, &self.address);
         let request =
@@ -72,11 +85,15 @@ impl Server {
             self.unavailable(&format!("is not a valid address: {error}; nothing was changed"))
         })?;
         let start = Instant::now();
-        let failure = match timeout_at(start + ANSWER_WAIT, self.pool.send(&self.address, request)).await {
+        let failure = match timeout_at(start + ANSWER_WAIT, self.pool.send(&self.address, request, reservation)).await {
             Ok(Ok(response)) => {
                 let (head, body) = response.into_parts();
                 self.answered((is_short && body.len() <= SHORT).then(|| start.elapsed()));
                 return Ok(Answer { status: head.status, headers: head.headers, body });
+            }
+            Ok(Err(NoResponse::NoRoom(shortage))) => {
+                let code = if shortage == Shortage::Busy { Code::Busy } else { Code::BodyTooLarge };
+                return Err(Failure::new(code, shortage.message()));
             }
             Ok(Err(NoResponse::NotSent(cause))) => self.unavailable(&format!(
                 "cannot be reached ({cause}); nothing was changed. Check that a node is running there"

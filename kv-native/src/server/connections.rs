@@ -1,89 +1,110 @@
-//! Connections from clients and other nodes: how many there may be, and how much memory their bodies may
-//! take.
+//! Connections from clients and other nodes: how many stay open, and for how long.
 //!
-//! | what | limit | beyond it |
-//! | --- | --- | --- |
-//! | connections | [`Limits::open`] | the one idle longest is closed |
-//! | connections with an open request | seven eighths of these | 503; links between nodes always pass |
-//! | bytes of bodies in memory | [`Limits::body_bytes`] | 503 |
-//! | time without traffic | [`Limits::idle`] | the connection is closed |
+//! A connection is *new* until a request on it was served for a known caller. To make room, a new connection closes
+//! only another new one, and a served one only another served one. The one that closes is idle, and belongs to the
+//! address with the most. So machines that are refused cannot push out those that are served.
 //!
-//! So whatever clients do, the node keeps file descriptors for its data, and other nodes can reach it.
+//! Closing a connection whose request is on its way leaves the outcome unknown. So an address does not push out its own
+//! connections while it uses them. Its further ones wait a moment for a place, and close after their first answer.
+//!
+//! Whatever clients do, the process keeps file descriptors for its data, and other nodes can reach it.
 
-mod bodies;
+mod admission;
+mod answer;
+mod request;
+mod serve;
 mod socket;
 
-pub(crate) use bodies::{admit, status_of};
-pub(crate) use socket::{LimitedListener, Peer};
+pub(crate) use admission::admit;
+pub(crate) use answer::Farewell;
+pub(crate) use request::status_of;
+pub(crate) use serve::serve;
+pub(crate) use socket::Peer;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::task::AtomicWaker;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 use utoipa::ToSchema;
 
+use super::limits::{Cause, Client, Limits, lock};
 use super::secure::Channel;
+use answer::Answer;
 
-/// How often to close connections that have been idle for too long.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the deadlines are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The limits on connections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Limits {
-    /// The most connections that may be open.
-    pub(crate) open: u64,
-    /// How long a connection may stay open without traffic.
-    pub(crate) idle: Duration,
-    /// The most bytes that the bodies of all requests and answers may take in memory.
-    pub(crate) body_bytes: u64,
-}
+/// How long the headers of a request may take, and how long its body may pause.
+const SEND_WAIT: Duration = Duration::from_secs(10);
 
-/// All connections to the node.
+/// How long a client may leave an answer unread.
+const READ_WAIT: Duration = Duration::from_secs(30);
+
+/// How long a connection waits for a place before it takes one by force.
+const PLACE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a connection counts as in use after a request.
+const IN_USE: Duration = Duration::from_secs(1);
+
+/// All connections to the process.
 #[derive(Debug)]
 pub(crate) struct Connections {
-    limits: Limits,
+    pub(crate) limits: Arc<Limits>,
     table: Mutex<Table>,
-    body_bytes: AtomicU64,
-    /// The number of requests refused because of a limit.
-    refused: AtomicU64,
+    /// Wakes a connection that waits for a place.
+    vacancy: Notify,
+    /// The answers that are sent in parts.
+    answers: Mutex<Vec<Weak<Mutex<Answer>>>>,
+    /// The time of the last check, in milliseconds from 1 on. Deadlines need no better clock.
+    now: AtomicU64,
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    open: u64,
-    /// The number of connections with an open request.
-    busy: u64,
-    /// The idle connections, the one idle longest first.
-    idle: BTreeMap<u64, (Instant, Arc<Closer>)>,
-    next_number: u64,
+    new: Group,
+    served: Group,
+    last_number: u64,
+    /// How many connections wait for a place.
+    waiting: u64,
 }
 
-/// Closes a connection from outside.
+/// Connections by address, and then in the order in which they were opened.
 #[derive(Debug, Default)]
-struct Closer {
+struct Group {
+    by_address: BTreeMap<Client, BTreeMap<u64, Arc<Activity>>>,
+    len: u64,
+}
+
+/// What happens on a connection, and the means to close it from outside.
+#[derive(Debug, Default)]
+struct Activity {
+    /// The number of open requests; HTTP/2 allows several at once. A link counts as one.
+    requests: AtomicU64,
+    /// When the last request ended.
+    used_at: AtomicU64,
+    /// When the first byte of the next request arrived, or 0.
+    head_at: AtomicU64,
     closed: AtomicBool,
-    reader: AtomicWaker,
+    task: AtomicWaker,
 }
 
 /// One connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
     all: Arc<Connections>,
-    closer: Arc<Closer>,
-    state: Mutex<State>,
+    address: Client,
+    number: u64,
+    activity: Arc<Activity>,
+    is_served: AtomicBool,
+    /// Whether it was served although there is no room to keep it.
+    is_surplus: AtomicBool,
     /// How the connection is protected; unknown until something was read from it.
     channel: OnceLock<Channel>,
-}
-
-#[derive(Debug)]
-struct State {
-    /// The number of open requests; HTTP/2 allows several at once.
-    requests: u64,
-    /// The key in [`Table::idle`], if the connection is idle.
-    idle_key: u64,
 }
 
 /// An open request or link. While it exists, the connection is not idle.
@@ -97,32 +118,37 @@ pub(crate) struct ConnectionUsage {
     pub(crate) open: u64,
     /// The number of connections with an open request.
     pub(crate) busy: u64,
-    /// The bytes that bodies take in memory.
+    /// The memory budget of the process, in bytes.
+    pub(crate) memory_budget: u64,
+    /// The bytes of it that are reserved for bodies and answers.
     pub(crate) body_bytes: u64,
-    /// The number of requests refused so far.
-    pub(crate) refused: u64,
+    /// How often something was refused or cut off so far, by the limit that it has reached.
+    pub(crate) refused: BTreeMap<String, u64>,
 }
 
 impl Connections {
-    /// An empty set of connections with these limits.
-    pub(crate) fn new(limits: Limits) -> Arc<Self> {
-        Arc::new(Self {
-            limits,
-            table: Mutex::default(),
-            body_bytes: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
-        })
+    /// An empty set of connections.
+    pub(crate) fn new(limits: Arc<Limits>) -> Arc<Self> {
+        let (table, vacancy, answers) = Default::default();
+        Arc::new(Self { limits, table, vacancy, answers, now: AtomicU64::new(1) })
     }
 
-    /// Closes connections that have been idle for too long. Never returns.
-    pub(crate) async fn close_idle(self: Arc<Self>) {
-        let mut check = tokio::time::interval(CHECK_INTERVAL);
+    /// Closes connections that are idle or send their headers too slowly, and ends answers that nobody reads. Never
+    /// returns.
+    pub(crate) async fn keep_deadlines(self: Arc<Self>) {
+        let (start, mut check) = (Instant::now(), tokio::time::interval(CHECK_INTERVAL));
         loop {
             check.tick().await;
-            let mut table = lock(&self.table);
-            let expired = |(since, _): &(Instant, _)| self.limits.idle <= since.elapsed();
-            while table.idle.first_key_value().is_some_and(|(_, idle)| expired(idle)) {
-                table.close_longest_idle();
+            self.now.store(1 + start.elapsed().as_millis() as u64, Relaxed);
+            self.close_overdue();
+            while self.close_surplus(&mut lock(&self.table), |_, it| self.is_unused(it)) {}
+            let answers = {
+                let mut answers = lock(&self.answers);
+                answers.retain(|answer| answer.strong_count() > 0);
+                answers.iter().filter_map(Weak::upgrade).collect::<Vec<_>>()
+            };
+            for answer in answers {
+                lock(&answer).end_if(|unread_since| self.is_overdue(unread_since, READ_WAIT));
             }
         }
     }
@@ -131,52 +157,174 @@ impl Connections {
     pub(crate) fn usage(&self) -> ConnectionUsage {
         let table = lock(&self.table);
         ConnectionUsage {
-            open: table.open,
-            busy: table.busy,
-            body_bytes: self.body_bytes.load(Ordering::Relaxed),
-            refused: self.refused.load(Ordering::Relaxed),
+            open: table.new.len + table.served.len,
+            busy: table.all().filter(|(_, activity)| !activity.is_idle()).count() as u64,
+            memory_budget: self.limits.budget.bytes(),
+            body_bytes: self.limits.reserved_bytes(),
+            refused: self.limits.refusals.counts(),
         }
     }
 
-    /// Admits a new connection, if necessary in place of the one idle longest. `None` if all others are in
-    /// use.
-    fn open(self: &Arc<Self>) -> Option<Arc<Connection>> {
+    /// Like [`Self::open`], but first waits for a free place, unless another address has more new connections. Places
+    /// go to those whose request has arrived.
+    async fn open_patiently(
+        self: &Arc<Self>,
+        address: Client,
+        arrival: impl Future,
+    ) -> Option<Arc<Connection>> {
+        let must_wait = |table: &Table| {
+            let own = table.new.by_address.get(&address).map_or(0, BTreeMap::len);
+            self.is_full(table) && table.new.by_address.values().all(|all| all.len() <= own)
+        };
+        let waits = {
+            let mut table = lock(&self.table);
+            let waits = table.waiting < self.limits.waiting && must_wait(&table);
+            table.waiting += u64::from(waits);
+            waits
+        };
+        if waits {
+            let place = async {
+                arrival.await;
+                while must_wait(&lock(&self.table)) {
+                    self.vacancy.notified().await;
+                }
+            };
+            let _ = tokio::time::timeout(PLACE_WAIT, place).await;
+            lock(&self.table).waiting -= 1;
+        }
+        self.open(address)
+    }
+
+    fn is_full(&self, table: &Table) -> bool {
+        self.limits.connections <= table.new.len + table.served.len
+    }
+
+    /// Admits a connection, if necessary in place of another new one. `None` if all of these are in use.
+    fn open(self: &Arc<Self>, address: Client) -> Option<Arc<Connection>> {
         let mut table = lock(&self.table);
-        if self.limits.open <= table.open && !table.close_longest_idle() {
-            return None;
+        if self.is_full(&table) {
+            let closed = table.new.close_one(|_, _| true);
+            self.limits.refusals.count(Cause::Connections, closed.as_ref().unwrap_or(&address));
+            closed?;
         }
-        table.open += 1;
-        let closer = Arc::new(Closer::default());
-        let state = Mutex::new(State { requests: 0, idle_key: table.add_idle(&closer) });
-        drop(table);
-        let channel = OnceLock::new();
-        Some(Arc::new(Connection { all: Arc::clone(self), closer, state, channel }))
+        table.last_number += 1;
+        let (number, activity) = (table.last_number, Arc::new(Activity::default()));
+        activity.used_at.store(self.now(), Relaxed);
+        table.new.insert(&address, number, Arc::clone(&activity));
+        let (all, (is_served, is_surplus, channel)) = (Arc::clone(self), Default::default());
+        Some(Arc::new(Connection {
+            all,
+            address,
+            number,
+            activity,
+            is_served,
+            is_surplus,
+            channel,
+        }))
     }
 
-    /// Closes the connection idle longest; false if none is idle.
-    fn close_longest_idle(&self) -> bool {
-        lock(&self.table).close_longest_idle()
+    /// Closes an idle connection to free a file descriptor; false if none is idle.
+    fn close_one(&self) -> bool {
+        let mut table = lock(&self.table);
+        table.new.close_one(|_, _| true).or_else(|| table.served.close_one(|_, _| true)).is_some()
     }
 
-    /// The most connections that may have an open request.
-    fn busy_max(&self) -> u64 {
-        self.limits.open - self.limits.open / 8
+    /// Whether served connections take places that are kept for new ones.
+    fn has_surplus(&self, table: &Table) -> bool {
+        table.served.len > self.limits.connections - self.limits.connections / 8
+    }
+
+    /// If there are too many served connections, closes the first in line, provided that it `may_close`.
+    fn close_surplus(
+        &self,
+        table: &mut Table,
+        may_close: impl Fn(&Client, &Activity) -> bool,
+    ) -> bool {
+        let closed = self.has_surplus(table).then(|| table.served.close_one(may_close)).flatten();
+        closed.inspect(|address| self.limits.refusals.count(Cause::Connections, address)).is_some()
+    }
+
+    fn is_unused(&self, activity: &Activity) -> bool {
+        self.is_overdue(activity.used_at.load(Relaxed), IN_USE)
+    }
+
+    /// Whether connections may soon be closed for lack of room.
+    fn is_crowded(&self) -> bool {
+        let table = lock(&self.table);
+        table.new.len + table.served.len >= self.limits.connections * 3 / 4
+    }
+
+    fn close_overdue(&self) {
+        for (address, activity) in lock(&self.table).all().filter(|(_, it)| it.is_idle()) {
+            let head_at = activity.head_at.load(Relaxed);
+            if head_at > 0 && self.is_overdue(head_at, SEND_WAIT) {
+                if activity.close() {
+                    self.limits.refusals.count(Cause::SlowUpload, address);
+                }
+            } else if self.is_overdue(activity.used_at.load(Relaxed), self.limits.idle) {
+                activity.close();
+            }
+        }
+    }
+
+    /// Whether more than `wait` has certainly passed since a time, or else the idle timeout.
+    fn is_overdue(&self, since: u64, wait: Duration) -> bool {
+        Duration::from_millis(self.now().saturating_sub(since))
+            > wait.min(self.limits.idle) + CHECK_INTERVAL
+    }
+
+    fn now(&self) -> u64 {
+        self.now.load(Relaxed)
     }
 }
 
 impl Table {
-    /// Adds an idle connection. Returns its key in [`Self::idle`].
-    fn add_idle(&mut self, closer: &Arc<Closer>) -> u64 {
-        self.next_number += 1;
-        self.idle.insert(self.next_number, (Instant::now(), Arc::clone(closer)));
-        self.next_number
+    fn all(&self) -> impl Iterator<Item = (&Client, &Activity)> {
+        let addresses = self.new.by_address.iter().chain(&self.served.by_address);
+        addresses.flat_map(|(address, all)| all.values().map(move |it| (address, &**it)))
+    }
+}
+
+impl Group {
+    fn insert(&mut self, address: &Client, number: u64, activity: Arc<Activity>) {
+        self.by_address.entry(address.clone()).or_default().insert(number, activity);
+        self.len += 1;
     }
 
-    fn close_longest_idle(&mut self) -> bool {
-        let Some((_, (_, closer))) = self.idle.pop_first() else { return false };
-        closer.closed.store(true, Ordering::Release);
-        closer.reader.wake();
-        true
+    fn remove(&mut self, address: &Client, number: u64) -> Option<Arc<Activity>> {
+        let all = self.by_address.get_mut(address)?;
+        let activity = all.remove(&number)?;
+        if all.is_empty() {
+            self.by_address.remove(address);
+        }
+        self.len -= 1;
+        Some(activity)
+    }
+
+    /// Closes the connection idle longest of the address with the most, if it `may_close`. Returns that address.
+    fn close_one(&mut self, may_close: impl Fn(&Client, &Activity) -> bool) -> Option<Client> {
+        let with_idle =
+            self.by_address.iter().filter(|(_, all)| all.values().any(|it| it.is_idle()));
+        let (address, all) = with_idle.max_by_key(|(_, all)| all.len())?;
+        let idle = all.iter().filter(|(_, it)| it.is_idle());
+        let longest = idle.min_by_key(|(_, it)| it.used_at.load(Relaxed));
+        let (&number, _) = longest.filter(|(_, it)| may_close(address, it))?;
+        let address = address.clone();
+        self.remove(&address, number)?.close();
+        Some(address)
+    }
+}
+
+impl Activity {
+    fn is_idle(&self) -> bool {
+        self.requests.load(Relaxed) == 0
+    }
+
+    /// Returns whether the connection was still open.
+    fn close(&self) -> bool {
+        let was_closed = self.closed.swap(true, Relaxed);
+        self.task.wake();
+        !was_closed
     }
 }
 
@@ -186,92 +334,136 @@ impl Connection {
         self.channel.get().unwrap_or(&Channel::Plain)
     }
 
-    /// Begins a request or a link. `None` if too many connections have a request open; a link is always
-    /// admitted.
-    pub(crate) fn begin(self: &Arc<Self>, is_link: bool) -> Option<ActiveRequest> {
-        let mut state = lock(&self.state);
-        if state.requests == 0 {
-            let mut table = lock(&self.all.table);
-            if self.all.busy_max() <= table.busy && !is_link {
-                return None;
-            }
-            table.idle.remove(&state.idle_key);
-            table.busy += 1;
+    /// Begins a request or a link. `is_known` says whether its sender may use this process.
+    pub(crate) fn begin(self: &Arc<Self>, is_known: bool) -> ActiveRequest {
+        self.activity.requests.fetch_add(1, Relaxed);
+        if is_known && !self.is_served.load(Relaxed) {
+            self.mark_served();
         }
-        state.requests += 1;
-        drop(state);
-        Some(ActiveRequest(Arc::clone(self)))
+        ActiveRequest(Arc::clone(self))
+    }
+
+    fn mark_served(&self) {
+        self.is_served.store(true, Relaxed);
+        let mut table = lock(&self.all.table);
+        let Some(activity) = table.new.remove(&self.address, self.number) else { return };
+        table.served.insert(&self.address, self.number, activity);
+        self.all.close_surplus(&mut table, |address, it| {
+            *address != self.address || self.all.is_unused(it)
+        });
+        self.is_surplus.store(self.all.has_surplus(&table), Relaxed);
+    }
+
+    /// Records that a request has ended, so that the deadlines of the next one begin anew.
+    fn note_use(&self) {
+        self.activity.used_at.store(self.all.now(), Relaxed);
+        self.activity.head_at.store(0, Relaxed);
     }
 }
 
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
-        let Connection { all, closer, state, .. } = &*self.0;
-        let mut state = lock(state);
-        state.requests -= 1;
-        if state.requests == 0 {
-            let mut table = lock(&all.table);
-            table.busy -= 1;
-            state.idle_key = table.add_idle(closer);
-        }
+        self.0.note_use();
+        self.0.activity.requests.fetch_sub(1, Relaxed);
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        let idle_key = lock(&self.state).idle_key;
         let mut table = lock(&self.all.table);
-        table.open -= 1;
-        table.idle.remove(&idle_key);
+        table.new.remove(&self.address, self.number);
+        table.served.remove(&self.address, self.number);
+        if table.waiting > 0 {
+            self.all.vacancy.notify_one();
+        }
     }
-}
-
-/// Locks a mutex, even a poisoned one. What it protects changes in steps that cannot panic, so it is
-/// consistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
+    use crate::server::limits::{Budget, Program};
 
     fn connections(open: u64) -> Arc<Connections> {
-        Connections::new(Limits { open, idle: Duration::from_secs(60), body_bytes: 0 })
+        let budget = Budget { mib: 256, program: Program::Node };
+        Connections::new(Limits::new(budget, open, 4, Duration::from_secs(60)))
     }
 
-    fn is_closed(connection: &Connection) -> bool {
-        connection.closer.closed.load(Ordering::Acquire)
+    fn open(all: &Arc<Connections>, machine: u8) -> Arc<Connection> {
+        all.open(Client::at([10, 0, 0, machine].into())).unwrap()
+    }
+
+    fn served(all: &Arc<Connections>, machine: u8) -> Arc<Connection> {
+        let connection = open(all, machine);
+        all.now.fetch_add(1, Relaxed);
+        drop(connection.begin(true));
+        connection
+    }
+
+    fn closed(connections: &[Arc<Connection>]) -> Vec<usize> {
+        (0..connections.len()).filter(|at| connections[*at].activity.closed.load(Relaxed)).collect()
     }
 
     #[test]
-    fn a_connection_beyond_the_limit_closes_the_one_idle_longest() {
+    fn the_address_with_the_most_connections_loses_the_one_idle_longest() {
         let all = connections(8);
-        let open: Vec<_> = (0..8).map(|_| all.open().unwrap()).collect();
-        // The first was used meanwhile, and the second is still in use.
-        drop(open[0].begin(false));
-        let busy = open[1].begin(false);
-        let _new = all.open().unwrap();
-        let closed: Vec<bool> = open.iter().map(|one| is_closed(one)).collect();
-        assert_eq!(closed.iter().position(|closed| *closed), Some(2), "{closed:?}");
-        assert_eq!(closed.iter().filter(|closed| **closed).count(), 1);
+        let open = [2, 1, 1, 1, 1, 1, 1].map(|machine| served(&all, machine));
+        // One was used meanwhile, and one is still in use.
+        drop(open[1].begin(true));
+        let busy = open[2].begin(true);
+        let _new = served(&all, 3);
+        assert_eq!(closed(&open), [3]);
         drop((busy, open));
-        let ConnectionUsage { open, busy, .. } = all.usage();
-        assert_eq!((open, busy, lock(&all.table).idle.len()), (1, 0, 1));
+        let ConnectionUsage { open, busy, refused, .. } = all.usage();
+        assert_eq!((open, busy, refused["connections"]), (1, 0, 1));
     }
 
     #[test]
-    fn links_are_admitted_when_clients_have_reached_their_limit() {
+    fn an_address_keeps_the_connections_that_it_uses() {
         let all = connections(8);
-        let busy: Vec<_> = (0..7).map(|_| all.open().unwrap().begin(false).unwrap()).collect();
-        let socket = all.open().unwrap();
-        assert!(socket.begin(false).is_none());
-        let link = socket.begin(true).unwrap();
-        assert!(all.open().is_none(), "nothing is idle");
-        assert!(busy[0].0.begin(false).is_some(), "a connection may have several requests");
-        drop(busy);
-        assert!(all.open().unwrap().begin(false).is_some());
-        drop((socket, link));
-        assert_eq!(all.usage().open, 0);
+        let mut open: Vec<_> = (0..8).map(|_| served(&all, 1)).collect();
+        let surplus =
+            |open: &[Arc<Connection>]| open.iter().position(|it| it.is_surplus.load(Relaxed));
+        assert_eq!((closed(&open), surplus(&open)), (vec![], Some(7)));
+        open.pop();
+        all.now.fetch_add(2_000, Relaxed);
+        open.push(served(&all, 1));
+        assert_eq!((closed(&open), surplus(&open)), (vec![0], None));
+    }
+
+    #[test]
+    fn a_refused_machine_closes_only_its_own_connections() {
+        let all = connections(32);
+        let mut others: Vec<_> = (0..28).map(|_| served(&all, 1)).collect();
+        others.push(open(&all, 2));
+        let refused: Vec<_> = (0..100).map(|_| open(&all, 9)).collect();
+        assert_eq!((closed(&others).len(), closed(&refused).len()), (0, 97));
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_connections_waits_instead_of_closing_its_own() {
+        let all = connections(8);
+        let mut burst: Vec<_> = (0..8).map(|_| open(&all, 1)).collect();
+        let mut next = Box::pin(all.open_patiently(burst[0].address.clone(), async {}));
+        assert!((&mut next).now_or_never().is_none());
+        burst.pop();
+        let _next = next.await.unwrap();
+        assert_eq!(closed(&burst), [0; 0]);
+        let other = all.open_patiently(Client::at([10, 0, 0, 2].into()), async {}).now_or_never();
+        assert!(other.is_some() && closed(&burst) == [0], "another address does not wait");
+    }
+
+    #[test]
+    fn headers_have_less_time_than_an_idle_connection() {
+        let all = connections(8);
+        let open = [served(&all, 1), served(&all, 1)];
+        open[1].activity.head_at.store(all.now(), Relaxed);
+        for (seconds, expected) in [(9, &[][..]), (11, &[1]), (61, &[0, 1])] {
+            all.now.store(seconds * 1_000, Relaxed);
+            all.close_overdue();
+            assert_eq!(closed(&open), expected);
+        }
     }
 }

@@ -13,11 +13,12 @@
 //! | control | syncs, jobs, cancellations, lost links, views | what is open |
 //! | urgent | new links and small messages | count: the peer waits |
 //! | bulk | messages with values | count and bytes: the peer waits |
-//! | clients | requests | count: the client gets `Busy` |
+//! | clients | requests | the [windows](super::limits::Window) |
 //! | watches | watches, which are not urgent | count: the client waits |
 //!
 //! Left out: any decision about keys, members or messages.
 
+mod admission;
 mod caller;
 mod events;
 mod first_dials;
@@ -25,6 +26,7 @@ mod handle;
 mod links;
 mod queues;
 
+pub(crate) use admission::WATCH_BYTES;
 pub(crate) use caller::Caller;
 pub(crate) use handle::{Handle, PublishedState};
 pub(crate) use links::{Connection, ConnectionId, Verdict};
@@ -40,6 +42,7 @@ use kv_core::model::error::Unavailable;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::node::Node;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -47,6 +50,7 @@ use tracing::warn;
 
 use super::clock::Clock;
 use super::disk::FileDisk;
+use super::limits::Limits;
 use super::workers::Workers;
 use first_dials::FirstDials;
 use links::Links;
@@ -54,6 +58,8 @@ use queues::{AnswerSender, ClientRequest, Queues};
 
 /// The most items taken from one queue before the others get their turn.
 const TURN: usize = 256;
+/// After this time, a turn moves on from a queue with slow items, so that heartbeats are not late.
+const TURN_TIME: Micros = Micros::from_millis(10);
 /// How often the driver looks for unused links, at most.
 const REVIEW_LINKS: Duration = Duration::from_secs(2);
 /// How long a stopping node waits for open requests and syncs.
@@ -76,6 +82,8 @@ pub(crate) struct Driver {
     node: Node,
     disk: FileDisk,
     clock: Clock,
+    /// When the last input was passed to the node.
+    handled_at: Mono,
     queues: Queues,
     links: Links,
     links_reviewed: Instant,
@@ -102,13 +110,15 @@ pub(crate) fn start(
     node: Node,
     disk: FileDisk,
     clock: Clock,
+    limits: &Arc<Limits>,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let (status, status_seen) =
         watch::channel(Arc::new(PublishedState::of(&node, &Links::default(), clock.now().mono)));
-    let (handle, queues) = Handle::new(status_seen);
+    let (handle, queues) = Handle::new(status_seen, limits);
     let workers = Workers::start(&disk, handle.reporter())?;
     let mut driver = Driver {
-        links: Links::default(),
+        links: Links::new(limits.budget.outgoing()),
+        handled_at: Mono(0),
         links_reviewed: Instant::now(),
         first_dials: FirstDials::to(node.addresses().into_iter().map(|(member, _)| member)),
         own: node.hello().node,
@@ -189,17 +199,26 @@ impl Driver {
             let Ok(arrival) = self.queues.urgent.try_recv() else { break };
             self.arrival(arrival);
         }
-        for _ in 0..TURN {
-            let Ok(arrival) = self.queues.bulk.try_recv() else { break };
-            self.arrival(arrival);
+        self.take_slow(|queues| queues.bulk.try_recv().ok(), Self::arrival);
+        if self.serves() {
+            self.take_slow(|queues| queues.clients.try_recv().ok(), Self::client);
         }
-        for _ in 0..if self.serves() { TURN } else { 0 } {
-            let Ok(client) = self.queues.clients.try_recv() else { break };
-            self.client(client);
-        }
+        self.take_slow(|queues| queues.watches.try_recv().ok(), Self::client);
+    }
+
+    /// Handles the items of a queue for at most [`TURN_TIME`].
+    fn take_slow<T>(
+        &mut self,
+        take: impl Fn(&mut Queues) -> Option<T>,
+        handle: impl Fn(&mut Self, T),
+    ) {
+        let mut end = None;
         for _ in 0..TURN {
-            let Ok(client) = self.queues.watches.try_recv() else { break };
-            self.client(client);
+            let Some(item) = take(&mut self.queues) else { break };
+            handle(self, item);
+            if *end.get_or_insert(self.handled_at + TURN_TIME) < self.handled_at {
+                break;
+            }
         }
     }
 
@@ -313,8 +332,9 @@ impl Driver {
             let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
-        self.clients.insert(client.id, client.answer);
-        self.handle(Input::Request { id: client.id, request: Box::new(client.request) });
+        let ClientRequest { id, request, room, answer } = client;
+        self.clients.insert(id, answer);
+        self.handle(Input::Request { id, request: Box::new(request), room });
     }
 
     /// Passes one input to the node and delivers the outputs. Then notifies the node of links that were
@@ -326,17 +346,21 @@ impl Driver {
         let mut next = Some(input);
         while let Some(input) = next {
             for envelope in self.links.take_unsent() {
-                self.node.handle(
-                    self.clock.now(),
-                    Input::Unsent(Box::new(envelope)),
-                    &mut self.disk,
-                );
-                self.deliver();
+                self.step(Input::Unsent(Box::new(envelope)));
             }
-            self.node.handle(self.clock.now(), input, &mut self.disk);
-            self.deliver();
+            while let Some(congestion) = self.links.next_congestion() {
+                self.step(congestion);
+            }
+            self.step(input);
             next = self.lost_links.pop_front();
         }
+    }
+
+    fn step(&mut self, input: Input) {
+        let now = self.clock.now();
+        self.handled_at = now.mono;
+        self.node.handle(now, input, &mut self.disk);
+        self.deliver();
     }
 
     fn deliver(&mut self) {

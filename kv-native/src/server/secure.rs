@@ -5,7 +5,7 @@
 //!
 //! | peer | with TLS | without TLS |
 //! | --- | --- | --- |
-//! | node | authenticates with the cluster secret ([`secret`]) | like a client, if this node has no secret |
+//! | node | authenticates with the cluster secret ([`secret`]) | from this machine, or `--insecure`, if this node has no secret |
 //! | client | gets a certificate ([`certificate`]) | from this machine, or `--plain-http-from` ([`Reach`]) |
 //!
 //! Left out: certificates for nodes, and rights between nodes. Whoever knows the secret is trusted like a
@@ -39,8 +39,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// What protects the connections of a node.
 #[derive(Debug)]
 pub(crate) struct Security {
-    /// Where connections without TLS may come from.
+    /// Where clients without TLS may come from.
     pub(crate) plain_from: Reach,
+    /// Where other nodes may come from, if there is no cluster secret.
+    pub(crate) links_from: Reach,
     /// The keys of the cluster's secrets; `None` without a secret.
     key_ring: Option<watch::Receiver<Arc<KeyRing>>>,
     /// TLS for clients; `None` without a certificate.
@@ -62,6 +64,7 @@ impl Security {
     pub(crate) fn open(
         files: &SecurityFiles,
         plain_from: Reach,
+        links_from: Reach,
         audit_log: Arc<AuditLog>,
     ) -> Result<Self, String> {
         let key_ring =
@@ -71,7 +74,7 @@ impl Security {
             .clone()
             .map(|(chain, key)| load_and_watch(move || certificate::read(&chain, &key)));
         let (key_ring, certificate) = (key_ring.transpose()?, certificate.transpose()?);
-        Ok(Self { plain_from, key_ring, certificate, audit_log })
+        Ok(Self { plain_from, links_from, key_ring, certificate, audit_log })
     }
 
     /// The keys that are accepted now; `None` without a cluster secret.

@@ -42,10 +42,6 @@ use crate::server::link::{CloseReason, Pings, Process};
 /// How many bytes are read from a link at a time. The buffer is cleared before each read, so it is only as
 /// large as most frames need.
 const READ_BYTES: usize = 16 << 10;
-/// The most bytes of frames, from all peers together, that may wait for the node.
-const ARRIVED_BYTES_MAX: u32 = 256 << 20;
-/// The most frames that may wait on one lane of one link.
-const LANE: usize = 16_384;
 /// Each side sends a ping when it has sent nothing else for this long.
 const PING_AFTER: Duration = Duration::from_secs(4);
 /// A connection is closed after this time without a complete frame.
@@ -57,7 +53,8 @@ pub(crate) struct Transport {
     handle: Handle,
     process: Process,
     next_connection: Arc<AtomicU64>,
-    room: Arc<Semaphore>,
+    /// The bytes of messages, from all peers together, that may wait for the node, and how many that are in all.
+    room: (Arc<Semaphore>, u32),
     counters: Arc<Counters>,
     security: Arc<Security>,
     /// The peers on links with TLS, each with its name and the key that it has authenticated with.
@@ -73,6 +70,22 @@ pub(crate) struct Counters {
     pub(crate) protocol_errors: AtomicU64,
     /// Dials that failed.
     pub(crate) dials_failed: AtomicU64,
+}
+
+/// Why this node believes that a peer belongs to its cluster. A hello proves nothing, because anybody can write one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Trust {
+    /// The peer has authenticated with this key of the cluster secret.
+    Secret(Key),
+    /// This node has dialled the address of a member, or one that it was started with.
+    Address,
+    None,
+}
+
+impl Trust {
+    fn key(&self) -> Option<&Key> {
+        if let Self::Secret(key) = self { Some(key) } else { None }
+    }
 }
 
 /// A frame received from a socket, whichever WebSocket library runs it.
@@ -105,11 +118,13 @@ enum ConnectionError {
 impl Transport {
     /// The transport of the node behind the handle.
     pub(crate) fn new(handle: Handle, process: Process, security: Arc<Security>) -> Self {
+        let room =
+            u32::try_from(handle.limits().budget.incoming().min(256 << 20)).unwrap_or(u32::MAX);
         Self {
             handle,
             process,
             next_connection: Arc::new(AtomicU64::new(1)),
-            room: Arc::new(Semaphore::new(ARRIVED_BYTES_MAX as usize)),
+            room: (Arc::new(Semaphore::new(room as usize)), room),
             counters: Arc::default(),
             security,
             peer_keys: Arc::default(),
@@ -134,16 +149,15 @@ impl Transport {
     async fn offer(
         &self,
         (peer, process): (&Hello, Process),
-        key: Option<Key>,
+        trust: Trust,
         dialled_by_peer: bool,
         sink: &mut (impl Sink<Out, Error = String> + Unpin),
     ) -> Option<Running> {
         let id = self.next_connection.fetch_add(1, Ordering::Relaxed);
-        let (urgent, urgent_out) = mpsc::channel(LANE);
-        let (bulk, bulk_out) = mpsc::channel(LANE);
-        let (large, large_out) = mpsc::channel(LANE);
+        let (urgent, urgent_out) = mpsc::unbounded_channel();
+        let (bulk, bulk_out) = mpsc::unbounded_channel();
+        let (large, large_out) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
-        let bulk_bytes = Arc::new(AtomicU64::new(0));
         let pings = Arc::new(Pings::default());
         let (verdict, decision) = oneshot::channel();
         let connection = Connection {
@@ -155,7 +169,7 @@ impl Transport {
             urgent,
             bulk,
             large,
-            bulk_bytes: Arc::clone(&bulk_bytes),
+            backlog: Arc::default(),
             open,
             used: Instant::now(),
         };
@@ -163,17 +177,13 @@ impl Transport {
         match decision.await {
             Ok(Verdict::Kept) => {
                 self.counters.links.fetch_add(1, Ordering::Relaxed);
-                let lanes = Lanes {
-                    urgent: urgent_out,
-                    bulk: Splitter::pair([bulk_out, large_out]),
-                    bulk_bytes,
-                    pings,
-                };
-                Some(Running { id, peer: peer.clone(), key, lanes, closed })
+                let lanes =
+                    Lanes { queues: Splitter::of([urgent_out, bulk_out, large_out]), pings };
+                Some(Running { id, peer: peer.clone(), trust, lanes, closed })
             }
             Ok(Verdict::Refused(reason)) => {
                 let error = ConnectionError::Protocol(reason.text().into());
-                self.report(&peer.address, &error);
+                self.report(&peer.address, &trust, &error);
                 // If the peer has closed the connection meanwhile, it needs no reason.
                 let _ = sink.send(Out::Close(reason)).await;
                 None
@@ -189,8 +199,8 @@ impl Transport {
         mut sink: impl Sink<Out, Error = String> + Unpin,
         stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
     ) {
-        let Running { id, peer, key, lanes, mut closed } = running;
-        if let Some(key) = &key {
+        let Running { id, peer, trust, lanes, mut closed } = running;
+        if let Some(key) = trust.key() {
             self.peer_keys().insert(id, (peer.name.clone(), key.clone()));
         }
         let pings = Arc::clone(&lanes.pings);
@@ -209,7 +219,7 @@ impl Transport {
                 is_unused = unused.is_ok();
                 ConnectionError::Lost("this node closed the link".into())
             }
-            () = self.security.retired(key.as_ref()) => ConnectionError::SecretRetired,
+            () = self.security.retired(trust.key()) => ConnectionError::SecretRetired,
         };
         self.peer_keys().remove(&id);
         if is_unused || closed.try_recv().is_ok() {
@@ -219,7 +229,7 @@ impl Transport {
             self.handle.control(Control::Unused(id));
         } else {
             self.handle.control(Control::Disconnected(id));
-            self.report(&peer.name, &error);
+            self.report(&peer.name, &trust, &error);
         }
     }
 
@@ -249,23 +259,24 @@ impl Transport {
             let urgent = envelope.message.lane() == Lane::Urgent;
             let room = match u32::try_from(frame.len()) {
                 // While there is no room, nothing more is read, and the peer's lanes fill up instead.
-                Ok(bytes) if !urgent => Arc::clone(&self.room).acquire_many_owned(bytes).await.ok(),
+                Ok(bytes) if !urgent => {
+                    Arc::clone(&self.room.0).acquire_many_owned(bytes.min(self.room.1)).await.ok()
+                }
                 _ => None,
             };
             self.handle.arrived(urgent, Arrival::Message { connection, envelope, room }).await;
         }
     }
 
-    /// Counts and logs why a connection ended. Stops the node if the peer's reason says that it must not
-    /// serve.
-    fn report(&self, who: &str, error: &ConnectionError) {
+    /// Counts and logs why a connection ended. Stops the node if a verified peer says that it must not serve.
+    fn report(&self, who: &str, trust: &Trust, error: &ConnectionError) {
         match error {
             ConnectionError::Lost(_) | ConnectionError::Myself => {
                 debug!(who, "connection ended: {error}")
             }
             ConnectionError::Refused(reason) => {
                 warn!(who, "connection closed: {error}");
-                if let Some(reason) = reason.reason_to_stop() {
+                if let Some(reason) = reason.reason_to_stop().filter(|_| *trust != Trust::None) {
                     self.handle.control(Control::Refuse(reason));
                 }
             }
@@ -282,16 +293,15 @@ impl Transport {
 struct Running {
     id: ConnectionId,
     peer: Hello,
-    key: Option<Key>,
+    trust: Trust,
     lanes: Lanes,
     closed: oneshot::Receiver<()>,
 }
 
 /// The frames waiting to be sent on a link.
 struct Lanes {
-    urgent: mpsc::Receiver<Bytes>,
-    bulk: [Splitter; 2],
-    bulk_bytes: Arc<AtomicU64>,
+    /// The urgent queue, and the two of the bulk lane.
+    queues: [Splitter; 3],
     pings: Arc<Pings>,
 }
 
@@ -309,16 +319,13 @@ async fn write(
     mut sink: impl Sink<Out, Error = String> + Unpin,
 ) -> ConnectionError {
     let ping = || Some(Out::Ping(lanes.pings.sent.fetch_add(1, Ordering::Relaxed) + 1));
-    let mut unflushed = false;
+    let ([urgent, ordered, large], mut unflushed) = (&mut lanes.queues, false);
     loop {
         let next = tokio::select! {
             biased;
-            frame = lanes.urgent.recv() => frame.map(Out::Binary),
+            frame = urgent.next() => frame.map(Out::Binary),
             () = lanes.pings.wanted.notified() => ping(),
-            frame = next_bulk(&mut lanes.bulk) => frame.map(|(frame, bytes)| {
-                lanes.bulk_bytes.fetch_sub(bytes as u64, Ordering::Relaxed);
-                Out::Binary(frame)
-            }),
+            frame = next_bulk(ordered, large) => frame.map(Out::Binary),
             () = std::future::ready(()), if unflushed => {
                 unflushed = false;
                 match sink.flush().await {
@@ -339,7 +346,7 @@ async fn write(
 }
 
 /// The next frame of the bulk lane. Its two queues take turns at random.
-async fn next_bulk([ordered, large]: &mut [Splitter; 2]) -> Option<(Bytes, usize)> {
+async fn next_bulk(ordered: &mut Splitter, large: &mut Splitter) -> Option<Bytes> {
     tokio::select! {
         frame = ordered.next() => frame,
         frame = large.next() => frame,

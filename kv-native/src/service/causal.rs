@@ -51,7 +51,7 @@ impl Causal<'_> {
             handle.request(Request::Causal { request: request.clone(), timeout: None }).await;
         if result.as_ref().is_err_and(|error| *error == Unavailable::DependenciesMissing.into()) {
             let timeout = Some(Micros(wait.0.saturating_sub(start.elapsed().as_micros() as u64)));
-            result = handle.request_once(Request::Causal { request, timeout }).await;
+            result = handle.request_once(&Request::Causal { request, timeout }).await;
         }
         key_reply(result?)
     }

@@ -40,7 +40,7 @@ impl Cluster<'_> {
         {
             return Err(known());
         }
-        let peer = match self.0.shared.transport.dial(address, None).await {
+        let peer = match self.0.shared.transport.dial(address).await {
             Ok(peer) => peer,
             Err(DialError::Myself) => return Err(Error::OwnAddress),
             Err(error) => return Err(Error::Dial(error)),

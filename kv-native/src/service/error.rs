@@ -6,6 +6,7 @@ use kv_core::model::error::{Code, RequestError, Unavailable};
 use kv_core::model::id::Index;
 
 use super::causal::InvalidContext;
+use crate::server::limits::Shortage;
 use crate::server::transport::DialError;
 
 /// The cause of a failure. Nothing was changed, unless the cause says otherwise.
@@ -49,6 +50,8 @@ pub(crate) enum Error {
 
     /// The user is unknown or the password is wrong. A client must not learn which.
     LoginFailed,
+    /// The password was not checked, because too many logins of this client have failed lately.
+    TooManyLogins,
     /// No user has the given name.
     UnknownUser,
     /// No role has the given name.
@@ -77,6 +80,7 @@ impl Error {
             Self::Dial(_) => Code::BadPeer,
             Self::UnknownMember { .. } => Code::MemberNotFound,
             Self::LoginFailed => Code::Unauthenticated,
+            Self::TooManyLogins => Code::TooManyLogins,
             Self::UnknownUser => Code::UserNotFound,
             Self::UnknownRole => Code::RoleNotFound,
             Self::NoSecret => Code::AuthConflict,
@@ -105,6 +109,12 @@ impl Error {
 impl From<RequestError> for Error {
     fn from(error: RequestError) -> Self {
         Self::Request(error)
+    }
+}
+
+impl From<Shortage> for Error {
+    fn from(_: Shortage) -> Self {
+        Self::Request(RequestError::Busy)
     }
 }
 
@@ -138,6 +148,7 @@ impl fmt::Display for Error {
             Self::Dial(error) => return write!(f, "{error}; nothing was recorded. Start a node there and try again"),
             Self::UnknownMember { name } => return write!(f, "there is no member {name:?}; GET /v1/members lists all members"),
             Self::LoginFailed => "unknown user or wrong password; try again, or ask an administrator for a new password",
+            Self::TooManyLogins => "too many logins from this address have failed, so the password was not checked. Wait a few seconds, then try again",
             Self::UnknownUser => "unknown user; kv auth lists all users and roles",
             Self::UnknownRole => "unknown role; kv auth lists all users and roles",
             Self::NoSecret => "without a cluster secret, any program can connect as a node and bypass the tokens; nothing was changed. Start all nodes with --secret-file first",

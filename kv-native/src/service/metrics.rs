@@ -17,17 +17,24 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
 
 use super::status::{ServerStatus, Status};
+use crate::server::connections::ConnectionUsage;
 
 /// The media type of what [`encode`] returns.
 pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// The metrics of a node in the OpenMetrics text format.
-pub(crate) fn encode(status: Status) -> Result<String, fmt::Error> {
+/// The metrics of a node, or the limits of a proxy, in the OpenMetrics text format.
+pub(crate) fn encode(status: impl Collector) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(status));
     let mut encoded = String::new();
     text::encode(&mut encoded, &registry)?;
     Ok(encoded)
+}
+
+impl Collector for ConnectionUsage {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        limits(self, &mut Families(encoder))
+    }
 }
 
 impl Collector for Status {
@@ -64,12 +71,21 @@ fn server(server: &ServerStatus, out: &mut Families<'_>) -> fmt::Result {
     out.counter("kv_nonsense", help, server.protocol_errors)?;
     let help = "Connection attempts that reached no node.";
     out.counter("kv_dials_failed", help, server.dials_failed)?;
-    let usage = &server.connections;
-    let help = "Requests refused because of the limits on connections or bodies.";
-    out.counter("kv_requests_refused", help, usage.refused)?;
+    limits(&server.connections, out)
+}
+
+fn limits(usage: &ConnectionUsage, out: &mut Families<'_>) -> fmt::Result {
+    let help = "Requests and connections that were refused or cut off because of a limit.";
+    out.counters(
+        "kv_requests_refused",
+        help,
+        "cause",
+        usage.refused.iter().map(|(cause, count)| (cause, *count)),
+    )?;
+    out.gauge("kv_memory_budget_bytes", "The memory budget of the process.", usage.memory_budget)?;
     out.gauge("kv_connections_open", "Incoming connections.", usage.open)?;
     out.gauge("kv_connections_busy", "Incoming connections with a request or a link.", usage.busy)?;
-    out.gauge("kv_body_bytes", "Bytes of request and response bodies in memory.", usage.body_bytes)
+    out.gauge("kv_body_bytes", "Memory reserved for request and response bodies.", usage.body_bytes)
 }
 
 fn repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {

@@ -1,12 +1,15 @@
 //! Users, roles and tokens. Only administrators may make these calls, except for logging in.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use kv_core::model::auth::{Auth, AuthChange, Grant};
+use kv_core::model::error::RequestError;
 use kv_core::model::request::admin::AdminRequest;
 
 use super::{Error, Service};
 use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
+use crate::server::limits::Cause;
 
 /// The calls for users, roles and tokens. A change returns when it is in effect on all members.
 #[derive(Clone, Copy)]
@@ -15,12 +18,23 @@ pub(crate) struct Users<'a>(pub(super) &'a Service);
 impl Users<'_> {
     /// Exchanges a password for a token that lasts for [`Lifetime::LOGIN`].
     pub(crate) async fn login(self, name: &str, password: String) -> Result<String, Error> {
+        let (limits, client) = (self.0.handle.limits(), self.0.reservation().client());
+        let Some(_turn) = limits.logins.turn(client).await else {
+            limits.refusals.count(Cause::Overload, client);
+            return Err(RequestError::Busy.into());
+        };
+        if !limits.logins.attempt(client, Instant::now()) {
+            limits.refusals.count(Cause::Logins, client);
+            return Err(Error::TooManyLogins);
+        }
         let hashed = self.auth().users.get(name).and_then(|user| user.password.clone());
         let is_known = matches(password, hashed.clone()).await;
         // The user may have a new password by now.
         let auth = self.auth();
         let user = auth.users.get(name).filter(|user| is_known && user.password == hashed);
-        Ok(sign(name, user.ok_or(Error::LoginFailed)?, Lifetime::LOGIN))
+        let token = sign(name, user.ok_or(Error::LoginFailed)?, Lifetime::LOGIN);
+        limits.logins.succeeded(client);
+        Ok(token)
     }
 
     /// Creates a token for any user. The caller needs a token even while the cluster requires none.

@@ -15,6 +15,7 @@ static int is_on(const char *fault) {
 
 int fdatasync(int file) {
     while (is_on("hung-disk")) usleep(10000);
+    if (is_on("slow-disk")) usleep(300000);
     return ((int (*)(int))dlsym(RTLD_NEXT, "fdatasync"))(file);
 }
 

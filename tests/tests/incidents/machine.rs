@@ -1,4 +1,4 @@
-//! Faults of the machine below a node: its disk hangs, or its wall clock is an hour ahead. `machine.c` causes them.
+//! Faults of the machine below a node: its disk hangs or is slow, or its wall clock is an hour ahead. `machine.c` causes them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ pub(super) fn cluster() -> Cluster {
     cluster
 }
 
-/// Switches `hung-disk` or `clock-ahead` on.
+/// Switches `hung-disk`, `slow-disk` or `clock-ahead` on.
 pub(super) fn begin(node: &NodeProcess, fault: &str) {
     fs::write(faults(node).join(fault), "").unwrap();
 }

@@ -73,13 +73,13 @@ fn a_replica_catches_up_while_clients_use_half_of_its_link() {
 }
 
 #[derive(Clone, Copy)]
-struct Link {
-    latency: Duration,
+pub(super) struct Link {
+    pub(super) latency: Duration,
     /// In bytes, for each direction of each connection.
-    per_second: u32,
+    pub(super) per_second: u32,
 }
 
-fn cluster(nodes: usize, link: Link) -> Cluster {
+pub(super) fn cluster(nodes: usize, link: Link) -> Cluster {
     let folder = tempfile::tempdir().unwrap();
     let addresses: Vec<String> = (0..nodes).map(|_| format!("127.0.0.1:{}", free_port())).collect();
     let entry =

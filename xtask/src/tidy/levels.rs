@@ -31,6 +31,7 @@ const CORE: [Level; 8] = [
         "id",
         "keyspace",
         "limit",
+        "memory",
         "settings",
         "error",
         "version",
@@ -55,8 +56,8 @@ const NATIVE: [(&str, &[Level]); 4] = [
     (
         "crate::server",
         &[
-            Independent(&["auth", "clock", "disk", "link", "log"]),
-            Ordered(&["workers", "secure", "connections", "config", "driver", "transport"]),
+            Independent(&["auth", "clock", "disk", "limits", "log"]),
+            Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),
         ],
     ),
     (

@@ -3,8 +3,11 @@
 use alloc::boxed::Box;
 
 use kv_core::io::Input;
+use kv_core::model::error::RequestError;
 use kv_core::model::error::{Unavailable, Unknown};
 use kv_core::model::id::RequestId;
+use kv_core::model::limit::Scale;
+use kv_core::model::request::Room;
 use kv_core::model::request::strong::{SessionSeq, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
@@ -16,6 +19,9 @@ use crate::config::Workload;
 use crate::machine::Machine;
 use crate::scheduled::Scheduled;
 use crate::world::World;
+
+/// The pause before a request is offered again to a node that is busy.
+const BUSY_PAUSE: Micros = Micros::from_millis(10);
 
 impl World {
     /// A client sends a request to a node. `waits` tells whether a generated client waits for the answer
@@ -61,8 +67,15 @@ impl World {
             | Purpose::Drill(_)
             | Purpose::Removal { .. } => None,
         };
-        self.clients.open(id, Open { node, purpose, gives_up });
-        self.tell(node, Input::Request { id, request: Box::new(request) });
+        // Where limits are lowered, every third request has little room for its reply.
+        let scale = self.machines.get(usize::from(node)).map(|machine| machine.scale);
+        let is_cramped = matches!(scale, Some(Scale::Random(_))) && id.0.is_multiple_of(3);
+        let (request, room) = (Box::new(request), if is_cramped { Room(2) } else { Room::ANY });
+        let timeout = self.node(node).map(|node| node.settings().span(Setting::RequestTimeoutMs));
+        let patient_until = self.now() + Micros(timeout.map_or(0, |timeout| timeout.0 / 2));
+        self.clients
+            .open(id, Open { node, purpose, gives_up, request: request.clone(), patient_until });
+        self.tell(node, Input::Request { id, request, room });
     }
 
     /// The session and number for the next write of a client, if it uses sessions. Until all its sessions are
@@ -82,6 +95,18 @@ impl World {
     /// Handles the answer of a node to a request.
     pub(crate) fn answered(&mut self, id: RequestId, outcome: Outcome) {
         let Some(open) = self.clients.close(id) else { return };
+        let is_patient = self.clients.waits_while_busy && self.now() < open.patient_until;
+        let pause = match outcome {
+            Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => Some(Micros(0)),
+            Err(RequestError::Busy) if is_patient => Some(BUSY_PAUSE),
+            _ => None,
+        };
+        if let Some(pause) = pause {
+            let (node, request) = (open.node, open.request.clone());
+            let input = Box::new(Input::Request { id, request, room: Room::ANY });
+            self.queue.enter(self.now() + pause, Scheduled::Client { node, input });
+            return self.clients.open(id, open);
+        }
         if let Some(ticket) = open.gives_up {
             self.queue.withdraw(ticket);
         }

@@ -3,11 +3,16 @@
 use alloc::vec::Vec;
 
 use kv_core::collections::Set;
+use kv_core::io::Input;
 use kv_core::model::causality::partition_of;
+use kv_core::model::error::RequestError;
 use kv_core::model::id::{GroupId, NodeId, ShardId};
+use kv_core::model::request::Request;
+use kv_core::model::request::eventual::{Basis, EventualRequest};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
+use kv_core::model::version::Context;
 
 use super::cluster::Cluster;
 use super::keyspace::{Keyspace, key};
@@ -81,28 +86,73 @@ pub(super) fn unconfirmed(cluster: &mut Cluster) -> Verdict {
     )
 }
 
+/// A client writes four times as fast as the links can carry, and waits for no other replica. It must be held back
+/// before a link overflows. The drill reports congestion as a server does.
+pub(super) fn bulk_load(cluster: &mut Cluster) -> Verdict {
+    const VALUE_BYTES: u32 = 4_000;
+    const PAUSE: Micros = Micros::from_millis(50);
+    cluster.set(Setting::AntiEntropyIntervalMs, 3_600_000)?;
+    cluster.set(Setting::RequestTimeoutMs, 20_000)?;
+    cluster.world.clients.waits_while_busy = false;
+    cluster.act(Action::Bandwidth { per_second: 5 * VALUE_BYTES, queue: 30 * VALUE_BYTES })?;
+    let (layout, keyspace) = (cluster.layout()?, Keyspace::ALL[cluster.rng.below(2) as usize]);
+    let first = replicas(&layout, keyspace, &key(0));
+    let writer = cluster.index_of(first[0]);
+    let keys = (0..).map(key).filter(|key| replicas(&layout, keyspace, key) == first);
+    let mut sent = Vec::new();
+    for key in keys.take(100) {
+        for &peer in &first[1..] {
+            let (now, link) = (cluster.world.now(), (writer, cluster.index_of(peer)));
+            let congested = cluster.world.network.wait(now, link) > Micros::from_millis(300);
+            cluster.world.deliver(writer, Input::Congested { peer, congested });
+        }
+        let mut put = keyspace.put(key.clone(), cluster.value(VALUE_BYTES as usize));
+        if let Request::Eventual(EventualRequest::Put { basis, options, .. }) = &mut put {
+            (*basis, options.write_quorum) = (Basis::Context(Context::default()), Some(1));
+        }
+        sent.push((cluster.send(writer, put), key));
+        cluster.run_for(PAUSE);
+    }
+    require!(cluster.world.network.overflows == 0, "a link overflows in {keyspace:?}");
+    cluster.run_for(cluster.span(5_000, 10));
+    let mut stored = 0;
+    for (number, key) in sent {
+        let copies = first.iter().filter(|node| has(cluster, keyspace, **node, &key)).count();
+        let outcome = cluster.outcome(number)?;
+        let expected = if outcome == Err(RequestError::Busy) { 0 } else { first.len() };
+        require!(copies == expected, "{key:?} has {copies} copies after {:?}", outcome.map(drop));
+        stored += usize::from(copies > 0);
+    }
+    require!(stored >= 8, "the links have room for 25 writes, but only {stored} were accepted");
+    Ok(())
+}
+
 /// The number of copies that the replicas of a keyspace lack.
 fn lacking(cluster: &Cluster, layout: &Layout, keyspace: Keyspace) -> usize {
-    let world = &cluster.world;
-    let has = |node: u16, key: &[u8]| match keyspace {
-        Keyspace::Eventual => world.object(node, key).is_some(),
-        Keyspace::Causal => world
-            .node(node)
-            .zip(world.disk(node))
-            .is_some_and(|(node, disk)| node.causal_version(key, disk).is_some()),
-        Keyspace::Strong => world.strong_value(node, key).is_some(),
+    let lacks = |key: &[u8]| {
+        let replicas = replicas(layout, keyspace, key).into_iter();
+        replicas.filter(|node| !has(cluster, keyspace, *node, key)).count()
     };
-    let replicas = |key: &[u8]| match keyspace {
+    (0..KEYS).map(|number| lacks(&key(number))).sum()
+}
+
+fn has(cluster: &Cluster, keyspace: Keyspace, node: NodeId, key: &[u8]) -> bool {
+    let (world, node) = (&cluster.world, cluster.index_of(node));
+    match keyspace {
+        Keyspace::Eventual => world.object(node, key).is_some(),
+        Keyspace::Causal => world.causal_version(node, key).is_some(),
+        Keyspace::Strong => world.strong_value(node, key).is_some(),
+    }
+}
+
+fn replicas(layout: &Layout, keyspace: Keyspace, key: &[u8]) -> Vec<NodeId> {
+    match keyspace {
         Keyspace::Eventual => layout.owners(layout.ring.partition_of(key)),
         Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
         Keyspace::Strong => {
             layout.shard_of(key).into_iter().flat_map(|shard| layout.holders(shard)).collect()
         }
-    };
-    let lacks = |key: &[u8]| {
-        replicas(key).into_iter().filter(|node| !has(cluster.index_of(*node), key)).count()
-    };
-    (0..KEYS).map(|number| lacks(&key(number))).sum()
+    }
 }
 
 /// Requires that no group of replicas depends on one zone more than it must.

@@ -56,10 +56,15 @@ impl Network {
         direction.busy_until
     }
 
+    /// How long a new message of the bulk lane waits before it leaves.
+    pub(crate) fn wait(&mut self, now: Mono, (from, to): (u16, u16)) -> Micros {
+        self.direction(from, to).busy_until - now
+    }
+
     /// Closes a connection if its queue has no room for another message. Returns whether it did.
     pub(crate) fn close_if_full(&mut self, now: Mono, (from, to): (u16, u16), lane: Lane) -> bool {
         let Some(bandwidth) = self.bandwidth.filter(|_| lane == Lane::Bulk) else { return false };
-        if self.direction(from, to).busy_until - now <= bandwidth.wait_max {
+        if self.wait(now, (from, to)) <= bandwidth.wait_max {
             return false;
         }
         self.overflows += 1;

@@ -23,6 +23,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::Refusal;
+use crate::model::request::Room;
 use crate::model::request::eventual::{EventualRequest, QuorumOptions};
 use crate::model::version::Object;
 use crate::requests::Origin;
@@ -50,7 +51,9 @@ impl Eventual {
             return;
         }
         let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok(mut operation) = Operation::new(env, self.me, Origin::Nobody, &request, None) else {
+        let Ok(mut operation) =
+            Operation::new(env, self.me, Origin::Nobody, &request, None, Room::ANY)
+        else {
             return;
         };
         operation.intent = Intent::Restore;
@@ -104,7 +107,7 @@ impl Eventual {
             return; // The disk is full. The next request for the key starts again.
         }
         for (from, correlation, epoch) in waiting {
-            self.on_fetch(env, from, correlation, epoch, &key);
+            self.on_fetch(env, from, correlation, epoch, &key, Some(Room::ANY));
         }
         self.resume_reads(env, &key);
     }

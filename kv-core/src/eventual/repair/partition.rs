@@ -132,6 +132,7 @@ impl Eventual {
         recovery.correlation = self.operations.new_correlation();
         recovery.expires = env.now.mono + PATIENCE;
         let range = ScanRange {
+            room: None,
             start: Position { partition, key: recovery.start.clone() },
             end: partition.0.saturating_add(1),
             prefix: Bytes::new(),

@@ -127,6 +127,8 @@ codes! {
     DataUnreadable,
     /// The node has as much work as it accepts.
     Busy,
+    /// Too many logins from this address have failed lately.
+    TooManyLogins,
     /// The node has as many watches as it accepts.
     TooManyWatches,
     /// Another address does not answer as a node should.

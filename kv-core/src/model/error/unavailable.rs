@@ -107,6 +107,10 @@ pub enum Unavailable {
          again, or accept stale data"
     )]
     ReplicaMissing { member: Box<str> },
+    #[error(
+        "the answer has {bytes} bytes, which is too many for the memory budget of this node; nothing was changed. Ask for less, or give the node more memory"
+    )]
+    NoRoom { bytes: u32 },
 }
 
 impl Unavailable {
@@ -124,6 +128,7 @@ impl Unavailable {
             | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
+            Self::NoRoom { .. } => Code::Busy,
             Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
             Self::MemberUnreachable | Self::PeerUnreachable => Code::NodeUnreachable,

@@ -19,8 +19,8 @@ use super::CorrelationId;
 use crate::model::causality::{Seen, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
-use crate::model::request::Reply;
 use crate::model::request::causal::{CausalRequest, Cursor};
+use crate::model::request::{Reply, Room};
 use crate::model::time::Micros;
 
 /// A message about the `causal` keyspace.
@@ -34,6 +34,8 @@ pub enum CausalMessage {
         request: Box<CausalRequest>,
         /// How long it may wait.
         timeout: Micros,
+        /// How large the reply may be.
+        room: Room,
     },
     /// The result of a forwarded request.
     Answer {

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::Epoch;
+use crate::model::request::Room;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::time::Micros;
 use crate::model::version::{Clock, Object};
@@ -63,6 +64,8 @@ pub enum EventualMessage {
         epoch: Epoch,
         /// The key as the client gave it, without the prefix that it has in the store.
         key: Bytes,
+        /// How large its values may be. `None` if only their versions are wanted, so that they may be empty.
+        room: Option<Room>,
     },
     /// Replica to coordinator: the object under the key. Everything in it is durable.
     Fetched {
@@ -130,6 +133,8 @@ pub enum Refusal {
     Busy,
     /// The replica cannot read its copy of the key.
     Unreadable,
+    /// The answer needs room for this many bytes.
+    NoRoom(u32),
 }
 
 impl EventualMessage {

@@ -71,13 +71,15 @@ pub enum Condition {
     Stopping,
     /// It suspects all other members although it has links. If this arrives, it can send but not receive.
     Isolated,
+    /// Its disk is slower than the writes that arrive. New writes to its keys wait until it has caught up.
+    Behind,
 }
 
 impl Condition {
     /// Whether the member should get requests, and may lead Raft groups.
     #[must_use]
     pub fn takes_work(self) -> bool {
-        matches!(self, Self::Working | Self::Full)
+        matches!(self, Self::Working | Self::Full | Self::Behind)
     }
 
     /// The name of the condition in a status.
@@ -89,6 +91,7 @@ impl Condition {
             Self::Stalled => "stalled",
             Self::Stopping => "stopping",
             Self::Isolated => "isolated",
+            Self::Behind => "behind",
         }
     }
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
+use crate::model::request::Room;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
 
@@ -27,6 +28,8 @@ pub enum StrongMessage {
         request: Box<StrongRequest>,
         /// How much longer the client waits.
         timeout: Micros,
+        /// How large the reply may be.
+        room: Room,
     },
     /// Answers a request.
     Answer {

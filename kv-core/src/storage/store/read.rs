@@ -22,6 +22,8 @@ pub(super) struct Tables {
     pub(super) root: Root,
     /// In the same order as in the root.
     pub(super) levels: Vec<Arc<Vec<Arc<Table>>>>,
+    /// The memory that a compaction or scan of level 0 may take, in bytes: one block of each table.
+    pub(super) level_0_blocks: u64,
 }
 
 /// Counters since the store was opened.
@@ -146,7 +148,7 @@ fn look_up<'a>(
 impl Tables {
     /// Opens the tables that a root names.
     pub(super) fn open(root: Root, disk: &impl Disk) -> Self {
-        Self { root: Root::empty(), levels: Vec::new() }.replaced(root, disk)
+        Self { root: Root::empty(), levels: Vec::new(), level_0_blocks: 0 }.replaced(root, disk)
     }
 
     /// Opens the tables of another root, and reuses those that are already open.
@@ -160,7 +162,9 @@ impl Tables {
             });
             Arc::new(tables.collect())
         });
-        Self { levels: levels.collect(), root }
+        let levels: Vec<Arc<Vec<Arc<Table>>>> = levels.collect();
+        let indexes = levels[0].iter().flat_map(|table| table.index());
+        Self { level_0_blocks: indexes.map(|index| index.largest_block).sum(), levels, root }
     }
 
     /// The tables whose span contains the key, from the newest to the oldest.

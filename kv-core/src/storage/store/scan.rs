@@ -10,6 +10,7 @@ use super::super::range_tombstones::{self, Ranges};
 use super::super::table::reader::{Table, Unreadable};
 use super::{Snapshot, Store};
 use crate::model::id::{FileId, LogPosition};
+use crate::model::limit::Limit;
 use crate::storage::disk::{Disk, DiskError};
 
 /// A scan over a range of keys. It shows the store as it was when the scan began.
@@ -40,6 +41,12 @@ enum State {
     Done,
 }
 
+enum Reached {
+    /// A key that exists, with the serial of its version.
+    Found(u64),
+    Pause,
+}
+
 /// A key that exists, with its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Item<'a> {
@@ -49,6 +56,18 @@ pub struct Item<'a> {
     pub value: &'a [u8],
     /// The log must be durable up to here before the item may be shown.
     pub at: LogPosition,
+}
+
+/// How many removed or replaced versions one step of a node may pass, which takes a few milliseconds.
+pub const PASSED_MAX: Limit = Limit { usual: 20_000, lowest: 16 };
+
+/// How far a scan has come.
+#[derive(Debug)]
+pub enum Step<'a, T = Item<'a>> {
+    /// To a key that exists.
+    Found(T),
+    /// Nothing more exists up to and including this key.
+    Passed(&'a [u8]),
 }
 
 impl Store {
@@ -165,28 +184,50 @@ impl Scan<'_> {
 
     /// Returns the next key. After an error the scan is over, because keys may be missing from there on.
     pub fn next(&mut self, disk: &impl Disk) -> Result<Option<Item<'_>>, Unreadable> {
+        let mut patience = usize::MAX;
+        Ok(match self.step(disk, &mut patience)? {
+            Some(Step::Found(item)) => Some(item),
+            Some(Step::Passed(_)) | None => None,
+        })
+    }
+
+    /// Like [`Self::next`], but a forward scan pauses in a long run of removed keys. Each version that it passes is
+    /// subtracted from `patience`, and it pauses when none is left.
+    pub fn step(
+        &mut self,
+        disk: &impl Disk,
+        patience: &mut usize,
+    ) -> Result<Option<Step<'_>>, Unreadable> {
         if self.state == State::Done {
             return Ok(None);
         }
-        let found = match self.direction {
-            Direction::Forward => self.find_forward(disk),
-            Direction::Backward => self.find_backward(disk),
+        let reached = match self.direction {
+            Direction::Forward => self.find_forward(disk, patience),
+            Direction::Backward => self.find_backward(disk).map(|found| found.map(Reached::Found)),
         };
-        let found = found.and_then(|found| self.check_suspects(found.is_some()).map(|()| found));
-        if !matches!(found, Ok(Some(_))) {
+        let reached = reached.and_then(|it| self.check_suspects(it.is_some()).map(|()| it));
+        if !matches!(reached, Ok(Some(_))) {
             self.state = State::Done;
         }
-        let Some(serial) = found? else { return Ok(None) };
+        let serial = match reached? {
+            Some(Reached::Found(serial)) => serial,
+            Some(Reached::Pause) => return Ok(Some(Step::Passed(&self.key))),
+            None => return Ok(None),
+        };
         let value = match &self.value {
             Some(value) => Some(value.as_ref()),
             None => self.merge.current().and_then(|version| version.value),
         };
         let at = self.store.log.required(serial);
-        Ok(value.map(|value| Item { key: &self.key, value, at }))
+        Ok(value.map(|value| Step::Found(Item { key: &self.key, value, at })))
     }
 
     /// Versions come newest first, so the first one that is visible at `upto` decides.
-    fn find_forward(&mut self, disk: &impl Disk) -> Result<Option<u64>, Unreadable> {
+    fn find_forward(
+        &mut self,
+        disk: &impl Disk,
+        patience: &mut usize,
+    ) -> Result<Option<Reached>, Unreadable> {
         match self.state {
             State::Fresh => self.move_on(disk, Merge::settle)?,
             _ => self.move_on(disk, Merge::step)?,
@@ -202,9 +243,13 @@ impl Scan<'_> {
                 self.state = State::Started;
                 let serial = version.serial;
                 if version.value.is_some() && !self.is_removed(serial) {
-                    return Ok(Some(serial));
+                    return Ok(Some(Reached::Found(serial)));
+                }
+                if *patience == 0 {
+                    return Ok(Some(Reached::Pause));
                 }
             }
+            *patience = patience.saturating_sub(1);
             self.move_on(disk, Merge::step)?;
         }
         Ok(None)

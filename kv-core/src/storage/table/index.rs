@@ -57,6 +57,8 @@ pub(in super::super) struct Index {
     keys: Vec<(u32, u32)>,
     /// The offset of each block, and the end of the last one.
     offsets: Vec<u64>,
+    /// The length of the largest block, in bytes.
+    pub(in super::super) largest_block: u64,
 }
 
 impl Index {
@@ -72,6 +74,7 @@ impl Index {
             index.prefixes.push(prefix(key));
             index.keys.push((u32::try_from(from).ok()?, u32::try_from(key.len()).ok()?));
             index.offsets.push(offset);
+            index.largest_block = index.largest_block.max(length);
         }
         index.bytes = bytes;
         index.samples = index.prefixes.iter().copied().step_by(SAMPLE).collect();

@@ -10,8 +10,8 @@ use crate::model::error::ReadFault;
 use crate::model::id::Index;
 use crate::model::request::strong::KeyChange;
 use crate::model::time::LogTime;
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{Scan, Store};
 use crate::strong::store_key;
 
 /// How many expired keys one entry removes. The next entries remove the rest.
@@ -31,8 +31,7 @@ impl State {
         if self.next_expiry.is_none_or(|at| draft.clock < at) {
             return Ok(());
         }
-        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
-        let mut scan = store.scan_prefix(&prefix, &prefix);
+        let mut scan = self.scan_expiries(store);
         while draft.applied.changes.len() < EXPIRED_PER_ENTRY
             && let Some(item) = scan.next(disk)?
         {
@@ -59,9 +58,14 @@ impl State {
         store: &Store,
         disk: &impl Disk,
     ) -> Result<Option<LogTime>, ReadFault> {
-        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
-        let mut scan = store.scan_prefix(&prefix, &prefix);
+        let mut scan = self.scan_expiries(store);
         let Some(first) = scan.next(disk)? else { return Ok(None) };
         store_key::parse_expiring(first.key).map(|(at, _)| Some(at)).ok_or(UNDECODABLE)
+    }
+
+    /// Scans the index of expiries. The keys that expired earlier are a long run of removed ones, which it skips.
+    fn scan_expiries<'a>(&self, store: &'a Store) -> Scan<'a> {
+        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
+        store.scan_prefix(&prefix, &store_key::expiring(self.shard, self.expiries_from, &[]))
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! A list is read in batches, one after the other, so a request takes little memory however long its list is.
 //! A failure of some keys does not affect the others: the answer then has the status 206 and names them, and
-//! the header `KV-Error` contains the first reason.
+//! the header `KV-Error` contains the first reason. If all keys fail because the node is busy, the answer is 503.
 
 mod element;
 mod incoming;
@@ -30,6 +30,7 @@ pub(crate) use listing::{Page, Position, list};
 
 use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
+use crate::server::limits::{Reservation, with_copies};
 
 /// Why the first of the failed keys failed.
 pub(crate) const ERROR: HeaderName = HeaderName::from_static("kv-error");
@@ -42,6 +43,9 @@ pub(crate) type Found = BTreeMap<Element, Result<Element, Failure>>;
 
 /// Where the keys are. All elements that it gets are valid.
 pub(crate) trait PairStore: Send + Sync {
+    /// The memory of the request, towards which all results count.
+    fn reservation(&self) -> &Reservation;
+
     /// Stores pairs with different keys. Returns the keys that are not certainly stored.
     fn put(&self, pairs: Vec<Pair>) -> impl Future<Output = BTreeMap<Element, Failure>> + Send;
 
@@ -58,11 +62,16 @@ pub(crate) trait PairStore: Send + Sync {
 
 /// Stores the pairs in a body.
 pub(crate) async fn set(store: &impl PairStore, body: Body) -> Result<Response, Failure> {
-    let mut incoming = Incoming::<Pair>::new(body);
+    let mut incoming = Incoming::<Pair>::new(body, store.reservation());
     let mut outcome = Outcome::default();
     loop {
         match incoming.next().await {
-            Ok(Some(pairs)) => outcome.put(store, pairs).await,
+            Ok(Some(pairs)) => {
+                let before = outcome.keys_failed.len();
+                outcome.put(store, pairs).await;
+                let failed = outcome.keys_failed[before..].iter().map(|key| json(key).len() as u64);
+                incoming.release(with_copies(failed.sum()));
+            }
             Ok(None) => return outcome.answer(),
             Err(refusal) => return Err(outcome.interrupted(&refusal)),
         }
@@ -118,12 +127,15 @@ impl Outcome {
 
     fn answer(mut self) -> Result<Response, Failure> {
         let failure = self.failure.take();
-        respond(json(&[&self]), failure, self.keys_added > 0)
+        respond(json(&[&self]), failure, self.keys_added > 0 || !self.keys_unknown.is_empty())
     }
 
     /// The failure if the rest of the list cannot be read.
     fn interrupted(&self, refusal: &Refusal) -> Failure {
         let Refusal { code, message } = refusal;
+        if self.keys_added == 0 && self.keys_unknown.is_empty() && *code == Code::Busy {
+            return unreadable(refusal);
+        }
         if self.keys_added == 0 && self.keys_failed.is_empty() {
             return Failure::new(
                 *code,
@@ -133,9 +145,14 @@ impl Outcome {
             );
         }
         let message = format!(
-            "{message}; of the keys before that, {} were stored and {} failed. Correct the list and send it again",
+            "{message}; of the keys before that, {} were stored and {} failed. {}",
             self.keys_added,
-            self.keys_failed.len()
+            self.keys_failed.len(),
+            if *code == Code::Busy {
+                "Send it again shortly"
+            } else {
+                "Correct the list and send it again"
+            }
         );
         Failure::new(*code, message).unknown()
     }
@@ -156,11 +173,13 @@ pub(crate) async fn read(
     wanted: Wanted,
     body: Body,
 ) -> Result<Response, Failure> {
-    let mut incoming = Incoming::<Element>::new(body);
+    let mut incoming = Incoming::<Element>::new(body, store.reservation());
     let (mut text, mut failure, mut has_read) = (vec![b'['], None, false);
     while let Some(keys) = incoming.next().await.map_err(|refusal| unreadable(&refusal))? {
         let valid: BTreeSet<&Element> = keys.iter().filter(|key| key.fault().is_none()).collect();
         let found = store.get(valid.into_iter().cloned().collect()).await;
+        // Half of the memory for the values is for their text.
+        let (before, mut room) = (text.len(), text.len() as u64 + incoming.in_use() / 2);
         for key in &keys {
             let value = match (key.fault().map(invalid), found.get(key)) {
                 (Some(fault), _) => Err(fault),
@@ -185,10 +204,20 @@ pub(crate) async fn read(
             let _ = serde_json::to_writer(&mut text, &Row { key, value });
             // A key may occur many times in a batch.
             if text.len() > ANSWER_BYTES_MAX {
-                incoming.discard().await;
                 return Err(too_much());
             }
+            if room < text.len() as u64 {
+                let more = text.len() as u64 - room;
+                store
+                    .reservation()
+                    .grow(more)
+                    .await
+                    .map_err(|shortage| unreadable(&shortage.into()))?;
+                room += more;
+            }
         }
+        drop(found);
+        incoming.release((text.len() - before) as u64);
     }
     text.push(b']');
     respond(text, failure, has_read)
@@ -250,13 +279,20 @@ fn invalid(fault: String) -> Failure {
 
 fn unreadable(refusal: &Refusal) -> Failure {
     let Refusal { code, message } = refusal;
-    let message =
-        format!("{message}. Send a list like [{{\"encoding\": \"string\", \"data\": \"foo\"}}]");
+    let message = match code {
+        Code::Busy => format!("{message}; nothing was changed. Try again shortly"),
+        Code::BodyTooLarge => format!(
+            "{message}; ask for fewer keys at a time, or read large values from /v1/eventual/keys"
+        ),
+        _ => {
+            format!("{message}. Send a list like [{{\"encoding\": \"string\", \"data\": \"foo\"}}]")
+        }
+    };
     Failure::new(*code, message)
 }
 
-/// Answers with JSON: 200, or 206 if some keys failed. A client that may access none of the keys gets only
-/// the refusal.
+/// Answers with JSON: 200, or 206 if some keys failed. A client that may access none of the keys, or must try all of them
+/// again later, gets only the refusal.
 fn respond(
     json: Vec<u8>,
     failure: Option<Failure>,
@@ -267,7 +303,8 @@ fn respond(
         ([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))], json)
             .into_response();
     if let Some(failure) = failure {
-        if !some_succeeded && refusals.contains(&failure.status()) {
+        if !some_succeeded && (refusals.contains(&failure.status()) || failure.code() == Code::Busy)
+        {
             return Err(failure);
         }
         mark_partial(&mut response, &failure);

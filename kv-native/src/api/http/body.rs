@@ -11,8 +11,6 @@ use super::error::Failure;
 use crate::server::connections;
 use crate::service::Error;
 
-/// How much of a refused body is still read, in bytes, so that the client gets to read the answer.
-const DRAINED_MAX: usize = 96 << 20;
 /// How many bytes JSON may add around a value.
 pub(crate) const WRAPPING: u64 = 4_096;
 /// How many bytes the JSON of a batch may add around its values: keys and names of fields.
@@ -76,6 +74,7 @@ fn refusal(limit: u64, error: ReadError) -> Failure {
         ReadError::Broken(message) => Failure::new(Code::InvalidBody, message),
         ReadError::Stalled(message) => Failure::new(Code::BodyTimeout, message),
         ReadError::NoRoom(message) => Failure::new(Code::Busy, message),
+        ReadError::OverBudget(message) => Failure::new(Code::BodyTooLarge, message),
     }
 }
 
@@ -86,55 +85,39 @@ pub(crate) enum ReadError {
     TooLarge,
     /// It did not arrive completely, for this reason.
     Broken(String),
-    /// Nothing more of it arrived for too long.
+    /// It arrives too slowly.
     Stalled(String),
     /// There is no memory for it at the moment.
     NoRoom(String),
+    /// There is never enough memory for it.
+    OverBudget(String),
 }
 
 /// Reads a body of at most `limit` bytes.
 pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result<Bytes, ReadError> {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let mut stream = body.into_data_stream();
-    let mut bytes = BytesMut::new();
-    let mut received = 0_usize;
-    // A client that sends `Expect: 100-continue` waits before it sends the body, so there is nothing to
-    // drain.
-    let drain = !headers.contains_key(header::EXPECT);
-    if content_length(headers).is_some_and(|length| length > limit) && !drain {
+    let announced = content_length(headers).unwrap_or_default();
+    if announced > limit {
         return Err(ReadError::TooLarge);
     }
-    let mut no_room = None;
+    let (mut stream, mut bytes) = (body.into_data_stream(), BytesMut::new());
     while let Some(part) = stream.next().await {
-        let part = match part.map_err(|error| read_error(&error)) {
-            Ok(part) => part,
-            Err(ReadError::NoRoom(message)) if drain => {
-                (bytes, no_room) = (BytesMut::new(), Some(message));
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
-        received = received.saturating_add(part.len());
-        if received <= limit && no_room.is_none() {
-            bytes.extend_from_slice(&part);
-        } else {
-            bytes = BytesMut::new();
-            if !drain || received > DRAINED_MAX {
-                break;
-            }
+        let part = part.map_err(|error| read_error(&error))?;
+        if bytes.len() + part.len() > limit {
+            return Err(ReadError::TooLarge);
         }
+        // Only now is the memory for the whole body reserved.
+        bytes.reserve(announced.saturating_sub(bytes.len()));
+        bytes.extend_from_slice(&part);
     }
-    match no_room {
-        _ if received > limit => Err(ReadError::TooLarge),
-        Some(message) => Err(ReadError::NoRoom(message)),
-        None => Ok(bytes.freeze()),
-    }
+    Ok(bytes.freeze())
 }
 
 fn read_error(error: &axum::Error) -> ReadError {
     let status = connections::status_of(error);
     match status.map(|status| (status.code(), status.message().to_owned())) {
-        Some((tonic::Code::ResourceExhausted, message)) => ReadError::NoRoom(message),
+        Some((tonic::Code::Unavailable, message)) => ReadError::NoRoom(message),
+        Some((tonic::Code::OutOfRange, message)) => ReadError::OverBudget(message),
         Some((_, message)) => ReadError::Stalled(message),
         None => {
             let message = format!(

@@ -22,6 +22,7 @@ use super::error::Failure;
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;
+use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
 
 /// The paths that everybody may use: health, documentation and how to get a token. Links prove their
@@ -38,51 +39,106 @@ const OPEN: [&str; 9] = [
     LINK,
 ];
 
+/// The paths that tell load balancers whether to use this node.
+const PROBES: [&str; 4] = ["/health", "/healthcheck", "/ready", "/grpc.health.v1.Health/Check"];
+
+/// The paths by which operators watch and change the cluster. They must work however busy clients keep it.
+const CONTROL: [&str; 10] = [
+    "/metrics",
+    "/v1/status",
+    "/v1/ring",
+    "/v1/members",
+    "/v1/members/",
+    "/v1/settings",
+    "/v1/auth",
+    "/v1/auth/enabled",
+    "/v1/auth/users/",
+    "/v1/auth/roles/",
+];
+
 impl FromRequestParts<Arc<Self>> for App {
     type Rejection = Infallible;
 
     /// Gives handlers the node on behalf of the user who sent the request.
     async fn from_request_parts(parts: &mut Parts, app: &Arc<Self>) -> Result<Self, Infallible> {
         let caller = parts.extensions.get::<Caller>().cloned().unwrap_or_default();
-        let app = Self::clone(app);
+        let mut app = Self::clone(app);
+        if let Some(reservation) = parts.extensions.get::<Reservation>() {
+            app.service = app.service.reserving(reservation.clone());
+        }
         Ok(Self { service: app.service.on_behalf_of(caller), ..app })
     }
 }
 
-/// Identifies the user. Refuses requests without a valid token once the cluster serves only users.
-pub(crate) async fn authenticate(
+/// Marks a request that lacks a required token, with the reason.
+#[derive(Clone)]
+struct NoToken(&'static str);
+
+/// Marks a request that arrived before this node knew the users.
+#[derive(Clone)]
+struct TooEarly;
+
+/// Identifies the user, and notes the result in the request.
+pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
+    let (status, path) = (app.service.status(), request.uri().path());
+    let class =
+        if is_in(&PROBES, path) || is_in(&CONTROL, path) { Class::Control } else { Class::Data };
+    let claim = Claim { client: Client::at(peer.address.ip()), class, is_known: path != LINK };
+    let auth = match &status.layout {
+        Some(layout) if layout.auth.users.is_empty() => return claim,
+        Some(layout) => &layout.auth,
+        None => {
+            request.extensions_mut().insert(TooEarly);
+            return claim;
+        }
+    };
+    match user(auth, request.headers()) {
+        Ok(user) => {
+            let client = Client::User(Arc::clone(&user.name));
+            request.extensions_mut().insert(Caller::User(user));
+            Claim { client, ..claim }
+        }
+        Err(_) if !auth.enabled => claim,
+        Err(message) => {
+            let class = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
+            if !is_open(path) {
+                request.extensions_mut().insert(NoToken(message));
+            }
+            Claim { class, is_known: false, ..claim }
+        }
+    }
+}
+
+/// Refuses requests without a valid token once the cluster serves only users.
+pub(crate) async fn authorize(
     app: &App,
     peer: &Peer,
     mut request: Request,
     next: Next,
 ) -> Response {
-    // Only a member knows the users. The body is not read yet, so a waiting request takes only a connection.
-    if needs_cluster(request.method(), request.uri().path()) {
-        app.service.cluster().when_member().await;
+    // Only a member knows the users. The body is not read yet, so a waiting request takes only its slot.
+    if request.extensions().get::<TooEarly>().is_some() {
+        if needs_cluster(request.method(), request.uri().path()) {
+            Box::pin(app.service.cluster().when_member()).await;
+        }
+        identify(app, peer, &mut request);
     }
-    let status = app.service.status();
-    let auth = status.layout.as_ref().map(|layout| &layout.auth);
-    let Some(auth) = auth.filter(|auth| !auth.users.is_empty()) else {
+    let from = peer.address.ip();
+    if let Some(NoToken(message)) = request.extensions().get() {
+        app.audit_log
+            .refused(from, &format!("{} {}: {message}", request.method(), request.uri().path()));
+        return no_token(message);
+    }
+    let Some(Caller::User(user)) = request.extensions().get() else {
         return next.run(request).await;
     };
-    let (method, uri) = (request.method().clone(), request.uri().clone());
-    let user = match user(auth, request.headers()) {
-        Ok(user) => user,
-        Err(_) if !auth.enabled || is_open(uri.path()) => return next.run(request).await,
-        Err(message) => {
-            let from = peer.address.ip();
-            app.audit_log.refused(from, &format!("{method} {}: {message}", uri.path()));
-            return no_token(message);
-        }
-    };
-    let name = Arc::clone(&user.name);
-    request.extensions_mut().insert(Caller::User(user));
+    let (name, method, uri) =
+        (Arc::clone(&user.name), request.method().clone(), request.uri().clone());
     let response = next.run(request).await;
     let is_denied = response.status() == StatusCode::FORBIDDEN
         || response.headers().get("grpc-status").is_some_and(|status| status == "7");
     if is_denied {
-        let message = format!("{name} is not allowed to {method} {}", uri.path());
-        app.audit_log.refused(peer.address.ip(), &message);
+        app.audit_log.refused(from, &format!("{name} is not allowed to {method} {}", uri.path()));
     }
     response
 }
@@ -106,9 +162,14 @@ fn needs_cluster(method: &Method, path: &str) -> bool {
 
 /// Whether a path needs no token.
 pub(super) fn is_open(path: &str) -> bool {
-    OPEN.iter().any(|open| match open.ends_with(['/', '.']) {
-        true => path.starts_with(open),
-        false => path == *open,
+    is_in(&OPEN, path)
+}
+
+/// Whether a list has a path, or its beginning up to a slash or a dot.
+fn is_in(list: &[&str], path: &str) -> bool {
+    list.iter().any(|listed| match listed.as_bytes() {
+        [.., b'/' | b'.'] => path.starts_with(listed),
+        _ => path == *listed,
     })
 }
 

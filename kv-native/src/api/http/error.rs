@@ -9,6 +9,7 @@ use kv_core::model::error::{Code, Conflict, Invalid, RequestError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::server::limits::Logins;
 use crate::service::Error;
 
 /// A request that was not carried out, or whose outcome is unknown.
@@ -114,9 +115,12 @@ impl Failure {
 /// An error response with a JSON body in any format.
 pub(crate) fn respond(status: StatusCode, body: impl Serialize) -> Response {
     let mut response = (status, Json(body)).into_response();
-    if status == StatusCode::SERVICE_UNAVAILABLE {
-        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-    }
+    let seconds = match status {
+        StatusCode::SERVICE_UNAVAILABLE => 1,
+        StatusCode::TOO_MANY_REQUESTS => Logins::PAUSE.as_secs(),
+        _ => return response,
+    };
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
     response
 }
 
@@ -219,6 +223,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         | Code::DataUnreadable
         | Code::Busy
         | Code::TooManyWatches => StatusCode::SERVICE_UNAVAILABLE,
+        Code::TooManyLogins => StatusCode::TOO_MANY_REQUESTS,
         Code::Timeout | Code::Interrupted => StatusCode::GATEWAY_TIMEOUT,
         Code::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
     }

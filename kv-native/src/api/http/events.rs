@@ -3,15 +3,19 @@
 //! The id of each event is the position of the watch. Browsers send the last one by themselves when they reconnect.
 //! A final event named `end` says why the stream ends.
 
+use axum::Extension;
 use axum::http::HeaderMap;
 use axum::response::sse::{self, Sse};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use futures_util::stream;
+use kv_core::model::error::Code;
 use serde::Serialize;
 
 use super::error::Failure;
 use super::headers;
 use super::query::Query;
+use crate::server::connections::Farewell;
 use crate::service::watch::{Event, Watch};
 
 /// Sends the events of a watch until it ends or the client leaves. `data` converts a change for JSON.
@@ -31,7 +35,14 @@ pub(crate) fn respond<W: Watch, D: Serialize + 'static>(
         };
         Some((event, Some(watch)))
     });
-    Sse::new(events).into_response()
+    (Extension(Farewell(too_slow)), Sse::new(events)).into_response()
+}
+
+/// The last event for a client that has stopped reading.
+fn too_slow() -> Bytes {
+    let message = "the watch has ended, because its client did not read for too long; continue after the last id";
+    let data = serde_json::to_string(Failure::new(Code::Busy, message).body()).unwrap_or_default();
+    format!("event: end\ndata: {data}\n\n").into()
 }
 
 /// The id after which a client wants to continue: `Last-Event-ID`, or else the option `after`.

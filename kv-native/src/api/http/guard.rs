@@ -26,6 +26,7 @@ use super::app::App;
 use super::caller;
 use super::error::Failure;
 use crate::server::connections::Peer;
+use crate::server::limits::Claim;
 use crate::server::link::LINK;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Channel, Reach, Security, is_local_name};
@@ -49,8 +50,11 @@ pub(crate) trait Guarded: Send + Sync + 'static {
     /// Whether a host name means this program, or another one to which the client may be sent.
     fn is_known_host(&self, host: &str) -> bool;
 
-    /// The last check of a request: finds out who has sent it, and passes it on or refuses it.
-    fn identify(
+    /// Finds out who has sent a request, and so which limits apply to it.
+    fn identify(&self, peer: &Peer, request: &mut Request) -> Claim;
+
+    /// The last check of a request: passes it on if its sender may be served.
+    fn authorize(
         &self,
         peer: &Peer,
         request: Request,
@@ -100,13 +104,17 @@ impl Guarded for App {
         has_users || self.security.key_ring().is_some()
     }
 
-    fn identify(
+    fn identify(&self, peer: &Peer, request: &mut Request) -> Claim {
+        caller::identify(self, peer, request)
+    }
+
+    fn authorize(
         &self,
         peer: &Peer,
         request: Request,
         next: Next,
     ) -> impl Future<Output = Response> {
-        caller::authenticate(self, peer, request, next)
+        caller::authorize(self, peer, request, next)
     }
 
     /// All members are known.
@@ -136,6 +144,10 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
         // A certificate proves nothing about the client.
         _ if path == LINK && (guarded.needs_secret() || *channel == Channel::Client) => refused(
             "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
+        ),
+        Channel::Plain if path == LINK && peer.reach <= guarded.security().links_from => Ok(()),
+        Channel::Plain if path == LINK => refused(
+            "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or with --insecure, if you trust everyone on the network)",
         ),
         Channel::Client => Ok(()),
         Channel::Plain if peer.reach <= plain_from => Ok(()),

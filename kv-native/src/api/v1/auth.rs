@@ -22,6 +22,7 @@ use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::query::{NoOptions, Path};
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
+use crate::service::Error;
 
 /// The operations of this module.
 pub(super) fn routes() -> Routes {
@@ -173,6 +174,7 @@ async fn remove_role(
         (status = 200, body = IssuedToken, description = "The password is correct"),
         (status = 400, description = "The body is malformed"),
         (status = 401, description = "Unknown user or wrong password"),
+        (status = 429, description = "Too many logins from this address have failed lately"),
     ),
 )]
 async fn login(
@@ -184,8 +186,10 @@ async fn login(
 ) -> Result<Json<IssuedToken>, Failure> {
     let Credentials { user: name, password } = parsed(&headers, body).await?;
     let token = app.service.users().login(&name, password).await;
-    let token = token.inspect_err(|_| app.audit_log.login_failed(peer.address.ip(), &name))?;
-    Ok(token_answer(token, Lifetime::LOGIN))
+    if matches!(token, Err(Error::LoginFailed)) {
+        app.audit_log.login_failed(peer.address.ip(), &name);
+    }
+    Ok(token_answer(token?, Lifetime::LOGIN))
 }
 
 /// Creates a token, for example for a service.

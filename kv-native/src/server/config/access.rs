@@ -69,8 +69,10 @@ impl ClientArgs {
 /// The access rules that follow from the options and from the addresses of other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Where connections without TLS may come from.
+    /// Where clients without TLS may come from.
     pub plain_from: Reach,
+    /// Where other nodes may come from, if there is no cluster secret.
+    pub links_from: Reach,
     /// The files with the cluster secret and the certificate.
     pub files: SecurityFiles,
     /// The host names by which browsers may reach the node.
@@ -85,6 +87,10 @@ impl AccessArgs {
     pub(super) fn resolved(&self, others: &[&Address], documented: bool) -> Result<Access, Misuse> {
         let furthest = others.iter().map(|address| (Reach::of_host(&address.host), *address));
         let furthest = furthest.max_by_key(|(reach, _)| *reach);
+        // A node in a container may be listed alone, under its address in the container's network.
+        let is_in_network = |address: &&Address| {
+            address.host.parse().is_ok_and(|it| Reach::of(it) == Reach::Private)
+        };
         let (default, warning) = match furthest {
             _ if self.insecure => (
                 Reach::Any,
@@ -108,6 +114,10 @@ impl AccessArgs {
         };
         Ok(Access {
             plain_from: self.clients.plain_http_from.unwrap_or(default),
+            links_from: match documented && others.iter().any(is_in_network) {
+                true => default.max(Reach::Private),
+                false => default,
+            },
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
                 certificate: self.clients.certificate(),

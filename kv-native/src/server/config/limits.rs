@@ -1,35 +1,43 @@
 //! Limits on what clients may use of the process: connections, time and memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 
 use super::Misuse;
-use crate::server::connections::Limits;
+use crate::server::limits::{Budget, Limits, Program};
 
-/// The default limit on connections, if the process may open enough files.
-const DEFAULT_CONNECTIONS: u64 = 32_768;
 /// File descriptors reserved for data, links and listeners.
 const RESERVED_FILES: u64 = 64;
 
-/// Options for the limits of a node.
+/// Options for the limits of a node or a proxy.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitArgs {
     /// Maximum number of open connections; beyond it, a new one closes the one that has been idle longest
-    /// [default: three quarters of the process's open-file limit, at most 32768]
+    /// [default: three quarters of the process's open-file limit, at most 3 per MiB of --memory]
     #[arg(long, env = "KV_MAX_CONNECTIONS", value_name = "N", value_parser = clap::value_parser!(u64).range(8..))]
     pub max_connections: Option<u64>,
     /// Time without traffic after which a connection is closed [default: 120]
     #[arg(long, env = "KV_IDLE_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub idle_timeout: Option<u64>,
-    /// Memory for the bodies of all requests and answers together [default: 256]
-    #[arg(long, env = "KV_BODY_MEMORY", value_name = "MIB", value_parser = clap::value_parser!(u64).range(96..=1 << 20))]
-    pub body_memory: Option<u64>,
+    /// Memory budget, such as 512MiB or 2GiB [default: a quarter of the machine's memory or three quarters of
+    /// its cgroup's, at most 4GiB]
+    #[arg(long, env = "KV_MEMORY", value_name = "SIZE", value_parser = mebibytes)]
+    pub memory: Option<u32>,
 }
 
 impl LimitArgs {
     /// The limits of a process that may open `files` files.
-    pub(crate) fn of_process(self, files: u64) -> Result<Limits, Misuse> {
+    pub(crate) fn of_process(self, program: Program, files: u64) -> Result<Arc<Limits>, Misuse> {
+        let mib = self.memory.unwrap_or_else(Budget::default_mib);
+        if mib < Budget::MIN_MIB {
+            tracing::warn!(
+                "only {mib} MiB of memory can be spared here, but this process may need {} MiB under load",
+                Budget::MIN_MIB
+            );
+        }
+        let budget = Budget { mib: mib.max(Budget::MIN_MIB), program };
         let most = files.saturating_sub(RESERVED_FILES);
         let open = match self.max_connections {
             Some(asked) if most < asked => {
@@ -38,8 +46,15 @@ impl LimitArgs {
                     asked.saturating_add(RESERVED_FILES)
                 )));
             }
+            Some(asked) if budget.connections() < asked => {
+                return Err(Misuse(format!(
+                    "a memory budget of {} MiB has room for {} connections, not {asked}; raise --memory, or lower --max-connections",
+                    budget.mib,
+                    budget.connections()
+                )));
+            }
             Some(asked) => asked,
-            None => (files / 4 * 3).min(most).min(DEFAULT_CONNECTIONS),
+            None => (files / 4 * 3).min(most).min(budget.connections()),
         };
         if open < 8 {
             return Err(Misuse(format!(
@@ -47,11 +62,29 @@ impl LimitArgs {
                 RESERVED_FILES + 8
             )));
         }
-        Ok(Limits {
+        let waiting = ((most - open) / 2).min(4 * open);
+        Ok(Limits::new(
+            budget,
             open,
-            idle: Duration::from_secs(self.idle_timeout.unwrap_or(120)),
-            body_bytes: self.body_memory.unwrap_or(256) << 20,
-        })
+            waiting,
+            Duration::from_secs(self.idle_timeout.unwrap_or(120)),
+        ))
+    }
+}
+
+/// Parses `--memory`. The units are those of Kubernetes, Docker and systemd, and all are powers of two.
+fn mebibytes(text: &str) -> Result<u32, String> {
+    let (number, unit) =
+        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+    let unit = match unit.trim().to_ascii_lowercase().as_str() {
+        "" | "m" | "mb" | "mi" | "mib" => Some(1),
+        "g" | "gb" | "gi" | "gib" => Some(1_024),
+        _ => None,
+    };
+    match number.parse::<u32>().ok().zip(unit).map(|(number, unit)| number.saturating_mul(unit)) {
+        Some(mib @ Budget::MIN_MIB..=1_048_576) => Ok(mib),
+        Some(_) => Err(format!("the budget must be from {}MiB to 1024GiB", Budget::MIN_MIB)),
+        None => Err("write a whole number of MiB or GiB, such as 512MiB or 2GiB".into()),
     }
 }
 
@@ -62,14 +95,23 @@ mod tests {
     #[test]
     fn file_descriptors_are_reserved_for_data() {
         let open = |max_connections, files| {
-            let args = LimitArgs { max_connections, ..LimitArgs::default() };
-            args.of_process(files).map(|limits| limits.open)
+            let args = LimitArgs { max_connections, memory: Some(1_024), idle_timeout: None };
+            args.of_process(Program::Node, files).map(|limits| limits.connections)
         };
-        assert_eq!(open(None, 1_048_576), Ok(32_768));
+        assert_eq!(open(None, 1_048_576), Ok(3_072));
+        assert!(open(Some(3_073), 1_048_576).unwrap_err().0.contains("raise --memory"));
         assert_eq!(open(None, 1_024), Ok(768));
         assert_eq!(open(None, 128), Ok(64));
         assert_eq!(open(Some(960), 1_024), Ok(960));
         assert!(open(Some(961), 1_024).unwrap_err().0.contains("1025 open files"));
         assert!(open(None, 64).unwrap_err().0.contains("ulimit -n"));
+    }
+
+    #[test]
+    fn a_budget_is_given_in_mebibytes_or_gibibytes() {
+        let sizes = ["256", "512MiB", "512Mi", "2GiB", "2g", "255", "1.5G", "", "G", "536870912"];
+        let parsed: Vec<u32> = sizes.iter().map_while(|text| mebibytes(text).ok()).collect();
+        assert_eq!(parsed, [256, 512, 512, 2_048, 2_048]);
+        assert!(sizes[parsed.len()..].iter().all(|text| mebibytes(text).is_err()));
     }
 }

@@ -44,7 +44,7 @@ impl NodeConfig {
             );
         }
         if args.access.insecure && self.access.plain_from != Reach::Any {
-            warnings.push("--insecure does not open this node to everyone, because --plain-http-from takes precedence".into());
+            warnings.push("--insecure does not open this node to all clients, because --plain-http-from takes precedence".into());
         }
         let mut entries = listed(&args.cluster).unwrap_or_default().into_iter();
         if let Some((_, own)) = entries.find(|(name, _)| Some(name) == self.name.as_ref())

@@ -1,4 +1,4 @@
-//! The listening addresses, and the sockets of accepted connections.
+//! The sockets of accepted connections.
 
 use std::future::Future;
 use std::io::{self, ErrorKind, IoSlice};
@@ -7,28 +7,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
-use axum::extract::connect_info::Connected;
-use axum::serve::{IncomingStream, Listener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
-use tracing::warn;
 
 use super::{Connection, Connections};
+use crate::server::limits::Client;
+use crate::server::link::tune;
 use crate::server::secure::{Reach, Security, Wire};
-
-/// The pause before the next attempt when no file descriptor is free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// A listener that keeps to the limits on connections.
-#[derive(Debug)]
-pub(crate) struct LimitedListener {
-    listener: TcpListener,
-    connections: Arc<Connections>,
-    security: Arc<Security>,
-}
 
 /// The other end of a connection.
 #[derive(Clone, Debug)]
@@ -42,81 +29,53 @@ pub(crate) struct Peer {
 }
 
 /// A socket that can be closed from outside, and that fails when the peer stops reading.
-pub(crate) struct Socket {
+pub(super) struct Socket {
     wire: Wire,
-    reach: Reach,
+    /// Whether the peer speaks HTTP/2, once it has sent something.
+    is_http_2: Option<bool>,
     connection: Arc<Connection>,
     /// When the pending write fails, unless something is written before then; `None` while none is pending.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-impl LimitedListener {
-    /// Accepts connections on a listener, within the limits.
-    pub(crate) fn new(
-        listener: TcpListener,
+impl Socket {
+    /// Admits a connection that was just accepted; `None` if there is no room for it.
+    pub(super) async fn new(
+        stream: TcpStream,
+        address: SocketAddr,
         connections: &Arc<Connections>,
         security: &Arc<Security>,
-    ) -> Self {
-        let (connections, security) = (Arc::clone(connections), Arc::clone(security));
-        Self { listener, connections, security }
+    ) -> Option<(Self, Peer)> {
+        let connection =
+            connections.open_patiently(Client::at(address.ip()), stream.readable()).await?;
+        tune(&stream);
+        // A client that dials an address of its own machine connects from that same address.
+        let is_own = stream.local_addr().is_ok_and(|own| own.ip() == address.ip());
+        let reach = if is_own { Reach::Loopback } else { Reach::of(address.ip()) };
+        let opened = Arc::clone(&connection);
+        let set_channel = move |channel| drop(opened.channel.set(channel));
+        let wire = Wire::new(stream, address, Arc::clone(security), set_channel);
+        let peer = Peer { address, reach, connection: Arc::clone(&connection) };
+        Some((Self { wire, is_http_2: None, connection, stalled: None }, peer))
     }
-}
 
-impl Listener for LimitedListener {
-    type Io = Socket;
-    type Addr = SocketAddr;
+    /// Whether the connection was closed from outside. If that happens later, the task is woken.
+    fn is_closed(&self, context: &Context<'_>) -> bool {
+        self.connection.activity.task.register(context.waker());
+        self.connection.activity.closed.load(Ordering::Relaxed)
+    }
 
-    async fn accept(&mut self) -> (Socket, SocketAddr) {
-        let mut logged = false;
-        loop {
-            match self.listener.accept().await {
-                Ok((stream, address)) => {
-                    if let Some(connection) = self.connections.open() {
-                        // Answers are small and clients wait for them, so they must not be held back to
-                        // fill a packet.
-                        let _ = stream.set_nodelay(true);
-                        // A client that dials an address of its own machine connects from that same
-                        // address.
-                        let is_own = stream.local_addr().is_ok_and(|own| own.ip() == address.ip());
-                        let reach = if is_own { Reach::Loopback } else { Reach::of(address.ip()) };
-                        let opened = Arc::clone(&connection);
-                        let set_channel = move |channel| drop(opened.channel.set(channel));
-                        let wire =
-                            Wire::new(stream, address, Arc::clone(&self.security), set_channel);
-                        return (Socket { wire, reach, connection, stalled: None }, address);
-                    }
-                }
-                // This concerns only the peer.
-                Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
-                Err(error) => {
-                    let closed = self.connections.close_longest_idle();
-                    if !logged {
-                        warn!(
-                            closed,
-                            "cannot accept a connection: {error}; waiting for another one to close"
-                        );
-                    }
-                    logged = true;
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            }
+    /// Starts the deadline for the headers of a request. On HTTP/2, other things arrive between requests, too.
+    fn note_arrival(&mut self, bytes: &[u8]) {
+        let Connection { activity, all, .. } = &*self.connection;
+        if !*self.is_http_2.get_or_insert_with(|| bytes.starts_with(b"PRI "))
+            && activity.is_idle()
+            && activity.head_at.load(Ordering::Relaxed) == 0
+        {
+            activity.head_at.store(all.now(), Ordering::Relaxed);
         }
     }
 
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
-}
-
-impl Connected<IncomingStream<'_, LimitedListener>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Self {
-        let socket = stream.io();
-        let connection = Arc::clone(&socket.connection);
-        Self { address: *stream.remote_addr(), reach: socket.reach, connection }
-    }
-}
-
-impl Socket {
     /// Passes on the result of a write, or fails if nothing could be written for too long.
     fn unless_stalled<T>(
         &mut self,
@@ -127,7 +86,11 @@ impl Socket {
             self.stalled = None;
             return written;
         }
-        let most = self.connection.all.limits.idle;
+        if self.is_closed(context) {
+            return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
+        }
+        // Longer than an answer waits, so that a client which reads again learns why it has ended.
+        let most = 2 * self.connection.all.limits.idle;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(most)));
         stalled.as_mut().poll(context).map(|()| Err(ErrorKind::TimedOut.into()))
     }
@@ -139,13 +102,14 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let closer = &self.connection.closer;
-        closer.reader.register(context.waker());
-        if closer.closed.load(Ordering::Acquire) {
+        if self.is_closed(context) {
             // As if the peer had closed the connection.
             return Poll::Ready(Ok(()));
         }
-        ready!(self.wire.poll_open(context))?.poll_read(context, buffer)
+        let before = buffer.filled().len();
+        ready!(ready!(self.wire.poll_open(context))?.poll_read(context, buffer))?;
+        self.note_arrival(&buffer.filled()[before..]);
+        Poll::Ready(Ok(()))
     }
 }
 

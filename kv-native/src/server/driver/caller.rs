@@ -38,7 +38,7 @@ impl Handle {
 
     /// The user who makes the request; `None` while the cluster needs no tokens.
     pub(crate) fn user(&self) -> Option<&Identity> {
-        let status = self.status.borrow();
+        let status = self.shared.status.borrow();
         let enabled = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
         match &self.caller {
             Caller::User(user) if enabled => Some(user),
@@ -49,7 +49,7 @@ impl Handle {
     /// Refuses callers whose token is not that of an administrator, even while the cluster needs no tokens:
     /// a token made now stays valid later.
     pub(crate) fn check_authenticated_administrator(&self) -> Result<(), RequestError> {
-        let status = self.status.borrow();
+        let status = self.shared.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth);
         match (&self.caller, auth) {
             (Caller::User(user), Some(auth))
@@ -72,7 +72,7 @@ impl Handle {
     }
 
     fn check_rights(&self, suffice: impl Fn(&Rights<'_>) -> bool) -> Result<(), RequestError> {
-        let status = self.status.borrow();
+        let status = self.shared.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
         let (name, rights) = match (auth, &self.caller) {
             (None, _) | (_, Caller::Node) => return Ok(()),

@@ -9,28 +9,24 @@ use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
-use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::eventual::EventualRequest;
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::{Reply, Request, Room};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
 use tokio::sync::mpsc::{self, Sender, UnboundedSender};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 
+use super::admission::Admission;
 use super::caller::Caller;
 use super::links::Links;
-use super::queues::{AnswerSender, Arrival, ClientRequest, Control, Queues};
+use super::queues::{Arrival, ClientRequest, Control, Queues};
+use crate::server::limits::{Limits, Reservation};
 
-/// The capacity of a bounded queue. When it is full, the sender waits or gets `Busy`.
+/// The capacity of a bounded queue. When it is full, the sender waits.
 const QUEUE: usize = 1024;
-
-/// The most bytes of requests that may wait for unreachable replicas. Each request counts the bytes of its
-/// value and `REQUEST_BYTES` more.
-const WAITING_BYTES: u32 = 64 << 20;
-const REQUEST_BYTES: usize = 16 << 10;
 
 /// The pause before a request with unreachable replicas is retried, unless a link comes up earlier.
 const RETRY: Duration = Duration::from_millis(100);
@@ -41,15 +37,22 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// The sending ends of the node's queues, on behalf of one caller. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Handle {
+    pub(super) shared: Arc<Shared>,
+    pub(super) caller: Caller,
+    /// The memory of the caller's request. Replies count towards it.
+    pub(super) reservation: Reservation,
+}
+
+/// What is the same for all callers.
+pub(super) struct Shared {
     control: UnboundedSender<Control>,
     urgent: Sender<Arrival>,
     bulk: Sender<Arrival>,
-    clients: Sender<ClientRequest>,
-    watches: Sender<ClientRequest>,
-    next_request: Arc<AtomicU64>,
-    waiting: Arc<Semaphore>,
+    pub(super) clients: Sender<ClientRequest>,
+    pub(super) watches: Sender<ClientRequest>,
+    next_request: AtomicU64,
     pub(super) status: watch::Receiver<Arc<PublishedState>>,
-    pub(super) caller: Caller,
+    pub(super) admission: Admission,
 }
 
 /// The state of the node that other tasks read without asking it, as of the last change.
@@ -105,17 +108,20 @@ impl PublishedState {
 }
 
 impl Handle {
-    pub(super) fn new(status: watch::Receiver<Arc<PublishedState>>) -> (Self, Queues) {
+    pub(super) fn new(
+        status: watch::Receiver<Arc<PublishedState>>,
+        limits: &Arc<Limits>,
+    ) -> (Self, Queues) {
         let (control, control_out) = mpsc::unbounded_channel();
         let (urgent, urgent_out) = mpsc::channel(QUEUE);
         let (bulk, bulk_out) = mpsc::channel(QUEUE);
         let (clients, clients_out) = mpsc::channel(QUEUE);
         let (watches, watches_out) = mpsc::channel(QUEUE);
-        let next_request = Arc::new(AtomicU64::new(1));
-        let waiting = Arc::new(Semaphore::new(WAITING_BYTES as usize));
-        let caller = Caller::Node;
-        let handle =
-            Self { control, urgent, bulk, clients, watches, next_request, waiting, status, caller };
+        let (next_request, admission) = (AtomicU64::new(1), Admission::default());
+        let shared =
+            Shared { control, urgent, bulk, clients, watches, next_request, status, admission };
+        let reservation = Reservation::own(limits);
+        let handle = Self { shared: Arc::new(shared), caller: Caller::Node, reservation };
         let queues = Queues {
             control: control_out,
             urgent: urgent_out,
@@ -131,9 +137,22 @@ impl Handle {
         Self { caller, ..self }
     }
 
+    /// The same handle, whose replies count towards another reservation.
+    pub(crate) fn reserving(self, reservation: Reservation) -> Self {
+        Self { reservation, ..self }
+    }
+
+    pub(crate) fn reservation(&self) -> &Reservation {
+        &self.reservation
+    }
+
+    pub(crate) fn limits(&self) -> &Limits {
+        self.reservation.limits()
+    }
+
     /// A function by which worker threads report to the node.
     pub(super) fn reporter(&self) -> impl Fn(Input) -> bool + Clone + Send + 'static {
-        let control = self.control.clone();
+        let control = self.shared.control.clone();
         move |input| control.send(Control::Input(input)).is_ok()
     }
 
@@ -142,17 +161,17 @@ impl Handle {
     pub(crate) async fn request(&self, mut request: Request) -> Result<Reply, RequestError> {
         self.log_change(&request);
         let start = Instant::now();
-        let mut result = self.request_once(request.clone()).await;
-        if !matches!(result, Err(RequestError::Unavailable(_))) {
+        let mut result = self.request_once(&request).await;
+        let is_transient = |result: &Result<_, _>| matches!(result, Err(RequestError::Unavailable(cause)) if !matches!(cause, Unavailable::NoRoom { .. }));
+        if !is_transient(&result) {
             return result;
         }
-        let Ok(_room) = self.waiting.try_acquire_many(weight(&request)) else { return result };
         let limit = time_limit(&mut request).and_then(|limit| *limit);
         let until = start + limit.map_or_else(|| self.default_time_limit(), duration);
         let left = || until.saturating_duration_since(Instant::now());
-        let mut status = self.status.clone();
-        while matches!(result, Err(RequestError::Unavailable(_)))
-            && !self.clients.is_closed()
+        let mut status = self.shared.status.clone();
+        while is_transient(&result)
+            && !self.shared.clients.is_closed()
             && status.borrow_and_update().is_member()
             // With less time left, a write might begin but not end in time.
             && left() > RETRY * 2
@@ -162,89 +181,55 @@ impl Handle {
             if let Some(limit) = time_limit(&mut request) {
                 *limit = Some(Micros(u64::try_from(left().as_micros()).unwrap_or(u64::MAX)));
             }
-            result = self.request_once(request.clone()).await;
+            result = self.request_once(&request).await;
         }
         result
     }
 
     /// Waits until this node is in a cluster, but no longer than a request may take.
     pub(crate) async fn when_member(&self) {
-        if self.status.borrow().layout.is_some() {
+        if self.shared.status.borrow().layout.is_some() {
             return;
         }
-        let mut status = self.status.clone();
+        let mut status = self.shared.status.clone();
         let member = status.wait_for(|status| status.layout.is_some());
         // After a timeout, the request itself fails, and the client gets that error.
         let _ = timeout(self.default_time_limit(), member).await;
     }
 
     /// The time limit of a request that does not set one.
-    fn default_time_limit(&self) -> Duration {
-        duration(self.status().settings.span(Setting::RequestTimeoutMs))
+    pub(super) fn default_time_limit(&self) -> Duration {
+        duration(self.shared.status.borrow().settings.span(Setting::RequestTimeoutMs))
     }
 
     /// Logs a change of the cluster, and sends it without trying again.
     pub(crate) async fn request_logged(&self, request: Request) -> Result<Reply, RequestError> {
         self.log_change(&request);
-        self.request_once(request).await
+        self.request_once(&request).await
     }
 
-    /// Sends a request without trying again.
-    pub(crate) async fn request_once(&self, request: Request) -> Result<Reply, RequestError> {
-        let (sender, answer) = oneshot::channel();
-        let id = self.ask(request, sender)?;
-        self.answer(id, answer).await
-    }
-
-    /// Sends a watch. It waits in a separate queue, so it never takes the place of a read or write.
-    pub(crate) async fn watch(&self, request: Request) -> Result<Reply, RequestError> {
-        let (sender, answer) = oneshot::channel();
-        let client = self.client_request(request.clone(), sender)?;
-        let id = client.id;
-        self.watches.send(client).await.map_err(|_| stopped())?;
-        let answer = self.answer(id, answer).await;
-        // The wait may have been long, and the caller's rights may have ended.
-        self.check(&request)?;
-        answer
-    }
-
-    async fn answer(
+    /// Puts a request into a queue, and waits for its answer.
+    pub(super) async fn ask(
         &self,
-        id: RequestId,
-        answer: oneshot::Receiver<Result<Reply, RequestError>>,
+        queue: &Sender<ClientRequest>,
+        request: &Request,
+        room: Room,
     ) -> Result<Reply, RequestError> {
+        let id = RequestId(self.shared.next_request.fetch_add(1, Ordering::Relaxed));
+        let (sender, answer) = oneshot::channel();
+        let place = queue.reserve().await.map_err(|_| stopped())?;
+        place.send(ClientRequest { id, request: request.clone(), room, answer: sender });
         let mut waiting = Waiting { handle: self, id, answer, done: false };
         let answer = (&mut waiting.answer).await;
         waiting.done = true;
         answer.unwrap_or_else(|_| Err(stopped_meanwhile()))
     }
 
-    fn ask(&self, request: Request, answer: AnswerSender) -> Result<RequestId, RequestError> {
-        let request = self.client_request(request, answer)?;
-        let id = request.id;
-        match self.clients.try_send(request) {
-            Ok(()) => Ok(id),
-            Err(mpsc::error::TrySendError::Full(_)) => Err(RequestError::Busy),
-            Err(mpsc::error::TrySendError::Closed(_)) => Err(stopped()),
-        }
-    }
-
-    /// Checks the caller's rights, and gives the request an id.
-    fn client_request(
-        &self,
-        request: Request,
-        answer: AnswerSender,
-    ) -> Result<ClientRequest, RequestError> {
-        self.check(&request)?;
-        let id = RequestId(self.next_request.fetch_add(1, Ordering::Relaxed));
-        Ok(ClientRequest { id, request, answer })
-    }
-
     /// The current state of the node.
     pub(crate) async fn view(&self) -> Result<NodeView, RequestError> {
         self.check_view()?;
         let (to, view) = oneshot::channel();
-        self.control.send(Control::View(to)).map_err(|_| stopped())?;
+        self.shared.control.send(Control::View(to)).map_err(|_| stopped())?;
         let view = view.await.map_err(|_| stopped())?;
         // The node may have joined a cluster with users meanwhile.
         self.check_view()?;
@@ -261,24 +246,24 @@ impl Handle {
 
     /// What the node last published about itself. This does not wait for the node.
     pub(crate) fn status(&self) -> Arc<PublishedState> {
-        Arc::clone(&self.status.borrow())
+        Arc::clone(&self.shared.status.borrow())
     }
 
     /// A receiver that is notified whenever [`Self::status`] changes.
     pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<PublishedState>> {
-        self.status.clone()
+        self.shared.status.clone()
     }
 
     /// Queues what arrived over a link; waits while the queue is full.
     pub(crate) async fn arrived(&self, urgent: bool, arrival: Arrival) {
-        let queue = if urgent { &self.urgent } else { &self.bulk };
+        let queue = if urgent { &self.shared.urgent } else { &self.shared.bulk };
         // The queue is closed only when the process ends.
         let _ = queue.send(arrival).await;
     }
 
     /// Sends what bypasses the bounded queues.
     pub(crate) fn control(&self, control: Control) {
-        let _ = self.control.send(control);
+        let _ = self.shared.control.send(control);
     }
 }
 
@@ -297,21 +282,6 @@ fn time_limit(request: &mut Request) -> Option<&mut Option<Micros>> {
 
 fn duration(micros: Micros) -> Duration {
     Duration::from_micros(micros.0)
-}
-
-/// How much of [`WAITING_BYTES`] a request takes.
-fn weight(request: &Request) -> u32 {
-    let value = match request {
-        Request::Eventual(EventualRequest::Put { value, .. })
-        | Request::Causal {
-            request: CausalRequest::Key { access: Access::Put(value), .. }, ..
-        } => value.len(),
-        Request::Eventual(EventualRequest::Batch { writes, .. }) => {
-            writes.iter().flat_map(|write| &write.value).map(|value| value.len()).sum()
-        }
-        _ => 0,
-    };
-    u32::try_from(value + REQUEST_BYTES).unwrap_or(u32::MAX)
 }
 
 /// The error if the node stopped before it received the request.

@@ -10,24 +10,20 @@
 //! with a lower boot count than seen before is an old copy, and is refused as well.
 
 mod dormant;
+mod sending;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use kv_core::codec;
 use kv_core::io::Input;
 use kv_core::model::id::{BootCount, Incarnation, NodeId};
-use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::model::message::{Envelope, Hello};
 use tokio::sync::{mpsc, oneshot};
-use tracing::{debug, warn};
+use tracing::debug;
 
-use crate::server::link::{CloseReason, FRAME_BYTES_MAX, PART_BYTES, Pings, Process};
-
-/// The most bytes that may wait on the bulk lane of one link.
-const BULK_BYTES_MAX: u64 = 256 << 20;
+use crate::server::link::{Backlog, CloseReason, Pings, Process, Queued};
 
 /// After this long without an answer to a ping, the process behind a link is considered dead.
 const PONG_WAIT: Duration = Duration::from_secs(3);
@@ -51,13 +47,13 @@ pub(crate) struct Connection {
     /// Whether the peer dialled.
     pub(crate) dialled_by_peer: bool,
     /// The lane for frames that must not wait behind large ones.
-    pub(crate) urgent: mpsc::Sender<Bytes>,
+    pub(crate) urgent: mpsc::UnboundedSender<Queued>,
     /// The lane for all other frames.
-    pub(crate) bulk: mpsc::Sender<Bytes>,
+    pub(crate) bulk: mpsc::UnboundedSender<Queued>,
     /// The part of the bulk lane for large frames that others may overtake.
-    pub(crate) large: mpsc::Sender<Bytes>,
-    /// The bytes waiting on the bulk lane. The writer subtracts what it has sent.
-    pub(crate) bulk_bytes: Arc<AtomicU64>,
+    pub(crate) large: mpsc::UnboundedSender<Queued>,
+    /// What waits in these three queues.
+    pub(crate) backlog: Arc<Backlog>,
     /// Dropping it ends the connection at once. Sending on it first tells the peer that it was unused.
     pub(crate) open: oneshot::Sender<()>,
     /// When the connection was last seen to carry a message.
@@ -94,9 +90,17 @@ pub(crate) struct Links {
     seen: BTreeMap<NodeId, (Incarnation, BootCount)>,
     /// The messages that waited for dormant links which have gone down.
     unsent: Vec<Envelope>,
+    /// The share of the memory budget for the backlogs of all links, in bytes.
+    bytes_max: u64,
+    /// The links with a large backlog, each with whether the node takes it for congested.
+    backed_up: BTreeMap<NodeId, bool>,
 }
 
 impl Links {
+    pub(crate) fn new(bytes_max: u64) -> Self {
+        Self { bytes_max, ..Self::default() }
+    }
+
     /// Admits or refuses a connection. Also returns the inputs that notify the node.
     pub(crate) fn admit(&mut self, new: Connection, own: NodeId) -> (Verdict, Vec<Input>) {
         let mut inputs = Vec::new();
@@ -128,6 +132,7 @@ impl Links {
             self.seen.pop_first();
         }
         self.seen.insert(node, (incarnation, boot));
+        self.backed_up.remove(&node);
         self.links.insert(node, new);
         (Verdict::Kept, inputs)
     }
@@ -151,69 +156,11 @@ impl Links {
         self.links.get(&peer).is_some_and(|link| link.id == connection)
     }
 
-    /// Queues a message. If its lane is full, the link is taken down, because a link must not skip
-    /// messages; the returned input notifies the node. Without a link the message is lost, as in any
-    /// network.
-    pub(crate) fn send(&mut self, lane: Lane, envelope: &Envelope) -> Option<Input> {
-        let Some(link) = self.links.get_mut(&envelope.to) else { return self.hold(lane, envelope) };
-        link.used = Instant::now();
-        match link.queue(lane, envelope) {
-            Ok(()) => None,
-            Err(Overflow::Closed) => self.take_down(envelope.to),
-            Err(Overflow::Full) => {
-                warn!(
-                    peer = link.peer.name,
-                    ?lane,
-                    "closed the link, because the other node is reading too slowly; it will be dialled again"
-                );
-                self.take_down(envelope.to)
-            }
-            Err(Overflow::TooLarge(bytes)) => {
-                warn!(
-                    peer = link.peer.name,
-                    bytes,
-                    "closed the link, because a message is larger than {FRAME_BYTES_MAX} bytes; overwrite the key whose siblings are too numerous or too large"
-                );
-                self.take_down(envelope.to)
-            }
-        }
-    }
-
     /// The hello of every linked node.
     pub(crate) fn hellos(&self) -> BTreeMap<NodeId, Hello> {
         let dormant = self.dormant.values().map(|link| &link.peer);
         let peers = self.links.values().map(|link| &link.peer).chain(dormant);
         peers.map(|peer| (peer.node, peer.clone())).collect()
-    }
-}
-
-enum Overflow {
-    Full,
-    TooLarge(usize),
-    Closed,
-}
-
-impl Connection {
-    fn queue(&self, lane: Lane, envelope: &Envelope) -> Result<(), Overflow> {
-        let frame = Bytes::from(codec::encode_frame(envelope));
-        if frame.len() > FRAME_BYTES_MAX {
-            return Err(Overflow::TooLarge(frame.len()));
-        }
-        let bytes = frame.len() as u64;
-        let queue = match lane {
-            Lane::Urgent => &self.urgent,
-            Lane::Bulk => {
-                if self.bulk_bytes.fetch_add(bytes, Ordering::Relaxed) > BULK_BYTES_MAX {
-                    return Err(Overflow::Full);
-                }
-                let gives_way = frame.len() > PART_BYTES && envelope.message.is_independent();
-                if gives_way { &self.large } else { &self.bulk }
-            }
-        };
-        queue.try_send(frame).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => Overflow::Full,
-            mpsc::error::TrySendError::Closed(_) => Overflow::Closed,
-        })
     }
 }
 
@@ -252,9 +199,7 @@ fn replaces(new: &Connection, old: &Connection, own: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kv_core::model::id::{BootCount, Incarnation, MessageId};
-    use kv_core::model::message::Message;
-    use kv_core::model::message::eventual::EventualMessage;
+    use kv_core::model::id::{BootCount, Incarnation};
     use kv_core::model::ring::Placement;
 
     pub(super) fn connection(
@@ -272,8 +217,8 @@ mod tests {
             cluster: None,
             placement: Placement::default(),
         };
-        let (urgent, _) = mpsc::channel(1);
-        let (bulk, _) = mpsc::channel(1);
+        let (urgent, _) = mpsc::unbounded_channel();
+        let (bulk, _) = mpsc::unbounded_channel();
         let (open, _) = oneshot::channel();
         Connection {
             id,
@@ -284,7 +229,7 @@ mod tests {
             urgent,
             large: bulk.clone(),
             bulk,
-            bulk_bytes: Arc::default(),
+            backlog: Arc::default(),
             open,
             used: Instant::now(),
         }
@@ -362,23 +307,5 @@ mod tests {
         let (verdict, inputs) = links.admit(second, NodeId(1));
         assert_eq!((verdict, inputs), (Verdict::Refused(CloseReason::SameName), Vec::new()));
         assert!(links.is_current(NodeId(9), 1));
-    }
-
-    #[test]
-    fn a_full_lane_closes_the_link() {
-        let mut links = Links::default();
-        let (urgent, _kept) = mpsc::channel(1);
-        links.admit(Connection { urgent, ..connection(1, 2, 1, false) }, NodeId(1));
-        let envelope = Envelope {
-            id: MessageId(1),
-            cluster: None,
-            from: NodeId(1),
-            incarnation: Incarnation(1),
-            to: NodeId(2),
-            message: Message::Eventual(EventualMessage::HandedOff { correlation: 1 }),
-        };
-        assert_eq!(links.send(Lane::Urgent, &envelope), None);
-        assert!(matches!(links.send(Lane::Urgent, &envelope), Some(Input::Link { up: false, .. })));
-        assert!(links.hellos().is_empty());
     }
 }

@@ -4,7 +4,7 @@ use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Envelope;
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::{Reply, Request, Room};
 use kv_core::node::NodeView;
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -59,6 +59,8 @@ pub(super) struct ClientRequest {
     pub(super) id: RequestId,
     /// The caller's rights have been checked for it.
     pub(super) request: Request,
+    /// How large the reply may be.
+    pub(super) room: Room,
     /// Where the answer goes.
     pub(super) answer: AnswerSender,
 }

@@ -1,7 +1,6 @@
 //! The accepting side of links: `/ws/peer` on every address that the node listens on.
 
 use std::future::ready;
-use std::net::SocketAddr;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::response::Response;
@@ -9,41 +8,38 @@ use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use tokio_tungstenite::tungstenite;
 
-use super::{ConnectionError, Frame, Out, READ_BYTES, Transport};
+use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};
 use crate::server::connections::Peer;
 use crate::server::link::{CloseReason, FRAME_BYTES_MAX};
-use crate::server::secure::{Channel, Key};
+use crate::server::secure::Channel;
 
 impl Transport {
     /// Accepts a connection from another node.
     pub(crate) fn accept(self, from: Peer, upgrade: WebSocketUpgrade) -> Response {
-        // While the link exists, its connection counts as in use.
-        let link = from.connection.begin(true);
-        let key = match from.connection.channel() {
-            Channel::Link(key) => Some(key.clone()),
-            Channel::Plain | Channel::Client => None,
-        };
         upgrade
             .max_message_size(FRAME_BYTES_MAX)
             .max_frame_size(FRAME_BYTES_MAX)
             .read_buffer_size(READ_BYTES)
-            .on_upgrade(move |socket| async move {
-                self.serve(from.address, key, socket).await;
-                drop(link);
-            })
+            .on_upgrade(move |socket| async move { self.serve(from, socket).await })
     }
 
-    async fn serve(&self, from: SocketAddr, key: Option<Key>, socket: WebSocket) {
-        let who = from.to_string();
+    async fn serve(&self, from: Peer, socket: WebSocket) {
+        let who = from.address.to_string();
+        let trust = match from.connection.channel() {
+            Channel::Link(key) => Trust::Secret(key.clone()),
+            Channel::Plain | Channel::Client => Trust::None,
+        };
         let (sink, stream) = socket.split();
         let mut stream = stream.map(|message| message.map(frame).map_err(error_of));
         let mut sink = sink
             .sink_map_err(|error| error.to_string())
             .with(|out| ready(Ok::<_, String>(message(out))));
         match self.greet(&who, &mut sink, &mut stream).await {
-            Err(error) => self.report(&who, &error),
+            Err(error) => self.report(&who, &trust, &error),
             Ok((peer, process)) => {
-                if let Some(running) = self.offer((&peer, process), key, true, &mut sink).await {
+                // While the link exists, its connection counts as in use.
+                let _link = from.connection.begin(true);
+                if let Some(running) = self.offer((&peer, process), trust, true, &mut sink).await {
                     self.run(running, sink, stream).await;
                 }
             }

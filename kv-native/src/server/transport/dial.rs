@@ -28,9 +28,9 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
-use super::{ConnectionError, Frame, Out, READ_BYTES, Transport};
+use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};
 use crate::server::driver::{Control, PublishedState};
-use crate::server::link::{CloseReason, FRAME_BYTES_MAX, LINK};
+use crate::server::link::{CloseReason, FRAME_BYTES_MAX, LINK, tune};
 use crate::server::secure::{Key, tls_error};
 
 /// How long a dial may take until the WebSocket connection is open.
@@ -60,14 +60,20 @@ pub(crate) enum DialError {
 }
 
 impl Transport {
-    /// Dials an address. The connection becomes a link unless there is already one to that node. Returns
-    /// the hello of the node that answers. If `expected` is given, any other node is refused.
-    pub(crate) async fn dial(
+    /// Dials an address that a client has named. The connection becomes a link unless there is already one to that
+    /// node. Returns the hello of the node that answers.
+    pub(crate) async fn dial(&self, address: &str) -> Result<Hello, DialError> {
+        self.dial_with(Trust::None, address, None).await
+    }
+
+    /// Like [`Self::dial`]. If `expected` is given, any other node is refused.
+    async fn dial_with(
         &self,
+        trust: Trust,
         address: &str,
         expected: Option<NodeId>,
     ) -> Result<Hello, DialError> {
-        let result = self.dial_once(address, expected).await;
+        let result = self.dial_once(trust, address, expected).await;
         if result.is_err() {
             self.counters.dials_failed.fetch_add(1, Ordering::Relaxed);
             if let Some(member) = expected {
@@ -77,7 +83,12 @@ impl Transport {
         result
     }
 
-    async fn dial_once(&self, address: &str, expected: Option<NodeId>) -> Result<Hello, DialError> {
+    async fn dial_once(
+        &self,
+        trust: Trust,
+        address: &str,
+        expected: Option<NodeId>,
+    ) -> Result<Hello, DialError> {
         let (socket, key) = match timeout(DIAL_WAIT, self.connect(address)).await {
             Ok(connected) => connected?,
             Err(_) => {
@@ -85,6 +96,7 @@ impl Transport {
                 return Err(DialError::Unreachable(message));
             }
         };
+        let trust = key.map_or(trust, Trust::Secret);
         let (sink, stream) = socket.split();
         let mut stream =
             stream.map(|message| message.map(frame).map_err(|error| super::error_of(&error)));
@@ -99,7 +111,7 @@ impl Transport {
                 return Err(DialError::Unreachable(message));
             }
             Err(error) => {
-                self.report(address, &error);
+                self.report(address, &trust, &error);
                 return Err(DialError::Refused(format!("{address}: {error}")));
             }
         };
@@ -107,7 +119,7 @@ impl Transport {
             let message = format!("{address} now belongs to another node, {:?}", peer.name);
             return Err(DialError::Refused(message));
         }
-        if let Some(running) = self.offer((&peer, process), key, false, &mut sink).await {
+        if let Some(running) = self.offer((&peer, process), trust, false, &mut sink).await {
             let transport = self.clone();
             tokio::spawn(async move { transport.run(running, sink, stream).await });
         }
@@ -132,7 +144,7 @@ impl Transport {
         let unreachable =
             |error| DialError::Unreachable(format!("{address} cannot be reached: {error}"));
         let stream = TcpStream::connect(address).await.map_err(unreachable)?;
-        stream.set_nodelay(true).map_err(unreachable)?;
+        tune(&stream);
         let (stream, key): (Box<dyn Wire>, _) = match self.security.key_ring() {
             None => (Box::new(stream), None),
             Some(ring) => {
@@ -218,7 +230,9 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
                 continue;
             }
             let transport = transport.clone();
-            let dial = dials.spawn(async move { transport.dial(&address, expected).await });
+            let dial = dials.spawn(async move {
+                transport.dial_with(Trust::Address, &address, expected).await
+            });
             target.dial = Some(dial.id());
         }
         is_starting = false;

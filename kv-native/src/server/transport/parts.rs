@@ -7,52 +7,51 @@ use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc;
 
 use super::ConnectionError;
-use crate::server::link::{FRAME_BYTES_MAX, PART_BYTES};
+use crate::server::link::{MESSAGE_BYTES_MAX, PART_BYTES, Queued};
 
-/// The bits of a part's first byte. The lowest one is the number of the queue.
+/// The bits of a part's first byte. The lowest two are the number of the queue.
 const PART: u8 = 0b1000_0000;
-const LAST: u8 = 0b10;
-const QUEUE: u8 = 0b1;
+const LAST: u8 = 0b100;
+const QUEUE: u8 = 0b11;
 
 /// Takes messages from a queue, and returns them part by part.
 pub(super) struct Splitter {
     number: u8,
-    queue: mpsc::Receiver<Bytes>,
+    queue: mpsc::UnboundedReceiver<Queued>,
     /// What remains of the current message.
-    rest: Bytes,
+    rest: Option<Queued>,
 }
 
 impl Splitter {
-    /// The splitters for both queues of a link that carry values.
-    pub(super) fn pair([first, second]: [mpsc::Receiver<Bytes>; 2]) -> [Self; 2] {
-        [(0, first), (1, second)].map(|(number, queue)| Self { number, queue, rest: Bytes::new() })
+    /// The splitters for the queues of a link.
+    pub(super) fn of([a, b, c]: [mpsc::UnboundedReceiver<Queued>; 3]) -> [Self; 3] {
+        [(0, a), (1, b), (2, c)].map(|(number, queue)| Self { number, queue, rest: None })
     }
 
-    /// The next frame, with the number of bytes of its message that it carries. `None` if the queue is closed.
-    /// Cancelling this loses nothing.
-    pub(super) async fn next(&mut self) -> Option<(Bytes, usize)> {
-        if self.rest.is_empty() {
-            let message = self.queue.recv().await?;
-            let bytes = message.len();
-            if bytes <= PART_BYTES {
-                return Some((message, bytes));
+    /// The next frame; `None` if the queue is closed. Cancelling this loses nothing.
+    pub(super) async fn next(&mut self) -> Option<Bytes> {
+        let mut message = match self.rest.take() {
+            Some(rest) => rest,
+            None => {
+                let mut message = self.queue.recv().await?;
+                if message.bytes.len() <= PART_BYTES {
+                    message.note_sent(message.bytes.len());
+                    return Some(std::mem::take(&mut message.bytes));
+                }
+                message
             }
-            self.rest = message;
-        }
-        let part = self.rest.split_to(self.rest.len().min(PART_BYTES));
-        let mut first = PART | self.number;
-        if self.rest.is_empty() {
-            first |= LAST;
-            // This frees the message.
-            self.rest = Bytes::new();
-        }
-        Some(([&[first], &part[..]].concat().into(), part.len()))
+        };
+        let part = message.bytes.split_to(message.bytes.len().min(PART_BYTES));
+        message.note_sent(part.len());
+        self.rest = Some(message).filter(|message| !message.bytes.is_empty());
+        let first = PART | self.number | if self.rest.is_none() { LAST } else { 0 };
+        Some([&[first], &part[..]].concat().into())
     }
 }
 
 /// Puts the parts of messages together again.
 #[derive(Default)]
-pub(super) struct Joiner([BytesMut; 2]);
+pub(super) struct Joiner([BytesMut; QUEUE as usize + 1]);
 
 impl Joiner {
     /// Adds a frame. Returns the message that it completes, if any.
@@ -63,8 +62,8 @@ impl Joiner {
             return Ok(Some(frame));
         };
         let message = &mut self.0[usize::from(first & QUEUE)];
-        if message.len() + part.len() > FRAME_BYTES_MAX {
-            let reason = format!("it sent a message of more than {FRAME_BYTES_MAX} bytes");
+        if message.len() + part.len() > MESSAGE_BYTES_MAX {
+            let reason = format!("it sent a message of more than {MESSAGE_BYTES_MAX} bytes");
             return Err(ConnectionError::Protocol(reason));
         }
         message.extend_from_slice(part);
@@ -74,24 +73,29 @@ impl Joiner {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::server::link::Backlog;
 
     #[tokio::test]
     async fn messages_of_one_queue_overtake_a_large_message_of_the_other() {
-        let [(to_bulk, bulk), (to_large, large)] = [0, 1].map(|_| mpsc::channel(4));
+        let [(to_bulk, bulk), (to_large, large), (_, unused)] =
+            [(); 3].map(|()| mpsc::unbounded_channel());
         let messages = [10, PART_BYTES + 1, 3 * PART_BYTES]
             .map(|length| (0..length).map(|byte| (byte % 101) as u8).collect::<Bytes>());
-        to_large.try_send(messages[2].clone()).unwrap();
-        to_bulk.try_send(messages[0].clone()).unwrap();
-        to_bulk.try_send(messages[1].clone()).unwrap();
+        let backlog = Arc::new(Backlog::default());
+        for (queue, number) in [(&to_large, 2), (&to_bulk, 0), (&to_bulk, 1)] {
+            queue.send(backlog.add(messages[number].clone(), false)).unwrap();
+        }
         let (mut queues, mut joiner, mut arrived) =
-            (Splitter::pair([bulk, large]), Joiner::default(), Vec::new());
+            (Splitter::of([bulk, large, unused]), Joiner::default(), Vec::new());
         for queue in [1, 0, 0, 1, 0, 1] {
-            let (frame, _) = queues[queue].next().await.unwrap();
+            let frame = queues[queue].next().await.unwrap();
             assert!(frame.len() <= PART_BYTES + 1);
             arrived.extend(joiner.add(frame).unwrap());
         }
-        assert!(arrived == messages);
+        assert!(arrived == messages && backlog.bytes() == 0);
     }
 
     #[test]

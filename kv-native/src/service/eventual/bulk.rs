@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
@@ -22,8 +22,8 @@ const SHORT: usize = 16;
 
 /// The pause before a key is tried again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often a key is tried again because the node is busy.
-const BUSY_MAX: u32 = 50;
+/// For how long a key of a long list is tried again because the node is busy.
+const BUSY_MAX: Duration = Duration::from_secs(5);
 
 /// The calls for the keys of one client request. Each key succeeds or fails on its own.
 pub(crate) struct Bulk {
@@ -67,14 +67,15 @@ impl Bulk {
         request: EventualRequest,
         length: usize,
     ) -> Result<Reply, RequestError> {
-        let mut busy = 0;
+        let (request, start) = (Request::Eventual(request), Instant::now());
         loop {
             let turn = if length > SHORT { Some(KEYS_AT_ONCE.acquire().await) } else { None };
-            let result = self.handle.request_once(Request::Eventual(request.clone())).await;
+            let result = self.handle.request_once(&request).await;
             drop(turn);
             match result {
+                Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => return result,
                 Err(RequestError::Unavailable(_)) if Instant::now() < self.deadline => {}
-                Err(RequestError::Busy) if busy < BUSY_MAX => busy += 1,
+                Err(RequestError::Busy) if length > SHORT && start.elapsed() < BUSY_MAX => {}
                 result => return result,
             }
             sleep(PAUSE).await;

@@ -10,19 +10,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use kv_core::collections::Set;
+use kv_core::hash;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::NodeId;
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
-use kv_core::model::version::Dot;
 
-use super::Eventual;
+use super::{Eventual, Read};
+use crate::server::driver::WATCH_BYTES;
+use crate::server::limits::Reservation;
 use crate::service::watch::{Event, Watch};
 use crate::service::{Error, Service};
 
@@ -30,10 +32,14 @@ use crate::service::{Error, Service};
 const WAIT: Micros = Micros::from_millis(10_000);
 /// The pause before an unreachable member is asked again.
 const RETRY: Duration = Duration::from_millis(100);
+/// The longest pause before keys are read again from a busy node.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How many keys are read at once.
 const READS: usize = 16;
 /// For how many keys the last event is remembered, because every owner reports each change.
 const REMEMBERED_MAX: usize = 4_096;
+/// The memory that remembering one takes.
+const REMEMBERED_BYTES: u64 = 24;
 
 /// The state of one client's watch.
 pub(crate) struct EventualWatch {
@@ -50,9 +56,17 @@ pub(crate) struct EventualWatch {
     requests: FuturesUnordered<BoxFuture<'static, Answered>>,
     /// The answer whose keys are being read.
     current: Option<(NodeId, ChangedKeys)>,
-    /// The writes in the last event of each key.
-    sent: BTreeMap<Bytes, Vec<Dot>>,
+    /// By the hash of each key, the hash of the writes in its last event.
+    sent: BTreeMap<u64, u64>,
     events: VecDeque<Event<Record>>,
+    /// The memory of these events.
+    step: Service,
+    /// How many keys are read at once.
+    reads: usize,
+    /// How long to wait if the node is busy.
+    pause: Duration,
+    /// The memory for all the rest.
+    _reservation: Reservation,
 }
 
 /// The answer of a member.
@@ -66,7 +80,15 @@ impl Eventual<'_> {
         after: Option<&str>,
     ) -> Result<EventualWatch, Error> {
         let given = after.map(|text| Cursor::from_text(text).ok_or(Error::InvalidPosition));
+        let members = self.0.status().layout.as_ref().map_or(0, |layout| layout.members.len());
+        let reservation = self.0.reservation().part(0);
+        let bytes = WATCH_BYTES * members as u64 + REMEMBERED_MAX as u64 * REMEMBERED_BYTES;
+        reservation.grow(bytes).await.map_err(|_| Error::TooManyWatches)?;
         let mut watch = EventualWatch {
+            step: self.0.for_step(0),
+            reads: READS,
+            pause: RETRY,
+            _reservation: reservation,
             service: self.0.clone(),
             prefix,
             cursor: Cursor::default(),
@@ -92,7 +114,9 @@ impl Watch for EventualWatch {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
+            self.step.reservation().resize(0);
             let Some((member, mut changed)) = self.current.take() else {
+                (self.reads, self.pause) = (READS, RETRY);
                 self.wait().await.map_err(Error::interrupts_watch)?;
                 continue;
             };
@@ -100,9 +124,17 @@ impl Watch for EventualWatch {
                 self.advance(member, &changed);
                 return self.is_complete().then_some(Event::Progress).ok_or(Error::ChangesMissed);
             }
-            let rest = changed.keys.split_off(changed.keys.len().min(READS));
-            let keys = std::mem::replace(&mut changed.keys, rest);
-            self.read(keys).await.map_err(Error::interrupts_watch)?;
+            let count = changed.keys.len().min(self.reads);
+            match self.read(&changed.keys[..count]).await {
+                Ok(()) => drop(changed.keys.drain(..count)),
+                Err(Error::Request(RequestError::Busy)) => self.pause().await?,
+                Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })))
+                    if count > 1 =>
+                {
+                    self.reads = 1
+                }
+                Err(error) => return Err(error.interrupts_watch()),
+            }
             self.current = Some((member, changed));
         }
     }
@@ -196,20 +228,31 @@ impl EventualWatch {
     }
 
     /// Reads keys, and queues an event for each one whose values the client does not have yet.
-    async fn read(&mut self, keys: Vec<Bytes>) -> Result<(), Error> {
-        let get = |key| self.service.eventual().get(key, QuorumOptions::default());
-        let reads = join_all(keys.clone().into_iter().map(get)).await;
+    async fn read(&mut self, keys: &[Bytes]) -> Result<(), Error> {
+        let get = |key: &Bytes| self.step.eventual().get(key.clone(), QuorumOptions::default());
+        let reads = try_join_all(keys.iter().map(get)).await?;
         if self.sent.len() > REMEMBERED_MAX {
             self.sent.clear();
         }
-        for (key, read) in keys.into_iter().zip(reads) {
-            let values = read?.values;
-            let dots: Vec<Dot> = values.iter().map(|value| value.dot).collect();
-            if self.sent.insert(key.clone(), dots.clone()) != Some(dots) {
-                self.events.push_back(Event::Changed(Record { key, values }));
+        for (key, Read { values, .. }) in keys.iter().zip(reads) {
+            let dots = hash::of_value(&values.iter().map(|value| value.dot).collect::<Vec<_>>());
+            if self.sent.insert(hash::of(key), dots) != Some(dots) {
+                self.events.push_back(Event::Changed(Record { key: key.clone(), values }));
             }
         }
         Ok(())
+    }
+
+    /// Gives a busy node time, and reads one key at a time afterwards.
+    async fn pause(&mut self) -> Result<(), Error> {
+        self.reads = 1;
+        self.step.reservation().resize(0);
+        // Each attempt loads a value only to learn its size.
+        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        match tokio::time::timeout(self.pause, self.service.stopping()).await {
+            Ok(()) => Err(Error::from(Unavailable::Stopping).interrupts_watch()),
+            Err(_) => Ok(()),
+        }
     }
 
     fn ask(
@@ -218,10 +261,10 @@ impl EventualWatch {
         after: Option<FeedPosition>,
         wait: Micros,
     ) -> BoxFuture<'static, Answered> {
-        let handle = self.service.handle.clone();
+        let handle = self.service.for_step(WATCH_BYTES).handle;
         let request = WatchRequest { member, prefix: self.prefix.clone(), after, wait };
         let answer = async move {
-            match handle.watch(Request::Eventual(EventualRequest::Watch(request))).await? {
+            match handle.watch(&Request::Eventual(EventualRequest::Watch(request))).await? {
                 Reply::Eventual(EventualReply::Changed(changed)) => Ok(changed),
                 other => Err(Error::unexpected(&other)),
             }

@@ -6,10 +6,12 @@
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use kv_core::model::error::RequestError;
 use kv_core::model::request::strong::{Freshness, Record, StrongReply, StrongRequest};
 use kv_core::model::time::Micros;
 
 use super::{SHARDS_AT_ONCE, Strong};
+use crate::server::limits::with_copies;
 use crate::service::Error;
 
 /// A page ends once its keys and values have this many bytes.
@@ -48,23 +50,30 @@ impl Strong<'_> {
         let Scan { prefix, after, end, limit, freshness, timeout } = scan;
         let shards = self.shards()?;
         let share = limit.min(limit / shards.len().max(1) as u32 * 5 / 4 + EXTRA_RECORDS);
-        let ask = |shard| {
+        let request = |shard| {
             let (prefix, after) = (prefix.clone(), after.clone());
-            self.request(
-                StrongRequest::Scan { shard, prefix, after, limit: share, freshness },
-                timeout,
-            )
+            StrongRequest::Scan { shard, prefix, after, limit: share, freshness }
         };
+        let ask = |shard| {
+            let (step, request) = (self.0.for_step(0), request(shard));
+            async move { (shard, step.strong().request(request, timeout).await, step) }
+        };
+        let (reservation, before) = (self.0.reservation(), self.0.reservation().bytes());
         let mut answers = stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE);
-        let mut page = Page { records: Vec::new(), next: None };
-        while let Some(answer) = answers.next().await {
-            match answer? {
-                StrongReply::Page { records, next, .. } => {
-                    page.merge(records, next, limit as usize)
-                }
-                other => return Err(Error::unexpected(&other)),
+        let (mut page, mut postponed) = (Page { records: Vec::new(), next: None }, Vec::new());
+        while let Some((shard, answer, _step)) = answers.next().await {
+            match answer {
+                Err(Error::Request(RequestError::Busy)) => postponed.push(shard),
+                answer => page.merge(answer?, limit as usize)?,
             }
+            reservation.resize(before + page.bytes());
         }
+        // The answers may have been too large to fit at the same time.
+        for shard in postponed {
+            page.merge(self.request(request(shard), timeout).await?, limit as usize)?;
+            reservation.resize(before + page.bytes());
+        }
+        reservation.resize(before + with_copies(page.bytes()));
         if let Some(end) = end {
             page.records.retain(|(key, _)| *key < end);
             page.next.take_if(|next| *next >= end);
@@ -75,7 +84,10 @@ impl Strong<'_> {
 
 impl Page {
     /// Adds the page of a shard. Drops the records that do not fit, and those that may follow a gap.
-    fn merge(&mut self, records: Vec<(Bytes, Record)>, next: Option<Bytes>, limit: usize) {
+    fn merge(&mut self, reply: StrongReply, limit: usize) -> Result<(), Error> {
+        let StrongReply::Page { records, next, .. } = reply else {
+            return Err(Error::unexpected(&reply));
+        };
         self.next = self.next.take().into_iter().chain(next).min();
         self.records.extend(records);
         self.records.retain(|(key, _)| self.next.as_ref().is_none_or(|next| key <= next));
@@ -91,5 +103,10 @@ impl Page {
             self.records.truncate(fitting);
             self.next = self.records.last().map(|(key, _)| key.clone());
         }
+        Ok(())
+    }
+
+    fn bytes(&self) -> u64 {
+        self.records.iter().map(|(key, record)| (key.len() + record.value.len()) as u64).sum()
     }
 }

@@ -23,6 +23,8 @@ use kv_core::model::time::Micros;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::{SHARDS_AT_ONCE, Strong, revisions};
+use crate::server::driver::WATCH_BYTES;
+use crate::server::limits::Reservation;
 use crate::service::watch::{Event, Watch};
 use crate::service::{Error, Service};
 
@@ -56,6 +58,8 @@ pub(crate) struct StrongWatch {
     /// The answer whose changes are being reported.
     current: Option<Answer>,
     heartbeat: Interval,
+    /// The memory for the open requests.
+    _reservation: Reservation,
 }
 
 /// The changes in a shard up to a revision, oldest first.
@@ -63,6 +67,7 @@ struct Answer {
     shard: ShardId,
     changes: VecDeque<KeyChange>,
     upto: Index,
+    _reservation: Reservation,
 }
 
 impl Strong<'_> {
@@ -79,10 +84,15 @@ impl Strong<'_> {
             None => vec![None; shards.len()],
             Some(text) => parse_position(text, shards.len())?.into_iter().map(Some).collect(),
         };
+        let reservation = self.0.reservation().part(WATCH_BYTES);
+        reservation
+            .grow(WATCH_BYTES * shards.len() as u64)
+            .await
+            .map_err(|_| Error::TooManyWatches)?;
         let begin = |(shard, after)| start(self.0.clone(), shard, prefix.clone(), after, timeout);
         let each = stream::iter(shards.into_iter().zip(given)).map(begin);
         let position = each.buffered(SHARDS_AT_ONCE).try_collect().await?;
-        Ok(StrongWatch::new(self.0.clone(), prefix, position))
+        Ok(StrongWatch::new(self.0.clone(), prefix, position, reservation))
     }
 }
 
@@ -102,7 +112,7 @@ async fn start(
         // reaches it. A linearizable read tells which.
         let (prefix, freshness) = (prefix.clone(), Freshness::Linearizable);
         let scan = StrongRequest::Scan { shard, prefix, after: None, limit: 1, freshness };
-        match service.strong().request(scan, timeout).await? {
+        match service.for_step(0).strong().request(scan, timeout).await? {
             StrongReply::Page { revision, .. } if after <= revision => {}
             StrongReply::Page { .. } => return Err(Error::InvalidPosition),
             other => return Err(Error::unexpected(&other)),
@@ -137,11 +147,17 @@ impl Watch for StrongWatch {
 }
 
 impl StrongWatch {
-    fn new(service: Service, prefix: Bytes, position: Vec<Index>) -> Self {
+    fn new(
+        service: Service,
+        prefix: Bytes,
+        position: Vec<Index>,
+        _reservation: Reservation,
+    ) -> Self {
         let mut heartbeat = interval(HEARTBEAT);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let requests = FuturesUnordered::new();
-        let mut watch = Self { service, prefix, position, requests, current: None, heartbeat };
+        let mut watch =
+            Self { service, prefix, position, requests, current: None, heartbeat, _reservation };
         // The first waits differ in length, so that later the shards are not all asked at once.
         let shards = watch.position.len() as u64;
         for (shard, number) in (0..).zip(1..=shards) {
@@ -193,10 +209,14 @@ async fn ask(
     timeout: Option<Micros>,
 ) -> Result<Answer, Error> {
     let request = StrongRequest::Watch { shard, prefix, after, limit };
-    match service.handle.watch(Request::Strong { request, timeout }).await {
-        Ok(Reply::Strong(StrongReply::Changes { changes, upto })) => {
-            Ok(Answer { shard, changes: changes.into(), upto })
-        }
+    let service = service.for_step(WATCH_BYTES);
+    match service.handle.watch(&Request::Strong { request, timeout }).await {
+        Ok(Reply::Strong(StrongReply::Changes { changes, upto })) => Ok(Answer {
+            shard,
+            changes: changes.into(),
+            upto,
+            _reservation: service.reservation().clone(),
+        }),
         Ok(other) => Err(Error::unexpected(&other)),
         Err(RequestError::Busy) => Err(Error::TooManyWatches),
         Err(error) => Err(error.into()),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Refusal;
 use crate::model::id::{Epoch, PartitionId};
 use crate::model::message::CorrelationId;
+use crate::model::request::Room;
 use crate::model::version::{Clock, Object};
 
 /// A message about a scan.
@@ -57,6 +58,8 @@ pub struct ScanRange {
     pub salvages: bool,
     /// Whether to return the partitions that the node does not own, instead of those that it owns.
     pub unowned: bool,
+    /// How large the answer may be, if that is limited.
+    pub room: Option<Room>,
 }
 
 /// What a node holds in a [`ScanRange`], from its start on.

@@ -1,7 +1,6 @@
 //! The errors of the `dkv` API: the codes of gRPC, which REST returns in JSON.
 
-use axum::Json;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::RequestError;
 use serde::Serialize;
@@ -9,7 +8,7 @@ use tonic::{Code, Status};
 use utoipa::ToSchema;
 
 use crate::api::http::body::ReadError;
-use crate::api::http::error::Failure;
+use crate::api::http::error::{Failure, respond};
 use crate::service::Error;
 
 /// An error of `/v0`.
@@ -30,8 +29,8 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
             RequestError::Invalid(_) => Code::InvalidArgument,
             RequestError::Conflict(_) => Code::Aborted,
             RequestError::Denied(_) => Code::PermissionDenied,
-            RequestError::Unavailable(_) => Code::Unavailable,
-            RequestError::Busy | RequestError::Full => Code::ResourceExhausted,
+            RequestError::Unavailable(_) | RequestError::Busy => Code::Unavailable,
+            RequestError::Full => Code::ResourceExhausted,
             RequestError::Unknown(_) => Code::DeadlineExceeded,
         },
         Error::ValueTooLarge { .. } => Code::OutOfRange,
@@ -47,6 +46,7 @@ pub(super) fn unread(error: ReadError, limit: u64) -> Status {
         ReadError::Broken(message) => Status::invalid_argument(message),
         ReadError::Stalled(message) => Status::deadline_exceeded(message),
         ReadError::NoRoom(message) => Status::unavailable(message),
+        ReadError::OverBudget(message) => Status::out_of_range(message),
     }
 }
 
@@ -62,6 +62,13 @@ pub(crate) fn refusal(failure: &Failure) -> Status {
     Status::new(code, failure.message())
 }
 
+/// Tells gRPC clients when to retry a call that is unavailable, as `Retry-After` does for HTTP.
+pub(crate) fn add_pushback(headers: &mut HeaderMap) {
+    if headers.get("grpc-status").is_some_and(|code| code == "14") {
+        headers.insert("grpc-retry-pushback-ms", HeaderValue::from_static("1000"));
+    }
+}
+
 /// The same over REST, where it keeps its HTTP status.
 pub(crate) fn refused_request(failure: &Failure) -> Response {
     (failure.status(), DkvError::from(refusal(failure))).into_response()
@@ -75,7 +82,7 @@ impl From<Status> for DkvError {
 
 impl IntoResponse for DkvError {
     fn into_response(self) -> Response {
-        (http_status(self.code.into()), Json(self)).into_response()
+        respond(http_status(self.code.into()), self)
     }
 }
 

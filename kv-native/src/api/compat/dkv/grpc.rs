@@ -8,7 +8,8 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::Response;
-use axum::routing::{post, post_service};
+use axum::routing::post;
+use kv_core::model::error::Code as ErrorCode;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
 use tonic::{Code, Status, async_trait};
@@ -21,6 +22,7 @@ use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, Stat
 use super::{health, proto, service};
 use crate::api::http::app::App;
 use crate::api::http::body;
+use crate::api::http::error::Failure;
 
 /// Implements the services of `dkv`.
 #[derive(Clone)]
@@ -80,6 +82,11 @@ async fn call<S>(mut service: S, request: Request) -> Response
 where
     S: Service<Request, Response = axum::http::Response<tonic::body::Body>, Error = Infallible>,
 {
+    // With another content type, no memory would be reserved for the messages.
+    if !is_grpc(request.headers()) {
+        let message = "this path is a gRPC method, which needs the Content-Type application/grpc; nothing was changed";
+        return Failure::new(ErrorCode::UnsupportedEncoding, message).into();
+    }
     match service.call(request).await {
         Ok(response) => response.map(Body::new),
         Err(never) => match never {},
@@ -107,7 +114,7 @@ where
         + 'static,
     S::Future: Send + 'static,
 {
-    Router::new().route(&path::<S>(), post_service(service))
+    Router::new().route(&path::<S>(), post(move |request: Request| call(service.clone(), request)))
 }
 
 #[async_trait]

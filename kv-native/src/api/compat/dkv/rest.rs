@@ -40,8 +40,8 @@ pub(crate) fn routes() -> Routes {
     responses(
         (status = 200, body = PutReply, description = "A majority has it on disk"),
         (status = 400, description = "Invalid JSON or base64, an empty key, or a key or value that is too long"),
-        (status = 429, description = "The node is busy, or a disk is full; nothing was changed"),
-        (status = 503, description = "There is no leader or no majority; nothing was changed"),
+        (status = 429, description = "A disk is full; nothing was changed"),
+        (status = 503, description = "The node is busy, or there is no leader or majority; nothing was changed"),
         (status = 504, description = "It is unknown whether the value was stored"),
     ),
 )]

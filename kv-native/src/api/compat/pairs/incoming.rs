@@ -7,19 +7,25 @@ use serde::de::DeserializeOwned;
 use tonic::Status;
 
 use crate::server::connections;
+use crate::server::limits::{Reservation, Shortage, with_copies};
 
 /// How many bytes of the body arrive before their elements are passed on.
 const BATCH_BYTES: usize = 1 << 20;
 /// The longest JSON text of one element. The largest value that a cluster can allow fits.
 const ELEMENT_BYTES_MAX: usize = 65 << 20;
-/// How much of a refused body is still read, in bytes, so that the client gets to read the answer.
-const DISCARDED_MAX: usize = 96 << 20;
+/// How many elements arrive before they are passed on, even if they are small.
+const BATCH_ELEMENTS: usize = 1_024;
+/// The memory that the work on an element takes besides its key and value, in bytes.
+const WORK_BYTES: u64 = 2 << 10;
 
 /// A list of `T` that arrives in a body.
 pub(super) struct Incoming<T> {
     body: BodyDataStream,
     list: List<T>,
     ended: bool,
+    reservation: Reservation,
+    /// The size of the reservation without the last elements.
+    reserved: u64,
 }
 
 /// Why the rest of a list was not read.
@@ -32,9 +38,10 @@ pub(super) struct Refusal {
 }
 
 impl<T: DeserializeOwned + Send> Incoming<T> {
-    /// Reads the list in this body.
-    pub(super) fn new(body: Body) -> Self {
-        Self { body: body.into_data_stream(), list: List::default(), ended: false }
+    /// Reads the list in a body whose request has this reservation.
+    pub(super) fn new(body: Body, reservation: &Reservation) -> Self {
+        let (body, reservation) = (body.into_data_stream(), reservation.clone());
+        Self { body, list: List::default(), ended: false, reservation, reserved: 0 }
     }
 
     /// Waits for the next elements; `None` after the end of the list.
@@ -42,18 +49,8 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
         if self.ended {
             return Ok(None);
         }
-        match self.read().await {
-            Ok(elements) => Ok(Some(elements)),
-            Err(refusal) => {
-                self.discard().await;
-                Err(refusal)
-            }
-        }
-    }
-
-    async fn read(&mut self) -> Result<Vec<T>, Refusal> {
-        let mut bytes = 0;
-        while bytes < BATCH_BYTES {
+        let (carried, mut bytes) = (self.list.text.len(), 0);
+        while !self.ended && bytes < BATCH_BYTES && self.list.complete.len() < BATCH_ELEMENTS {
             match self.body.next().await {
                 Some(Ok(part)) => {
                     bytes += part.len();
@@ -63,33 +60,47 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
                 None => {
                     self.ended = true;
                     self.list.end()?;
-                    break;
                 }
             }
         }
-        Ok(std::mem::take(&mut self.list.complete))
+        let parsed = with_copies((carried + bytes - self.list.text.len()) as u64);
+        self.reserved = self.reservation.bytes().saturating_sub(parsed);
+        self.reservation.grow(WORK_BYTES * self.list.complete.len() as u64).await?;
+        Ok(Some(std::mem::take(&mut self.list.complete)))
     }
 
-    /// Reads the rest of the body without using it.
-    pub(super) async fn discard(&mut self) {
-        let mut bytes = 0;
-        while let Some(Ok(part)) = self.body.next().await
-            && bytes < DISCARDED_MAX
-        {
-            bytes += part.len();
-        }
+    /// The memory that the last elements and the work on them have reserved, in bytes.
+    pub(super) fn in_use(&self) -> u64 {
+        self.reservation.bytes().saturating_sub(self.reserved)
+    }
+
+    /// Gives that memory back, except for the bytes that the answer has grown by.
+    pub(super) fn release(&self, kept: u64) {
+        self.reservation.resize(self.reserved + kept);
+    }
+}
+
+impl From<Shortage> for Refusal {
+    fn from(shortage: Shortage) -> Self {
+        let (code, message) = match shortage {
+            Shortage::Busy => {
+                (Code::Busy, "other requests are using the memory that this list needs (--memory)")
+            }
+            Shortage::TooLarge => (
+                Code::BodyTooLarge,
+                "the list needs more memory than one request may have (--memory)",
+            ),
+        };
+        Self { code, message: message.into() }
     }
 }
 
 /// Why the rest of a body does not arrive.
 fn interrupted(error: &axum::Error) -> Refusal {
     let (code, message) = match connections::status_of(error).map(Status::code) {
-        Some(tonic::Code::ResourceExhausted) => {
-            (Code::Busy, "not enough memory is free for the rest of the list (--body-memory)")
-        }
-        Some(_) => {
-            (Code::BodyTimeout, "the rest of the list did not arrive in time (--idle-timeout)")
-        }
+        Some(tonic::Code::Unavailable) => return Shortage::Busy.into(),
+        Some(tonic::Code::OutOfRange) => return Shortage::TooLarge.into(),
+        Some(_) => (Code::BodyTimeout, "the rest of the list did not arrive in time"),
         None => (Code::InvalidBody, "the connection was interrupted"),
     };
     Refusal { code, message: message.into() }

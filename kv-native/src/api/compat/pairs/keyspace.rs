@@ -18,6 +18,7 @@ use super::{
 use crate::api::http::app::App;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::openapi::{ReadErrors, Routes, complete};
+use crate::server::limits::Reservation;
 use crate::service::Service;
 use crate::service::eventual::{Bulk, Read};
 
@@ -149,6 +150,10 @@ impl Keyspace {
 }
 
 impl PairStore for Keyspace {
+    fn reservation(&self) -> &Reservation {
+        self.service.reservation()
+    }
+
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let length = pairs.len();
         let writes = pairs.into_iter().map(|pair| self.write(pair, length));

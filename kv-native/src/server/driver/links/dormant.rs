@@ -16,7 +16,7 @@ use kv_core::io::Input;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Hello, Lane};
 
-use super::{BULK_BYTES_MAX, Connection, ConnectionId, Links, Verdict};
+use super::{Connection, ConnectionId, Links, Verdict};
 use crate::server::link::Process;
 
 /// How long a connection stays open without messages.
@@ -47,7 +47,7 @@ impl Links {
     pub(crate) fn close_unused(&mut self, now: Instant, may_close: impl Fn(&Hello) -> bool) {
         for link in self.links.values_mut() {
             let has_received = link.pings.has_received.swap(false, Ordering::Relaxed);
-            if has_received || link.bulk_bytes.load(Ordering::Relaxed) > 0 {
+            if has_received || link.backlog.bytes() > 0 {
                 link.used = now;
             }
         }
@@ -116,7 +116,7 @@ impl Links {
     /// Keeps a message until its dormant link has a connection. If too much waits, the link goes down.
     pub(super) fn hold(&mut self, lane: Lane, envelope: &Envelope) -> Option<Input> {
         let link = self.dormant.get_mut(&envelope.to)?;
-        if link.waiting_bytes > BULK_BYTES_MAX {
+        if link.waiting_bytes > self.bytes_max {
             return self.take_down(envelope.to);
         }
         link.needed.get_or_insert_with(Instant::now);
@@ -164,7 +164,7 @@ mod tests {
 
     /// The links of node 1, with a dormant one to node 9.
     fn dormant() -> Links {
-        let mut links = Links::default();
+        let mut links = Links::new(1 << 20);
         links.admit(connection(1, 9, 1, false), OWN);
         links.close_unused(Instant::now() + UNUSED_MAX, |_| true);
         assert!(links.is_dormant(NodeId(9)) && links.remove(1).is_none());
@@ -188,11 +188,11 @@ mod tests {
             [None, None]
         );
         assert_eq!(links.admit(connection(2, 9, 1, true), OWN), (Verdict::Duplicate, Vec::new()));
-        let (urgent, mut sent) = mpsc::channel(2);
+        let (urgent, mut sent) = mpsc::unbounded_channel();
         let dialled = Connection { urgent, ..connection(3, 9, 1, false) };
         assert_eq!(links.admit(dialled, OWN), (Verdict::Kept, Vec::new()));
         for correlation in [1, 2] {
-            assert_eq!(sent.try_recv().unwrap(), codec::encode_frame(&message(correlation)));
+            assert_eq!(sent.try_recv().unwrap().bytes, codec::encode_frame(&message(correlation)));
         }
     }
 
@@ -200,7 +200,7 @@ mod tests {
     fn a_restarted_peer_gets_a_new_link_without_the_waiting_messages() {
         let mut links = dormant();
         links.send(Lane::Urgent, &message(1));
-        let (urgent, mut sent) = mpsc::channel(1);
+        let (urgent, mut sent) = mpsc::unbounded_channel();
         let (_, inputs) = links.admit(Connection { urgent, ..connection(2, 9, 2, false) }, OWN);
         assert!(matches!(
             inputs[..],

@@ -1,0 +1,58 @@
+//! The shares of a node's memory budget that the protocols keep to. `docs/limits.md` has the whole budget.
+
+use super::limit::{Limit, Scale};
+
+/// A limit on something that takes memory. [`Settings::share`](super::settings::Settings::share) gives its value.
+#[derive(Clone, Copy, Debug)]
+pub struct Share {
+    /// Its value with plenty of memory, and in simulations.
+    limit: Limit,
+    /// The most that it may be for each MiB of the budget.
+    per_mib: u32,
+}
+
+impl Share {
+    /// The size of this share at a scale.
+    #[must_use]
+    pub fn at(self, scale: Scale) -> u32 {
+        match scale {
+            Scale::Budget(mib) => {
+                mib.saturating_mul(self.per_mib).clamp(self.limit.lowest, self.limit.usual)
+            }
+            _ => scale.of(self.limit),
+        }
+    }
+
+    const fn new(usual: u32, lowest: u32, per_mib: u32) -> Self {
+        Self { limit: Limit { usual, lowest }, per_mib }
+    }
+}
+
+/// A 64th of the budget, in bytes for each of its MiB.
+const PART: u32 = (1 << 20) / 64;
+
+/// The bytes of all Raft logs before they are compacted. This is the size of a memtable, so the state is usually in
+/// tables by then, without an extra flush.
+pub(crate) const LOGS: Share = Share::new(64 << 20, 8 << 10, PART);
+
+/// The bytes to which these logs may grow for replicas that are catching up.
+pub(crate) const LOGS_FOR_CATCH_UP: Share = Share::new(512 << 20, 4 << 20, 6 * PART);
+
+/// The bytes of the recent changes that `strong` keeps for watches.
+pub(crate) const STRONG_FEEDS: Share = Share::new(32 << 20, 4 << 10, 2 * PART);
+
+/// The bytes to which these may grow, because each shard keeps its last revision however large it is.
+pub(crate) const STRONG_FEEDS_WITH_LARGE: Share = Share::new(512 << 20, 8 << 10, 6 * PART);
+
+/// The bytes of a keyspace's open writes from which on large ones are refused. This includes forwarded writes, for
+/// which only the node of their client has reserved memory.
+pub(crate) const OPEN_WRITES: Share = Share::new(256 << 20, 16 << 10, 4 * PART);
+
+/// The bytes of the latest `causal` writes that are kept for other replicas.
+pub(crate) const BACKLOGS: Share = Share::new(16 << 20, 1 << 10, PART);
+
+/// The number of changed keys that `eventual` keeps for watches.
+pub(crate) const EVENTUAL_FEED: Share = Share::new(50_000, 64, 50);
+
+/// The number of keys that `eventual` remembers for all owners that have missed writes.
+pub(crate) const HINTS: Share = Share::new(100_000, 4, 50);

@@ -1,0 +1,106 @@
+//! The sizes of requests and replies, and the room that a shell has reserved for a reply.
+//!
+//! Nobody knows how large a value is before it is read. So a read says how much room there is, and a node that finds
+//! more drops it at once, and answers with the size. Large values then never pile up for clients that cannot take them.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::causal::{Access, CausalReply, CausalRequest};
+use super::eventual::{EventualReply, EventualRequest, ReadValue};
+use super::strong::{Action, StrongReply, StrongRequest};
+use super::{Reply, Request};
+use crate::model::error::Unavailable;
+
+/// What a key in a list takes besides its own bytes and its value.
+pub(crate) const RECORD_BYTES: u64 = 64;
+
+/// How many bytes the [reply](Reply::bytes) to a read may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room(pub u32);
+
+impl Room {
+    /// For a shell that does not limit its memory.
+    pub const ANY: Self = Self(u32::MAX);
+
+    /// Refuses a reply of this size if it does not fit.
+    pub fn check(self, bytes: u64) -> Result<(), Unavailable> {
+        match u32::try_from(bytes).unwrap_or(u32::MAX) {
+            bytes if bytes > self.0 => Err(Unavailable::NoRoom { bytes }),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Request {
+    /// The size of the values that it writes, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        match self {
+            Self::Eventual(EventualRequest::Put { value, .. })
+            | Self::Causal {
+                request: CausalRequest::Key { access: Access::Put(value), .. }, ..
+            } => len(value),
+            Self::Eventual(EventualRequest::Batch { writes, .. }) => {
+                writes.iter().flat_map(|write| &write.value).map(len).sum()
+            }
+            Self::Strong { request: StrongRequest::Write { operations, .. }, .. } => operations
+                .iter()
+                .map(|operation| match &operation.action {
+                    Action::Put { value, .. } => len(value),
+                    Action::Delete | Action::Check => 0,
+                })
+                .sum(),
+            _ => 0,
+        }
+    }
+}
+
+impl Reply {
+    /// The approximate size of the keys and values in it, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let of_values = |values: &[ReadValue]| values.iter().map(|it| len(&it.value)).sum::<u64>();
+        match self {
+            Self::Eventual(EventualReply::Read { values, .. }) => of_values(values),
+            Self::Eventual(EventualReply::Page { records, .. }) => {
+                records.iter().map(|it| of_key(&it.key) + of_values(&it.values)).sum()
+            }
+            Self::Eventual(EventualReply::Changed(changed)) => {
+                changed.keys.iter().map(of_key).sum()
+            }
+            Self::Strong(reply) => reply.bytes(),
+            Self::Causal(CausalReply::Key(reply)) => reply.value().map_or(0, len),
+            Self::Causal(CausalReply::Page(page)) => {
+                page.records.iter().map(|(key, value)| of_key(key) + len(value)).sum()
+            }
+            Self::Eventual(EventualReply::Written { .. }) | Self::Done | Self::InProgress => 0,
+        }
+    }
+}
+
+impl StrongReply {
+    /// The approximate size of the keys and values in it, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        match self {
+            Self::Value { record: Some(record), .. } => len(&record.value),
+            Self::Page { records, .. } => {
+                records.iter().map(|(key, record)| of_key(key) + len(&record.value)).sum()
+            }
+            Self::Changes { changes, .. } => changes
+                .iter()
+                .map(|it| of_key(&it.key) + it.record.as_ref().map_or(0, |it| len(&it.value)))
+                .sum(),
+            _ => 0,
+        }
+    }
+}
+
+fn len(bytes: &Bytes) -> u64 {
+    bytes.len() as u64
+}
+
+fn of_key(key: &Bytes) -> u64 {
+    len(key) + RECORD_BYTES
+}

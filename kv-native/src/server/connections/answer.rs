@@ -1,0 +1,191 @@
+//! An answer on its way to the client. It keeps its slot and its memory until the last byte has left.
+//!
+//! The HTTP library gets only small copies of it. So if the client stops reading, the answer can be dropped at once, with
+//! whatever produces it, while the library still waits for the client.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+
+use axum::body::{Body, HttpBody};
+use axum::response::Response;
+use bytes::{Buf, Bytes};
+use http_body::{Frame, SizeHint};
+
+use super::ActiveRequest;
+use crate::server::limits::{Cause, Permit, Reservation, lock};
+
+/// How many bytes the HTTP library gets at a time.
+const SLICE_BYTES: usize = 32 << 10;
+
+/// An extension of an answer that is a stream: the last thing to send if the client has not read for too long. Without
+/// it, or in the middle of a frame, the answer breaks off.
+#[derive(Clone, Debug)]
+pub(crate) struct Farewell(pub(crate) fn() -> Bytes);
+
+/// What a request keeps until its answer has left.
+pub(super) struct Open {
+    pub(super) active: ActiveRequest,
+    pub(super) _slot: Option<Permit>,
+}
+
+/// What is left to send.
+#[derive(Debug)]
+pub(super) struct Answer {
+    /// `None` once the answer was ended early.
+    body: Option<Body>,
+    /// The rest of the current frame.
+    rest: Bytes,
+    reservation: Reservation,
+    /// Since when the answer has waited for the client, unless it waits for its own content.
+    unread_since: Option<u64>,
+    farewell: Option<Farewell>,
+}
+
+struct AnswerBody {
+    answer: Arc<Mutex<Answer>>,
+    open: Arc<Open>,
+}
+
+/// Bytes that the HTTP library has not sent yet.
+struct Slice {
+    bytes: Bytes,
+    _open: Arc<Open>,
+}
+
+/// Makes a response count towards the limits while it is sent.
+pub(super) fn send(mut response: Response, reservation: Reservation, open: Arc<Open>) -> Response {
+    let (all, farewell) = (&open.active.0.all, response.extensions_mut().remove());
+    let body = Some(std::mem::take(response.body_mut()));
+    let answer =
+        Answer { body, rest: Bytes::new(), reservation, unread_since: Some(all.now()), farewell };
+    let answer = Arc::new(Mutex::new(answer));
+    lock(&all.answers).push(Arc::downgrade(&answer));
+    response.map(|_| Body::new(AnswerBody { answer, open }))
+}
+
+impl Answer {
+    /// Ends the answer if the client has left it unread since a time that `is_overdue`.
+    pub(super) fn end_if(&mut self, is_overdue: impl Fn(u64) -> bool) {
+        if self.unread_since.is_some_and(is_overdue) && self.body.take().is_some() {
+            if !std::mem::take(&mut self.rest).is_empty() {
+                self.farewell = None;
+            }
+            self.reservation.resize(0);
+            self.reservation
+                .limits()
+                .refusals
+                .count(Cause::SlowDownload, self.reservation.client());
+        }
+    }
+
+    fn poll_next(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.rest.is_empty() {
+            let Some(body) = &mut self.body else { return Poll::Ready(Some(self.say_farewell())) };
+            match Pin::new(body).poll_frame(context) {
+                Poll::Ready(Some(Ok(frame))) if frame.is_data() => {
+                    self.rest = frame.into_data().unwrap_or_default();
+                }
+                other => return other,
+            }
+            // What the frame was made from is gone now.
+            self.reservation.resize(self.rest.len() as u64);
+        }
+        let slice = Bytes::copy_from_slice(&self.rest[..self.rest.len().min(SLICE_BYTES)]);
+        self.rest.advance(slice.len());
+        if self.rest.is_empty() {
+            self.rest = Bytes::new();
+            self.reservation.resize(0);
+        }
+        Poll::Ready(Some(Ok(Frame::data(slice))))
+    }
+
+    fn say_farewell(&mut self) -> Result<Frame<Bytes>, axum::Error> {
+        let Farewell(text) =
+            self.farewell.take().ok_or_else(|| axum::Error::new("the client did not read"))?;
+        self.body = Some(Body::empty());
+        Ok(Frame::data(text()))
+    }
+}
+
+impl HttpBody for AnswerBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let mut answer = lock(&self.answer);
+        let polled = answer.poll_next(context);
+        answer.unread_since = polled.is_ready().then(|| self.open.active.0.all.now());
+        let owned = |bytes| Bytes::from_owner(Slice { bytes, _open: Arc::clone(&self.open) });
+        polled.map_ok(|frame| frame.map_data(owned))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        let answer = lock(&self.answer);
+        answer.rest.is_empty() && answer.body.as_ref().is_some_and(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let answer = lock(&self.answer);
+        let bytes = answer.body.as_ref().and_then(|body| body.size_hint().exact());
+        bytes.map_or_else(SizeHint::new, |bytes| {
+            SizeHint::with_exact(bytes + answer.rest.len() as u64)
+        })
+    }
+}
+
+impl AsRef<[u8]> for Slice {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+    use std::time::Duration;
+
+    use futures_util::stream;
+
+    use super::*;
+    use crate::server::limits::{Budget, Limits, Program};
+
+    /// The frames of an endless stream whose client reads one slice, pauses for too long, and then reads on.
+    fn after_a_long_pause(frame_bytes: usize) -> Vec<Result<Bytes, String>> {
+        let limits = Limits::new(Budget { mib: 256, program: Program::Node }, 8, 0, Duration::MAX);
+        let frames = stream::repeat(Ok::<_, std::fmt::Error>(Bytes::from(vec![0; frame_bytes])));
+        let mut answer = Answer {
+            body: Some(Body::from_stream(frames)),
+            rest: Bytes::new(),
+            reservation: Reservation::own(&limits),
+            unread_since: Some(1),
+            farewell: Some(Farewell(|| "goodbye".into())),
+        };
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(answer.poll_next(context).is_ready());
+        answer.end_if(|_| true);
+        assert_eq!((limits.reserved_bytes(), limits.refusals.counts()["slow_download"]), (0, 1));
+        let next = || match answer.poll_next(context) {
+            Poll::Ready(frame) => frame,
+            Poll::Pending => panic!("the answer has ended"),
+        };
+        let data = |frame: Result<Frame<Bytes>, axum::Error>| {
+            Ok(frame.map_err(|it| it.to_string())?.into_data().unwrap())
+        };
+        let mut frames: Vec<_> = std::iter::from_fn(next).take(2).map(data).collect();
+        frames.dedup();
+        frames
+    }
+
+    #[test]
+    fn an_unread_stream_ends_with_its_farewell_unless_a_frame_is_incomplete() {
+        assert_eq!(after_a_long_pause(100), [Ok("goodbye".into())]);
+        assert_eq!(after_a_long_pause(1 << 20), [Err("the client did not read".into())]);
+    }
+}

@@ -1,0 +1,121 @@
+//! Accepts connections, and serves HTTP/1 and HTTP/2 on them. `axum::serve` cannot limit buffers and headers.
+
+use std::error::Error;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::ConnectInfo;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch::Receiver;
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::sleep;
+use tonic::codegen::Service;
+use tracing::warn;
+
+use super::Connections;
+use super::socket::{Peer, Socket};
+use crate::server::limits::Cause;
+use crate::server::secure::Security;
+
+/// The most bytes of a request's line and headers. The longest causal context fits.
+const HEAD_BYTES: u32 = 40 << 10;
+
+/// The pause before the next attempt when no file descriptor is free.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// How many connections are accepted before other tasks get a turn.
+const ACCEPTED_AT_ONCE: u64 = 16;
+
+/// Serves until `close` becomes true, and then until the open requests are answered.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    connections: Arc<Connections>,
+    security: Arc<Security>,
+    router: Router,
+    close: Receiver<bool>,
+) {
+    let (mut tasks, mut closing) = (JoinSet::new(), pin!(closed(close.clone())));
+    let mut accepted = 0_u64;
+    loop {
+        tokio::select! {
+            () = &mut closing => break,
+            Some(_) = tasks.join_next() => {}
+            (stream, address) = accept(&listener, &connections) => {
+                let (connections, security) = (Arc::clone(&connections), Arc::clone(&security));
+                let (router, close) = (router.clone(), close.clone());
+                tasks.spawn(async move {
+                    if let Some((socket, peer)) = Socket::new(stream, address, &connections, &security).await {
+                        // Boxed, so that a connection is small while it waits for a place.
+                        Box::pin(serve_connection(socket, peer, router, close)).await;
+                    }
+                });
+                // Let these connections be counted, and close others, before more take file descriptors.
+                accepted += 1;
+                if accepted.is_multiple_of(ACCEPTED_AT_ONCE) {
+                    yield_now().await;
+                }
+            }
+        }
+    }
+    drop(listener);
+    while tasks.join_next().await.is_some() {}
+}
+
+async fn accept(listener: &TcpListener, connections: &Connections) -> (TcpStream, SocketAddr) {
+    let mut logged = false;
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
+            // This concerns only the peer.
+            Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
+            Err(error) => {
+                let closed = connections.close_one();
+                if !std::mem::replace(&mut logged, true) {
+                    warn!(
+                        closed,
+                        "cannot accept a connection: {error}; waiting for another one to close"
+                    );
+                }
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn serve_connection(socket: Socket, peer: Peer, router: Router, close: Receiver<bool>) {
+    let connection = Arc::clone(&peer.connection);
+    let service = service_fn(move |mut request: hyper::Request<_>| {
+        request.extensions_mut().insert(ConnectInfo(peer.clone()));
+        router.clone().call(request)
+    });
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().max_buf_size(HEAD_BYTES as usize);
+    builder.http2().max_header_list_size(HEAD_BYTES).max_send_buf_size(HEAD_BYTES as usize);
+    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    let result = tokio::select! {
+        biased;
+        result = &mut serving => result,
+        () = closed(close) => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    let is_too_large = |error: Box<dyn Error + Send + Sync>| {
+        error.downcast_ref().is_some_and(hyper::Error::is_parse_too_large)
+    };
+    if result.is_err_and(is_too_large) {
+        connection.all.limits.refusals.count(Cause::Headers, &connection.address);
+    }
+}
+
+async fn closed(mut close: Receiver<bool>) {
+    // An error means that the sender was dropped, because the process ends.
+    let _ = close.wait_for(|closing| *closing).await;
+}

@@ -1,0 +1,208 @@
+//! The way of every request into the node: rights, room for the reply, and a place in a [`Window`].
+//!
+//! A read reserves as much as replies of its kind have needed lately. If the node finds more, it says how much, and the
+//! read is repeated with that room. A write that the node cannot take yet keeps its place and tries again, so a slow disk
+//! or link fills the window, and further clients are refused.
+
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::request::causal::{Access, CausalRequest};
+use kv_core::model::request::eventual::EventualRequest;
+use kv_core::model::request::strong::StrongRequest;
+use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::time::Micros;
+use tokio::time::{Instant, sleep};
+
+use super::Handle;
+use crate::server::limits::{Cause, Shortage, Window, with_copies};
+
+/// The least room of a read, in bytes.
+const ROOM_MIN: u32 = 4 << 10;
+
+/// What a scan counts in its window at least, in bytes. It may read much more than it returns.
+const SCAN_BYTES: u64 = 250 << 10;
+
+/// The memory that a watch takes while it waits for one shard or member, in bytes.
+pub(crate) const WATCH_BYTES: u64 = with_copies(ROOM_MIN as u64);
+
+/// The first and the longest pause before a request is offered again to a node that is busy.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
+
+/// The windows of a node: for each keyspace, one for each [`Kind`]. So an outage of one does not fill the others.
+#[derive(Default)]
+pub(super) struct Admission([[Lane; 3]; 3]);
+
+#[derive(Default)]
+struct Lane {
+    window: Window,
+    /// The room that the last read has needed.
+    room: AtomicU32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Write,
+    Read,
+    Scan,
+}
+
+impl Handle {
+    /// Sends a request. It is repeated only while the node is busy, or needs more room for the reply.
+    pub(crate) async fn request_once(&self, request: &Request) -> Result<Reply, RequestError> {
+        self.check(request)?;
+        let Some((keyspace, kind, timeout)) = classify(request) else {
+            return self.ask(&self.shared.clients, request, Room::ANY).await;
+        };
+        let lane = &self.shared.admission.0[keyspace][kind as usize];
+        if kind == Kind::Write {
+            return self.ask_in_window((&lane.window, kind), request, Room(0), timeout).await;
+        }
+        let guess = lane.room.load(Relaxed);
+        let is_reserved =
+            guess > ROOM_MIN && self.reservation.try_grow(with_copies(guess.into())).is_ok();
+        let mut room = if is_reserved { guess } else { self.reserve(ROOM_MIN).await? };
+        loop {
+            let result =
+                self.ask_in_window((&lane.window, kind), request, Room(room), timeout).await;
+            match self.settle(room, &result) {
+                // A page may have grown by the next attempt.
+                Some(needed) if kind == Kind::Scan => {
+                    room = needed.max(room.saturating_mul(4).min(3 << 19))
+                }
+                Some(needed) => room = needed,
+                None => {
+                    if let Ok(reply) = &result {
+                        lane.room.store(
+                            u32::try_from(reply.bytes() / 8 * 9).unwrap_or_default(),
+                            Relaxed,
+                        );
+                    }
+                    return result;
+                }
+            }
+            self.reserve(room).await?;
+        }
+    }
+
+    /// Sends a watch. It waits in a separate queue, so it never takes the place of a read or write. If there is no
+    /// memory for its changes, it waits for that, too.
+    pub(crate) async fn watch(&self, request: &Request) -> Result<Reply, RequestError> {
+        let mut room = ROOM_MIN;
+        loop {
+            self.check(request)?;
+            match self.reservation.try_grow(with_copies(room.into())) {
+                Ok(()) => {}
+                Err(Shortage::TooLarge) => return Err(Unavailable::NoRoom { bytes: room }.into()),
+                Err(Shortage::Busy) => {
+                    sleep(PAUSES.1).await;
+                    continue;
+                }
+            }
+            let result = self.ask(&self.shared.watches, request, Room(room)).await;
+            match self.settle(room, &result) {
+                Some(needed) => room = needed.max(room.saturating_mul(2).min(3 << 19)),
+                // The wait may have been long, and the caller's rights may have ended.
+                None => return self.check(request).and(result),
+            }
+        }
+    }
+
+    async fn reserve(&self, room: u32) -> Result<u32, RequestError> {
+        match self.reservation.grow(with_copies(room.into())).await {
+            Ok(()) => Ok(room),
+            Err(Shortage::Busy) => Err(RequestError::Busy),
+            Err(Shortage::TooLarge) => Err(Unavailable::NoRoom { bytes: room }.into()),
+        }
+    }
+
+    /// Keeps as much of the room as the reply takes. Returns how much it needs, if that was too little.
+    fn settle(&self, room: u32, result: &Result<Reply, RequestError>) -> Option<u32> {
+        let (room, bytes) = (u64::from(room), result.as_ref().map_or(0, Reply::bytes));
+        match room.checked_sub(bytes) {
+            Some(unused) => self.reservation.shrink(with_copies(unused)),
+            // Replicas may have different siblings, each of which fits.
+            None => self.reservation.force(with_copies(bytes - room)),
+        }
+        match result {
+            Err(RequestError::Unavailable(Unavailable::NoRoom { bytes }))
+                if u64::from(*bytes) > room =>
+            {
+                Some(*bytes)
+            }
+            _ => None,
+        }
+    }
+
+    async fn ask_in_window(
+        &self,
+        (window, kind): (&Window, Kind),
+        request: &Request,
+        room: Room,
+        timeout: Option<Micros>,
+    ) -> Result<Reply, RequestError> {
+        let (usual, client) = (self.default_time_limit(), self.reservation.client());
+        let timeout = timeout.map_or(usual, |timeout| Duration::from_micros(timeout.0));
+        let (patience, start) = (timeout.min(usual) / 2, Instant::now());
+        // The least room says nothing about the size of the reply.
+        let bytes = request.bytes() + u64::from(room.0.saturating_sub(ROOM_MIN));
+        let bytes = if kind == Kind::Scan { bytes.max(SCAN_BYTES) } else { bytes };
+        let (place, mut pause) = (window.enter(client, bytes, patience).await, PAUSES.0);
+        let mut result = Err(RequestError::Busy);
+        while place.is_some() {
+            let mut answer = std::pin::pin!(self.ask(&self.shared.clients, request, room));
+            result = if timeout <= usual {
+                answer.await
+            } else if let Ok(result) = Box::pin(tokio::time::timeout(usual, &mut answer)).await {
+                result
+            } else {
+                // It waits for something else than the node, such as a missing dependency.
+                drop(place);
+                return answer.await;
+            };
+            if !matches!(result, Err(RequestError::Busy)) || patience < start.elapsed() + pause {
+                break;
+            }
+            Box::pin(sleep(pause)).await;
+            pause = (pause * 2).min(PAUSES.1);
+        }
+        if let Some(place) = place {
+            window.leave(place, result.is_ok(), usual);
+        }
+        if matches!(result, Err(RequestError::Busy)) {
+            self.limits().refusals.count(Cause::Overload, client);
+        }
+        result
+    }
+}
+
+/// The keyspace, the kind and the timeout of a request for keys. `None` for all others, which never wait.
+fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
+    Some(match request {
+        Request::Eventual(request) => match request {
+            EventualRequest::Get { options, .. } => (0, Kind::Read, options.timeout),
+            EventualRequest::Put { options, .. }
+            | EventualRequest::Delete { options, .. }
+            | EventualRequest::Batch { options, .. } => (0, Kind::Write, options.timeout),
+            EventualRequest::Scan(scan) => (0, Kind::Scan, scan.timeout),
+            EventualRequest::Watch(_) => return None,
+        },
+        Request::Causal { request, timeout } => match request {
+            CausalRequest::Key { access: Access::Get, .. } => (1, Kind::Read, *timeout),
+            CausalRequest::Key { .. } => (1, Kind::Write, *timeout),
+            CausalRequest::Scan(_) => (1, Kind::Scan, *timeout),
+            CausalRequest::Reshard(_) | CausalRequest::Change(_) => return None,
+        },
+        Request::Strong { request, timeout } => match request {
+            StrongRequest::Get { .. } => (2, Kind::Read, *timeout),
+            StrongRequest::Write { .. } | StrongRequest::OpenSession { .. } => {
+                (2, Kind::Write, *timeout)
+            }
+            StrongRequest::Scan { .. } => (2, Kind::Scan, *timeout),
+            StrongRequest::Watch { .. } | StrongRequest::Leader { .. } => return None,
+        },
+        Request::Admin(_) => return None,
+    })
+}

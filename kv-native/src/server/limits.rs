@@ -1,0 +1,106 @@
+//! What clients may use of a process, and who waits or is refused when that runs short.
+//!
+//! Everything scarce is a [`Pool`], which clients share fairly. A request takes from these, in this order:
+//!
+//! | what | for how long | if there is none |
+//! | --- | --- | --- |
+//! | a slot, which pays for its headers and a small body | until its answer has left | refused at once |
+//! | memory for larger bodies and answers ([`Reservation`]) | likewise | waits briefly |
+//! | a place among the requests that the node works on ([`Window`]) | until the node has answered | waits briefly |
+//!
+//! All of this happens before the request changes anything. No handler takes part: bodies pass through
+//! [`connections`](super::connections), and calls through the [`Handle`](super::driver::Handle).
+//! `docs/limits.md` has the figures.
+
+mod budget;
+mod logins;
+mod pool;
+mod rate;
+mod refusals;
+mod reservation;
+mod window;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+pub(crate) use budget::{Budget, Program};
+pub(crate) use logins::Logins;
+pub(crate) use pool::{Client, Permit, Pool};
+pub(crate) use rate::Rate;
+pub(crate) use refusals::{Cause, Refusals};
+pub(crate) use reservation::{Reservation, Shortage, with_copies};
+pub(crate) use window::Window;
+
+/// The limits of a process, and what is in use of them.
+#[derive(Debug)]
+pub(crate) struct Limits {
+    pub(crate) budget: Budget,
+    /// The most connections that may be open.
+    pub(crate) connections: u64,
+    /// The most that may wait, unread, for a place among them. They take file descriptors, but hardly any memory.
+    pub(crate) waiting: u64,
+    /// How long a connection may stay open without traffic.
+    pub(crate) idle: Duration,
+    pub(crate) logins: Logins,
+    pub(crate) refusals: Refusals,
+    /// The slots of each [`Class`].
+    slots: [Arc<Pool>; 3],
+    /// The bytes for bodies and answers.
+    memory: Arc<Pool>,
+}
+
+/// Who sends a request, and which slots it may use.
+#[derive(Clone, Debug)]
+pub(crate) struct Claim {
+    pub(crate) client: Client,
+    pub(crate) class: Class,
+    /// Whether the sender may use this process: it has a token, or needs none.
+    pub(crate) is_known: bool,
+}
+
+/// Each class has slots of its own, so that none can lock out another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// Reads, writes and watches.
+    Data,
+    /// Probes, metrics, the status, and changes of the cluster.
+    Control,
+    /// Whatever else a caller asks who lacks a required token, such as a login.
+    Outsider,
+}
+
+impl Limits {
+    /// An eighth of the connections never has a request, so links and newcomers always get in.
+    pub(crate) fn new(budget: Budget, connections: u64, waiting: u64, idle: Duration) -> Arc<Self> {
+        let slots = [connections * 3 / 4, connections / 16, connections / 16];
+        Arc::new(Self {
+            budget,
+            connections,
+            waiting,
+            idle,
+            logins: Logins::default(),
+            refusals: Refusals::default(),
+            slots: slots.map(|slots| Pool::new(slots.max(1))),
+            memory: Pool::new(budget.requests()),
+        })
+    }
+
+    /// Takes a slot for a request; `None` if its client has no more.
+    pub(crate) fn slot(&self, claim: &Claim) -> Option<Permit> {
+        let slot = self.slots[claim.class as usize].try_take(&claim.client, 1, 0);
+        if slot.is_none() {
+            self.refusals.count(Cause::Requests, &claim.client);
+        }
+        slot
+    }
+
+    /// The bytes that are reserved for bodies and answers.
+    pub(crate) fn reserved_bytes(&self) -> u64 {
+        self.memory.used()
+    }
+}
+
+/// Locks a mutex, even a poisoned one. What it protects must change in steps that cannot panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

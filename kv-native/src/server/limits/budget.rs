@@ -1,0 +1,139 @@
+//! The memory budget of a process: its default, and its shares in 64ths.
+//!
+//! | share | node | proxy |
+//! | --- | --- | --- |
+//! | connections | 12 | 16, and as much for those to its servers |
+//! | bodies and answers | 14 | 24 |
+//! | links | 10 | |
+//! | the core ([`kv_core::model::memory`], [`StoreOptions::within`](kv_core::storage::StoreOptions::within)) | 24 | |
+//! | the program itself | 4 | 8 |
+//!
+//! The default is read from `/proc` and `/sys` here, because libraries miss the limits of nested control groups.
+
+use std::fs;
+use std::path::Path;
+
+/// The most that the default may be, in MiB. Beyond it, only the cache and the shares of clients grow.
+const DEFAULT_MIB_MAX: u32 = 4_096;
+
+/// What a connection may take, with one request whose body and answer are small.
+const CONNECTION_BYTES: u64 = 64 << 10;
+
+/// How much memory a process may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Budget {
+    pub(crate) mib: u32,
+    pub(crate) program: Program,
+}
+
+/// What a process runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Program {
+    Node,
+    Proxy,
+}
+
+impl Budget {
+    /// The least budget, in MiB. A value of the default maximum size still fits.
+    pub(crate) const MIN_MIB: u32 = 256;
+
+    /// The default: a quarter of the machine's memory, three quarters of the limit of the control group, or 4 GiB,
+    /// whichever is least. It may be below [`Self::MIN_MIB`].
+    pub(crate) fn default_mib() -> u32 {
+        default_mib(|path| fs::read_to_string(path).ok())
+    }
+
+    pub(crate) fn bytes(self) -> u64 {
+        u64::from(self.mib) << 20
+    }
+
+    /// How many connections fit.
+    pub(crate) fn connections(self) -> u64 {
+        self.share(12, 16) / CONNECTION_BYTES
+    }
+
+    /// The bytes for bodies and answers.
+    pub(crate) fn requests(self) -> u64 {
+        self.share(14, 24)
+    }
+
+    /// The bytes of messages that wait to be sent, on all links together.
+    pub(crate) fn outgoing(self) -> u64 {
+        self.share(8, 0)
+    }
+
+    /// The bytes of messages that have arrived and wait for the node.
+    pub(crate) fn incoming(self) -> u64 {
+        self.share(2, 0)
+    }
+
+    fn share(self, of_node: u64, of_proxy: u64) -> u64 {
+        self.bytes() / 64 * if self.program == Program::Node { of_node } else { of_proxy }
+    }
+}
+
+fn default_mib(read: impl Fn(&Path) -> Option<String>) -> u32 {
+    let machine = read(Path::new("/proc/meminfo")).and_then(|text| {
+        let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+        line.trim().strip_suffix(" kB")?.parse::<u64>().ok()
+    });
+    // Other systems do not tell it this way. 1 GiB suits most of their machines.
+    let of_machine = machine.map_or(1 << 30, |kib| kib.saturating_mul(1_024) / 4);
+    let of_group = group_limit(read).map_or(u64::MAX, |bytes| bytes / 4 * 3);
+    (of_machine.min(of_group) >> 20).min(DEFAULT_MIB_MAX.into()) as u32
+}
+
+/// The lowest memory limit of this process's control group and of those around it, in bytes.
+fn group_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let groups = read(Path::new("/proc/self/cgroup"))?;
+    let limit_of = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let (root, files) = match controllers {
+            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"][..]),
+            "memory" => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"][..]),
+            _ => return None,
+        };
+        let folders = Path::new(group).ancestors().map(|group| Path::new(root).join(group));
+        let paths = folders.flat_map(|folder| files.iter().map(move |file| folder.join(file)));
+        paths.filter_map(|path| read(&path)?.trim().parse().ok()).min()
+    };
+    groups.lines().filter_map(limit_of).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn default_with(files: &[(&str, &str)]) -> u32 {
+        default_mib(|path| {
+            files.iter().find(|(name, _)| Path::new(name) == path).map(|(_, text)| (*text).into())
+        })
+    }
+
+    #[test]
+    fn the_default_respects_the_machine_and_all_control_groups_around_the_process() {
+        let machine = ("/proc/meminfo", "MemTotal:        8388608 kB\nMemFree: 1 kB\n");
+        assert_eq!(default_with(&[]), 1_024);
+        assert_eq!(default_with(&[machine]), 2_048);
+        assert_eq!(default_with(&[("/proc/meminfo", "MemTotal: 999999999 kB")]), 4_096);
+        let container = [
+            machine,
+            ("/proc/self/cgroup", "0::/\n"),
+            ("/sys/fs/cgroup/memory.max", "536870912\n"),
+        ];
+        assert_eq!(default_with(&container), 384);
+        let service = [
+            machine,
+            ("/proc/self/cgroup", "0::/db.slice/kv.service\n"),
+            ("/sys/fs/cgroup/db.slice/kv.service/memory.max", "max\n"),
+            ("/sys/fs/cgroup/db.slice/memory.max", "1073741824\n"),
+        ];
+        assert_eq!(default_with(&service), 768);
+        let version_1 = [
+            machine,
+            ("/proc/self/cgroup", "5:cpu:/\n4:memory:/docker/abc\n"),
+            ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "536870912\n"),
+        ];
+        assert_eq!(default_with(&version_1), 384);
+    }
+}

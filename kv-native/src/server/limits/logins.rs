@@ -1,0 +1,82 @@
+//! Throttles logins, so that guessing passwords is slow, and delays nobody else.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use super::{Client, Permit, Pool, lock};
+
+/// How many logins of a client may fail in a row.
+const FAILURES_MAX: u32 = 10;
+
+/// How long a login may wait for its turn.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// The most clients whose failures are remembered.
+const CLIENTS_MAX: usize = 10_000;
+
+/// The logins of a node. One password is checked at a time, and clients take turns.
+#[derive(Debug)]
+pub(crate) struct Logins {
+    turn: Arc<Pool>,
+    /// For each client, when all its failures will have been forgiven.
+    forgiven: Mutex<BTreeMap<Client, Instant>>,
+}
+
+impl Default for Logins {
+    fn default() -> Self {
+        Self { turn: Pool::new(1), forgiven: Mutex::default() }
+    }
+}
+
+impl Logins {
+    /// After this time, one failure is forgiven.
+    pub(crate) const PAUSE: Duration = Duration::from_secs(3);
+
+    /// Waits for a client's turn; `None` if too many logins wait.
+    pub(crate) async fn turn(&self, client: &Client) -> Option<Permit> {
+        self.turn.take(client, 1, 0, PATIENCE).await
+    }
+
+    /// Whether a client may try a password now. The attempt counts as failed until [`Self::succeeded`] is called, so
+    /// hanging up does not help.
+    pub(crate) fn attempt(&self, client: &Client, now: Instant) -> bool {
+        let mut forgiven = lock(&self.forgiven);
+        if forgiven.len() >= CLIENTS_MAX && !forgiven.contains_key(client) {
+            let first =
+                forgiven.iter().min_by_key(|(_, at)| **at).map(|(client, _)| client.clone());
+            first.map(|first| forgiven.remove(&first));
+        }
+        let at = forgiven.entry(client.clone()).or_insert(now);
+        let later = now.max(*at) + Self::PAUSE;
+        let is_allowed = later <= now + Self::PAUSE * FAILURES_MAX;
+        if is_allowed {
+            *at = later;
+        }
+        is_allowed
+    }
+
+    /// Takes back the failure that the last attempt of a client was counted as.
+    pub(crate) fn succeeded(&self, client: &Client) {
+        if let Some(at) = lock(&self.forgiven).get_mut(client) {
+            *at = at.checked_sub(Self::PAUSE).unwrap_or(*at);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_failures_count_and_they_are_forgiven_one_by_one() {
+        let (logins, now) = (Logins::default(), Instant::now());
+        let [guesser, other] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(|it| Client::at(it.into()));
+        let guesses = |now| (0..100).filter(|_| logins.attempt(&guesser, now)).count();
+        assert_eq!([now, now, now + Logins::PAUSE].map(guesses), [10, 0, 1]);
+        for _ in 0..100 {
+            assert!(logins.attempt(&other, now));
+            logins.succeeded(&other);
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! A limited amount of something, which clients share fairly.
+//!
+//! A client never holds more than is left for the others. So one client gets half, two get a third each, and a
+//! newcomer always finds some (dynamic thresholds, after Choudhury and Hahne, 1998).
+//!
+//! A request that does not fit may wait. That absorbs bursts. But if a client's queue does not drain, it sends more
+//! than can be done, and its further requests are refused at once (after Nichols and Jacobson's `CoDel`, 2012).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::lock;
+
+/// Who uses a pool.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Client {
+    /// A machine without a token.
+    Address(IpAddr),
+    /// A user, from whichever machines.
+    User(Arc<str>),
+    /// This process.
+    Own,
+}
+
+/// Something that clients take and give back, in any unit.
+#[derive(Debug)]
+pub(crate) struct Pool(Mutex<State>);
+
+/// An amount that was taken from a pool. Dropping this gives it back.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    pool: Arc<Pool>,
+    client: Client,
+    amount: u64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    capacity: u64,
+    used: u64,
+    held: BTreeMap<Client, u64>,
+    /// The clients that wait, in the order of their turns, each with its requests.
+    queues: VecDeque<(Client, VecDeque<Waiter>)>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    amount: u64,
+    own: u64,
+    since: Instant,
+    grant: oneshot::Sender<Permit>,
+}
+
+impl Client {
+    /// The machine with this address. With IPv6, one machine can use all addresses of its /64 network.
+    pub(crate) fn at(address: IpAddr) -> Self {
+        Self::Address(match address.to_canonical() {
+            IpAddr::V6(address) if !address.is_loopback() => {
+                Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into()
+            }
+            address => address,
+        })
+    }
+}
+
+impl Pool {
+    pub(crate) fn new(capacity: u64) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(State { capacity, ..State::default() })))
+    }
+
+    /// Takes an amount if it fits now. `own` is what the same request holds already: a client's only request may take
+    /// whatever is free.
+    pub(crate) fn try_take(
+        self: &Arc<Self>,
+        client: &Client,
+        amount: u64,
+        own: u64,
+    ) -> Option<Permit> {
+        let is_taken = lock(&self.0).take(client, amount, own);
+        is_taken.then(|| self.permit(client, amount))
+    }
+
+    /// Like [`Self::try_take`], but waits up to `patience`. Gives up at once if an earlier request of the client has
+    /// waited for a quarter of that.
+    pub(crate) async fn take(
+        self: &Arc<Self>,
+        client: &Client,
+        amount: u64,
+        own: u64,
+        patience: Duration,
+    ) -> Option<Permit> {
+        let granted = {
+            let mut state = lock(&self.0);
+            if state.take(client, amount, own) {
+                return Some(self.permit(client, amount));
+            }
+            state.enqueue(client, amount, own, patience / 4)?
+        };
+        // Boxed, so that the future of every other request stays small.
+        let permit = Box::pin(timeout(patience, granted)).await.ok().and_then(Result::ok);
+        if permit.is_none() {
+            // The next request in the queue may be smaller.
+            self.change(|_| {});
+        }
+        permit
+    }
+
+    /// Takes an amount whether or not it fits, for what exists already.
+    pub(crate) fn force(self: &Arc<Self>, client: &Client, amount: u64) -> Permit {
+        lock(&self.0).add(client, amount);
+        self.permit(client, amount)
+    }
+
+    pub(crate) fn set_capacity(self: &Arc<Self>, capacity: u64) {
+        self.change(|state| state.capacity = capacity);
+    }
+
+    pub(crate) fn used(&self) -> u64 {
+        lock(&self.0).used
+    }
+
+    fn permit(self: &Arc<Self>, client: &Client, amount: u64) -> Permit {
+        Permit { pool: Arc::clone(self), client: client.clone(), amount }
+    }
+
+    /// Changes the state, and serves the waiting requests that fit now.
+    fn change(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
+        let mut state = lock(&self.0);
+        change(&mut state);
+        if state.queues.is_empty() {
+            return;
+        }
+        let served = state.serve();
+        drop(state);
+        for (client, waiter) in served {
+            // If the request has ended meanwhile, this drops the permit.
+            let _ = waiter.grant.send(self.permit(&client, waiter.amount));
+        }
+    }
+}
+
+impl State {
+    fn take(&mut self, client: &Client, amount: u64, own: u64) -> bool {
+        let Some(left) = self.capacity.checked_sub(self.used + amount) else { return false };
+        match self.held.get_mut(client) {
+            Some(held) if *held > own && *held + amount > left => return false,
+            Some(held) => *held += amount,
+            None => drop(self.held.insert(client.clone(), amount)),
+        }
+        self.used += amount;
+        true
+    }
+
+    fn add(&mut self, client: &Client, amount: u64) {
+        *self.held.entry(client.clone()).or_default() += amount;
+        self.used += amount;
+    }
+
+    fn subtract(&mut self, client: &Client, amount: u64) {
+        self.used -= amount;
+        match self.held.get_mut(client) {
+            Some(held) if *held > amount => *held -= amount,
+            _ => drop(self.held.remove(client)),
+        }
+    }
+
+    fn enqueue(
+        &mut self,
+        client: &Client,
+        amount: u64,
+        own: u64,
+        standing: Duration,
+    ) -> Option<oneshot::Receiver<Permit>> {
+        let at = self.queues.iter().position(|(waiting, _)| waiting == client);
+        let at = at.unwrap_or_else(|| {
+            self.queues.push_back((client.clone(), VecDeque::new()));
+            self.queues.len() - 1
+        });
+        let queue = &mut self.queues[at].1;
+        while queue.pop_front_if(|waiter| waiter.grant.is_closed()).is_some() {}
+        let ((grant, granted), since) = (oneshot::channel(), Instant::now());
+        if own > 0 {
+            // It has begun, and gives back what it holds only once it is done.
+            queue.push_front(Waiter { amount, own, since, grant });
+        } else if queue.front().is_some_and(|oldest| oldest.since + standing < since) {
+            return None;
+        } else {
+            queue.push_back(Waiter { amount, own, since, grant });
+        }
+        Some(granted)
+    }
+
+    /// Lets the clients take turns, until none of their first requests fits.
+    fn serve(&mut self) -> Vec<(Client, Waiter)> {
+        let (mut served, mut at) = (Vec::new(), 0);
+        while let Some((client, mut queue)) = self.queues.remove(at) {
+            while queue.pop_front_if(|waiter| waiter.grant.is_closed()).is_some() {}
+            match queue.pop_front_if(|waiter| self.take(&client, waiter.amount, waiter.own)) {
+                Some(waiter) => {
+                    served.push((client.clone(), waiter));
+                    self.queues.push_back((client, queue));
+                }
+                None if queue.is_empty() => {}
+                None => {
+                    self.queues.insert(at, (client, queue));
+                    at += 1;
+                }
+            }
+        }
+        served
+    }
+}
+
+impl Permit {
+    pub(crate) fn amount(&self) -> u64 {
+        self.amount
+    }
+
+    /// Adds another permit of the same client from the same pool.
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        self.amount += std::mem::take(&mut other.amount);
+    }
+
+    /// Gives back up to this amount. Returns how much that was.
+    pub(crate) fn give_back(&mut self, amount: u64) -> u64 {
+        let amount = amount.min(self.amount);
+        if amount > 0 {
+            self.amount -= amount;
+            self.pool.change(|state| state.subtract(&self.client, amount));
+        }
+        amount
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.give_back(self.amount);
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address(address) => address.fmt(f),
+            Self::User(name) => write!(f, "user {name}"),
+            Self::Own => f.write_str("this process"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(3_600);
+
+    fn user(name: &str) -> Client {
+        Client::User(name.into())
+    }
+
+    fn take_all(pool: &Arc<Pool>, name: &str) -> Vec<Permit> {
+        std::iter::from_fn(|| pool.try_take(&user(name), 1, 0)).collect()
+    }
+
+    #[test]
+    fn each_client_leaves_as_much_as_it_holds() {
+        let pool = Pool::new(64);
+        let held = ["a", "b", "c"].map(|name| take_all(&pool, name));
+        assert_eq!(held.each_ref().map(Vec::len), [32, 16, 8]);
+        assert!(pool.try_take(&user("d"), 8, 0).is_some(), "a single request may take the rest");
+        drop(held);
+        assert_eq!((pool.used(), lock(&pool.0).held.len()), (0, 0));
+    }
+
+    #[tokio::test]
+    async fn waiting_clients_take_turns() {
+        let (pool, a, b) = (Pool::new(1), user("a"), user("b"));
+        let mut permit = pool.try_take(&a, 1, 0);
+        let mut waiting = [&a, &a, &a, &b].map(|client| Box::pin(pool.take(client, 1, 0, LONG)));
+        assert!(waiting.iter_mut().all(|request| request.now_or_never().is_none()));
+        for next in [0, 3, 1, 2] {
+            drop(permit);
+            permit = (&mut waiting[next]).now_or_never().expect("it is this request's turn");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_standing_queue_refuses_only_its_own_client() {
+        let (pool, a, b) = (Pool::new(1), user("a"), user("b"));
+        let permit = pool.try_take(&a, 1, 0);
+        let mut first = Box::pin(pool.take(&a, 1, 0, LONG));
+        assert!((&mut first).now_or_never().is_none());
+        let patience = Duration::from_nanos(4);
+        assert!(matches!(pool.take(&a, 1, 0, patience).now_or_never(), Some(None)));
+        let mut other = Box::pin(pool.take(&b, 1, 0, LONG));
+        assert!((&mut other).now_or_never().is_none());
+        drop((first, permit));
+        assert!(other.await.is_some(), "a request that has ended takes no turn");
+        assert_eq!(pool.used(), 0);
+    }
+
+    #[test]
+    fn the_addresses_of_one_ipv6_network_are_one_client() {
+        let at = |text: &str| Client::at(text.parse().unwrap());
+        assert_eq!(at("2001:db8::1"), at("2001:db8::ffff:2"));
+        assert_ne!(at("2001:db8::1"), at("2001:db8:0:1::1"));
+        assert_eq!(at("::ffff:10.0.0.1"), at("10.0.0.1"));
+    }
+}

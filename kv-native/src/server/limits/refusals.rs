@@ -1,0 +1,88 @@
+//! Counts and logs what was refused or cut off because of a limit.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use super::{Client, lock};
+
+/// The shortest time between two log lines about the same cause.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Which limit was reached.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Cause {
+    Connections,
+    Requests,
+    Memory,
+    Overload,
+    Logins,
+    Headers,
+    SlowUpload,
+    SlowDownload,
+}
+
+/// For each cause, its name in the metrics and its text in the log.
+const CAUSES: [(&str, &str); 8] = [
+    ("connections", "closed a connection to make room for another (--max-connections, --memory)"),
+    (
+        "requests",
+        "refused a request, because its client has too many open (--max-connections, --memory)",
+    ),
+    ("memory", "refused a request, because there is no memory for it (--memory)"),
+    ("overload", "refused a request, because more arrive than can be done in time"),
+    ("logins", "refused a login, because too many have failed"),
+    ("headers", "refused a request, because its headers are too large"),
+    ("slow_upload", "gave up on a request, because it arrives too slowly"),
+    ("slow_download", "gave up on an answer, because its client does not read it"),
+];
+
+/// The refusals of a process since its start.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals(Mutex<[Tally; CAUSES.len()]>);
+
+#[derive(Debug, Default)]
+struct Tally {
+    count: u64,
+    /// When the last line was logged, and the count then.
+    logged: Option<(Instant, u64)>,
+}
+
+impl Refusals {
+    /// Counts a refusal, and logs it unless one with the same cause was logged lately.
+    pub(crate) fn count(&self, cause: Cause, client: &Client) {
+        if let Some(count) = self.add(cause, Instant::now()) {
+            tracing::warn!(%client, count, "{}", CAUSES[cause as usize].1);
+        }
+    }
+
+    /// The number of refusals, by the name of their cause.
+    pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
+        let tallies = lock(&self.0);
+        CAUSES.iter().zip(&*tallies).map(|((name, _), it)| ((*name).into(), it.count)).collect()
+    }
+
+    /// If a log line is due, returns the number of refusals since the last one.
+    fn add(&self, cause: Cause, now: Instant) -> Option<u64> {
+        let tally = &mut lock(&self.0)[cause as usize];
+        tally.count += 1;
+        if tally.logged.is_some_and(|(at, _)| now < at + LOG_INTERVAL) {
+            return None;
+        }
+        let before = tally.logged.replace((now, tally.count));
+        Some(tally.count - before.map_or(0, |(_, count)| count))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_refusal_is_counted_but_few_are_logged() {
+        let (refusals, start) = (Refusals::default(), Instant::now());
+        let add = |seconds| refusals.add(Cause::SlowDownload, start + Duration::from_secs(seconds));
+        assert_eq!([0, 1, 9, 10, 11].map(add), [Some(1), None, None, Some(3), None]);
+        assert_eq!(refusals.counts()["slow_download"], 5);
+    }
+}

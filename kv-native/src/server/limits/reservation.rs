@@ -1,0 +1,170 @@
+//! The memory that one request has reserved.
+//!
+//! It grows before a body is read or a value is loaded, and ends when the answer has left the process. The first few
+//! kilobytes come with the request's slot, so small requests are served even while large ones use up all memory.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::{Cause, Claim, Class, Client, Limits, Permit, lock};
+
+/// How long a request waits for memory.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The bytes that come with a slot.
+const INCLUDED: u64 = with_copies(8 << 10);
+
+/// The same for [`Class::Control`], whose bodies all fit into that.
+const INCLUDED_FOR_CONTROL: u64 = with_copies(64 << 10);
+
+/// The memory that keys and values of this size take on their way through the process: as they arrive, decoded, and
+/// encoded again for a client, a link or the log.
+pub(crate) const fn with_copies(bytes: u64) -> u64 {
+    bytes.saturating_mul(3)
+}
+
+/// Bytes of memory. All clones share them, and the last one gives them back.
+#[derive(Clone, Debug)]
+pub(crate) struct Reservation(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    limits: Arc<Limits>,
+    client: Client,
+    /// The bytes that need not be taken from the pool.
+    included: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// How many of the included bytes are in use.
+    included: u64,
+    permit: Option<Permit>,
+}
+
+/// Why a reservation cannot grow. It is unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    /// Other requests use the memory.
+    Busy,
+    /// No request may take so much.
+    TooLarge,
+}
+
+impl Reservation {
+    /// An empty reservation for a request that has a slot.
+    pub(crate) fn new(limits: &Arc<Limits>, claim: &Claim) -> Self {
+        let included = if claim.class == Class::Control { INCLUDED_FOR_CONTROL } else { INCLUDED };
+        Self::including(included, limits, &claim.client)
+    }
+
+    /// An empty reservation for what the process does by itself.
+    pub(crate) fn own(limits: &Arc<Limits>) -> Self {
+        Self::including(INCLUDED, limits, &Client::Own)
+    }
+
+    /// An empty reservation of the same client, for data that is dropped before the request ends. The caller has
+    /// reserved `included` bytes for it.
+    pub(crate) fn part(&self, included: u64) -> Self {
+        Self::including(included, &self.0.limits, &self.0.client)
+    }
+
+    fn including(included: u64, limits: &Arc<Limits>, client: &Client) -> Self {
+        let (limits, client) = (Arc::clone(limits), client.clone());
+        Self(Arc::new(Shared { limits, client, included, state: Mutex::default() }))
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.0.client
+    }
+
+    pub(crate) fn limits(&self) -> &Limits {
+        &self.0.limits
+    }
+
+    /// Reserves more bytes. Waits briefly if other requests use them.
+    pub(crate) async fn grow(&self, bytes: u64) -> Result<(), Shortage> {
+        let grown = match self.use_included(bytes) {
+            Ok(None) => return Ok(()),
+            Ok(Some(own)) => {
+                self.add(self.0.limits.memory.take(self.client(), bytes, own, PATIENCE).await)
+            }
+            Err(shortage) => Err(shortage),
+        };
+        grown.inspect_err(|_| self.count_refusal())
+    }
+
+    /// Reserves more bytes if they are free now. A failure is not counted, because the caller may do without them.
+    pub(crate) fn try_grow(&self, bytes: u64) -> Result<(), Shortage> {
+        let Some(own) = self.use_included(bytes)? else { return Ok(()) };
+        self.add(self.0.limits.memory.try_take(self.client(), bytes, own))
+    }
+
+    /// Counts a request that is refused for lack of memory.
+    pub(crate) fn count_refusal(&self) {
+        self.0.limits.refusals.count(Cause::Memory, self.client());
+    }
+
+    /// Counts bytes that exist already, whether or not they fit.
+    pub(crate) fn force(&self, bytes: u64) {
+        if self.use_included(bytes) != Ok(None) {
+            let _ = self.add(Some(self.0.limits.memory.force(self.client(), bytes)));
+        }
+    }
+
+    /// Gives back some bytes.
+    pub(crate) fn shrink(&self, bytes: u64) {
+        let mut state = lock(&self.0.state);
+        let given = state.permit.as_mut().map_or(0, |permit| permit.give_back(bytes));
+        state.included = state.included.saturating_sub(bytes - given);
+    }
+
+    /// Sets the reservation to the size of what exists now.
+    pub(crate) fn resize(&self, bytes: u64) {
+        match self.bytes() {
+            reserved if reserved < bytes => self.force(bytes - reserved),
+            reserved => self.shrink(reserved - bytes),
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        let state = lock(&self.0.state);
+        state.included + state.permit.as_ref().map_or(0, Permit::amount)
+    }
+
+    /// Uses included bytes if enough are left. Otherwise, returns how many the reservation has from the pool.
+    fn use_included(&self, bytes: u64) -> Result<Option<u64>, Shortage> {
+        let mut state = lock(&self.0.state);
+        if bytes <= self.0.included - state.included {
+            state.included += bytes;
+            return Ok(None);
+        }
+        let own = state.permit.as_ref().map_or(0, Permit::amount);
+        let fits = own.saturating_add(bytes) <= self.0.limits.budget.requests() / 3 * 2;
+        if fits { Ok(Some(own)) } else { Err(Shortage::TooLarge) }
+    }
+
+    fn add(&self, more: Option<Permit>) -> Result<(), Shortage> {
+        let more = more.ok_or(Shortage::Busy)?;
+        match &mut lock(&self.0.state).permit {
+            Some(permit) => permit.merge(more),
+            none => *none = Some(more),
+        }
+        Ok(())
+    }
+}
+
+impl Shortage {
+    /// What to tell the client.
+    pub(crate) fn message(self) -> &'static str {
+        match self {
+            Self::Busy => {
+                "other requests are using the memory that this one needs (--memory); nothing was changed. Try again shortly or ask another node"
+            }
+            Self::TooLarge => {
+                "the request needs more memory than one may have (--memory); nothing was changed. Split it, or raise that limit"
+            }
+        }
+    }
+}
