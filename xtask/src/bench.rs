@@ -30,6 +30,15 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
+    /// Each keyspace, the proxy and etcd with up to ten times the clients that saturate them.
+    Overload {
+        /// Take only about eight minutes, instead of 17.
+        #[arg(long)]
+        quick: bool,
+        /// More options of the benchmark, such as `--memory 4096`; `-- --help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// The page: time and bytes until the first lesson moves, time per frame, and time per seek.
     Page,
     /// The proxy: its processor time, the latency that it adds, and lists of keys compared with single keys.
@@ -77,6 +86,10 @@ pub(crate) fn run(what: Bench) -> Result<()> {
     match what {
         Bench::Causal { quick, options } => clusters("causal", quick, &options),
         Bench::Eventual { quick, options } => clusters("eventual", quick, &options),
+        Bench::Overload { quick, mut options } => {
+            options.push("--overload".to_owned());
+            clusters("strong", quick, &options)
+        }
         Bench::Page => {
             setup::check_node()?;
             let browser = Browser::ensure()?;
@@ -144,7 +157,7 @@ fn simulator() -> Result<()> {
 /// Compares a keyspace with other systems.
 fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
     let kv = page::kv(Profile::Release)?;
-    shell::step(&format!("measure the {keyspace} keyspace"), "all systems take turns", || {
+    shell::step("measure clusters", "all systems take turns", || {
         let target = workspace::target_folder()?.join("bench");
         let mut cargo = workspace::cargo();
         cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);

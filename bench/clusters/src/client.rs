@@ -1,7 +1,7 @@
 //! Minimal clients of all systems: for etcd over gRPC, for Redis in its own protocol, and for kv over HTTP or
 //! gRPC.
 
-mod etcd;
+pub(crate) mod etcd;
 mod grpc;
 pub(crate) mod http;
 mod redis;
@@ -114,7 +114,7 @@ impl Clients {
     /// kv's eventual keyspace.
     pub(crate) async fn put(&mut self, key: &str, value: &[u8], is_new: bool) -> Result<()> {
         match self.next_client() {
-            Client::Etcd(client) => client.put(key, value).await,
+            Client::Etcd(client) => client.put(key, value).await.map(drop),
             Client::Grpc(client) => client.put(key, value).await,
             Client::Http(client) => client.put(key, value, is_new).await,
             Client::Pairs(client, keys) => client.put_pairs(&keys_from(key, *keys), value).await,
@@ -125,7 +125,7 @@ impl Clients {
     /// Reads a key, which must exist.
     pub(crate) async fn read(&mut self, key: &str) -> Result<()> {
         let bytes = match self.next_client() {
-            Client::Etcd(client) => client.read(key).await,
+            Client::Etcd(client) => client.value(key).await.map(|value| value.len()),
             Client::Grpc(client) => client.read(key).await,
             Client::Http(client) => client.read(key).await,
             Client::Pairs(client, keys) => client.read_pairs(&keys_from(key, *keys)).await,

@@ -199,7 +199,7 @@ pub(crate) fn keys_from(first: &str, count: usize) -> Vec<String> {
 }
 
 /// A fast random generator: SplitMix64 (Steele, Lea, Flood 2014).
-struct Random(u64);
+pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
     fn next(&mut self) -> u64 {
@@ -209,7 +209,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    fn fill(&mut self, bytes: &mut [u8]) {
+    pub(crate) fn fill(&mut self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             chunk.copy_from_slice(&self.next().to_le_bytes()[..chunk.len()]);
         }

@@ -26,6 +26,7 @@
 //! | `load.rs` | runs many clients and measures them |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
 //! | `causal.rs` | compares kv's causal keyspace with its other two |
+//! | `overload.rs` | overloads each keyspace, the proxy and etcd |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
 //! | `repair.rs` | measures anti-entropy with a million keys |
 //! | `scaling.rs` | measures how costs grow with the numbers of nodes and keys |
@@ -40,6 +41,7 @@ mod causal;
 mod client;
 mod load;
 mod measure;
+mod overload;
 mod proxy;
 mod repair;
 mod rounds;
@@ -123,6 +125,18 @@ struct Options {
     /// Measure only the proxy, in front of the eventual keyspace
     #[arg(long)]
     proxy: bool,
+    /// Measure only overload, for all keyspaces and the proxy
+    #[arg(long)]
+    overload: bool,
+    /// With --overload: the memory budget of kv's processes
+    #[arg(long, value_name = "MIB", default_value_t = 256)]
+    memory: u32,
+    /// With --overload: measure only these
+    #[arg(long, value_enum, value_delimiter = ',')]
+    target: Vec<overload::Target>,
+    /// With --overload: measure only values of this size, 256 or 524288
+    #[arg(long)]
+    bytes: Option<usize>,
     /// How clients connect to kv; only HTTP serves the eventual keyspace
     #[arg(long, value_enum, default_value = "http")]
     via: Via,
@@ -189,7 +203,7 @@ impl Options {
                 (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
             }
         };
-        let only = if self.secure || self.proxy || self.is_scaling() {
+        let only = if self.secure || self.proxy || self.overload || self.is_scaling() {
             Some(System::Kv)
         } else {
             self.only
@@ -259,6 +273,9 @@ fn run(options: &Options) -> Result<()> {
 }
 
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
+    if options.overload {
+        return overload::run(options, options.memory).await;
+    }
     if options.keyspace == Keyspace::Causal {
         print!("{}", causal::run(plan, options).await?);
         return Ok(());

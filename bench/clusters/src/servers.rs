@@ -71,6 +71,8 @@ pub(crate) struct Cluster {
     /// The addresses of the nodes for clients, as `HOST:PORT`.
     pub(crate) addresses: Vec<String>,
     children: Vec<Child>,
+    /// The memory budget of each of kv's processes in MiB, unless they have the default.
+    budget: Option<u32>,
 }
 
 impl Cluster {
@@ -81,14 +83,29 @@ impl Cluster {
         program: &Path,
         folder: &Path,
     ) -> Result<Self> {
-        let cluster =
-            Self::prepare(folder.join(format!("{} {}", system.name(), protection.name())))?;
+        Self::prepare(folder.join(format!("{} {}", system.name(), protection.name())))?
+            .launch(system, protection, program)
+    }
+
+    /// Starts a cluster without protection. Each of kv's processes has a memory budget of this many MiB.
+    pub(crate) fn start_within(
+        budget: u32,
+        system: System,
+        program: &Path,
+        folder: &Path,
+    ) -> Result<Self> {
+        let mut cluster = Self::prepare(folder.join(system.name()))?;
+        cluster.budget = Some(budget);
+        cluster.launch(system, Protection::None, program)
+    }
+
+    fn launch(self, system: System, protection: Protection, program: &Path) -> Result<Self> {
         let commands = match system {
-            System::Kv => cluster.kv(program, protection)?,
-            System::Etcd => cluster.etcd(program)?,
-            System::Redis => cluster.redis(program)?,
+            System::Kv => self.kv(program, protection)?,
+            System::Etcd => self.etcd(program)?,
+            System::Redis => self.redis(program)?,
         };
-        cluster.run(commands)
+        self.run(commands)
     }
 
     /// Starts nodes of kv that do not know each other.
@@ -111,7 +128,7 @@ impl Cluster {
                 .with_context(|| format!("cannot remove {}", folder.display()))?;
         }
         fs::create_dir_all(&folder)?;
-        Ok(Self { folder, addresses: free_addresses(NODES)?, children: Vec::new() })
+        Ok(Self { folder, addresses: free_addresses(NODES)?, children: Vec::new(), budget: None })
     }
 
     fn run(mut self, commands: Vec<Command>) -> Result<Self> {
@@ -135,6 +152,7 @@ impl Cluster {
             let mut command = Command::new(program);
             command.args(["node", "--log", "warn", "--name", &format!("n{number}")]);
             command.args(["--cluster", &list.join(",")]);
+            command.args(self.budget.map(|mib| format!("--memory={mib}")));
             command.arg("--data").arg(self.folder.join(number.to_string()));
             if protection != Protection::None {
                 command.arg("--secret-file").arg(&secret);
@@ -195,6 +213,7 @@ impl Cluster {
         let address = free_addresses(1)?.remove(0);
         let mut command = Command::new(program);
         command.args(["proxy", "--log", "warn", "--listen", &address]).args(&self.addresses);
+        command.args(self.budget.map(|mib| format!("--memory={mib}")));
         let proxy = spawn(&command, File::create(self.folder.join("proxy.log"))?)?;
         let process = proxy.id();
         self.children.push(proxy);

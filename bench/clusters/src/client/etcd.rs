@@ -3,7 +3,7 @@
 //! The messages contain only the fields that the benchmark needs. Their numbers come from etcd's `rpc.proto`
 //! and `kv.proto`.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use bytes::Bytes;
 use prost::Message;
 use tonic::transport::Channel;
@@ -19,7 +19,16 @@ struct PutRequest {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct PutResponse {}
+struct PutResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<Header>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Header {
+    #[prost(uint64, tag = "4")]
+    raft_term: u64,
+}
 
 /// A read. It is linearizable by default.
 #[derive(Clone, PartialEq, Message)]
@@ -40,24 +49,25 @@ struct KeyValue {
     value: Bytes,
 }
 
-pub(super) struct Client(Caller);
+pub(crate) struct Client(Caller);
 
 impl Client {
-    pub(super) fn new(channel: Channel) -> Self {
+    pub(crate) fn new(channel: Channel) -> Self {
         Self(Caller::new(channel))
     }
 
-    pub(super) async fn put(&mut self, key: &str, value: &[u8]) -> Result<()> {
+    /// Stores a value, and returns the current term.
+    pub(crate) async fn put(&mut self, key: &str, value: &[u8]) -> Result<u64> {
         let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value));
         let request = PutRequest { key, value };
-        let _: PutResponse = self.0.call("/etcdserverpb.KV/Put", request).await?;
-        Ok(())
+        let done: PutResponse = self.0.call("/etcdserverpb.KV/Put", request).await?;
+        Ok(done.header.unwrap_or_default().raft_term)
     }
 
-    /// Reads a key and returns the size of its value.
-    pub(super) async fn read(&mut self, key: &str) -> Result<usize> {
+    /// Reads a key. The value of an absent one is empty.
+    pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
         let request = RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()) };
         let found: RangeResponse = self.0.call("/etcdserverpb.KV/Range", request).await?;
-        found.kvs.first().map(|it| it.value.len()).with_context(|| format!("{key} does not exist"))
+        Ok(found.kvs.first().map(|it| it.value.clone()).unwrap_or_default())
     }
 }

@@ -6,8 +6,10 @@
 
 use std::io::Write;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -35,6 +37,30 @@ pub(crate) struct Client {
     request: Vec<u8>,
     response: Vec<u8>,
 }
+
+/// An answer that is not a success.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    status: u16,
+    pub(crate) retry_after: Option<Duration>,
+    body: String,
+}
+
+impl Failure {
+    /// Whether the request has certainly changed nothing.
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.body.contains("\"outcome\":\"unchanged\"")
+            || self.status == 206 && !self.body.contains("keys_unknown")
+    }
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "status {}: {}", self.status, self.body)
+    }
+}
+
+impl std::error::Error for Failure {}
 
 impl Client {
     pub(crate) async fn connect(
@@ -91,6 +117,43 @@ impl Client {
         self.call().await
     }
 
+    /// Reads a key, whatever the client has seen before. The value of an absent one is empty.
+    pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
+        self.context.clear();
+        match self.read(key).await {
+            Ok(length) => {
+                Ok(Bytes::copy_from_slice(&self.response[self.response.len() - length..]))
+            }
+            Err(error) if error.downcast_ref().is_some_and(|it: &Failure| it.status == 404) => {
+                Ok(Bytes::new())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Like [`Self::value`] with `/fetch`. The end of the JSON text follows the value.
+    pub(crate) async fn pair(&mut self, key: &str) -> Result<Bytes> {
+        self.send("POST /fetch", &[string(key)]).await?;
+        let value = str::from_utf8(&self.response)?.split("\"data\":\"").nth(2);
+        Ok(Bytes::copy_from_slice(value.unwrap_or_default().as_bytes()))
+    }
+
+    /// Stores a value that is text with `/set`.
+    pub(crate) async fn put_pair(&mut self, key: &str, value: &[u8]) -> Result<()> {
+        self.send("PUT /set", &[pair(key, str::from_utf8(value)?)]).await.map(drop)
+    }
+
+    /// Whether the last response has said `Connection: close`.
+    pub(crate) fn is_told_to_close(&self) -> bool {
+        let head = &self.response[..head_end(&self.response).unwrap_or_default()];
+        str::from_utf8(head).is_ok_and(|head| head.contains("\r\nconnection: close\r\n"))
+    }
+
+    /// Whether the node has closed the connection since the last response.
+    pub(crate) async fn is_closed(&mut self) -> bool {
+        tokio::time::timeout(Duration::ZERO, self.stream.read(&mut [0])).await.is_ok()
+    }
+
     fn end_head(&mut self) -> std::io::Result<()> {
         if !self.context.is_empty() {
             write!(self.request, "kv-context: {}\r\n", self.context)?;
@@ -102,9 +165,7 @@ impl Client {
     pub(crate) async fn put_pairs(&mut self, keys: &[String], value: &[u8]) -> Result<()> {
         // These values are text.
         let value: String = value.iter().map(|byte| char::from(b'a' + byte % 26)).collect();
-        let pair =
-            |key: &String| format!("{{\"key\":{},\"value\":{}}}", string(key), string(&value));
-        let pairs: Vec<String> = keys.iter().map(pair).collect();
+        let pairs: Vec<String> = keys.iter().map(|key| pair(key, &value)).collect();
         self.send("PUT /set", &pairs).await.map(drop)
     }
 
@@ -154,7 +215,11 @@ impl Client {
         };
         // Status 300 answers a read that has found several values.
         if !matches!(status, 200 | 300) {
-            bail!("status {status}: {}", String::from_utf8_lossy(&self.response[body]));
+            let head = String::from_utf8_lossy(&self.response[..body.start]);
+            let seconds =
+                head.lines().find_map(|line| line.strip_prefix("retry-after: ")?.parse().ok());
+            let body = String::from_utf8_lossy(&self.response[body]).into_owned();
+            bail!(Failure { status, retry_after: seconds.map(Duration::from_secs), body });
         }
         Ok(body.len())
     }
@@ -165,6 +230,10 @@ impl Client {
             _ => Ok(()),
         }
     }
+}
+
+fn pair(key: &str, value: &str) -> String {
+    format!("{{\"key\":{},\"value\":{}}}", string(key), string(value))
 }
 
 /// A string as `/set` and `/fetch` write it. It must not contain quotes.
