@@ -12,15 +12,17 @@ pub(crate) mod v1;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request, State, WebSocketUpgrade};
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Request, WebSocketUpgrade};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures_util::FutureExt;
 use kv_core::model::error::Code;
+use tonic::codegen::Service;
 
 use crate::server::connections;
-use crate::server::connections::Peer;
+use crate::server::connections::{Handler, Peer};
 use crate::server::link::LINK;
 use compat::dkv;
 use dialect::Dialect;
@@ -30,36 +32,38 @@ use http::error::Failure;
 use http::guard::Guarded;
 use http::{guard, headers};
 
-/// The router of a node.
-pub(crate) fn router(app: App) -> Router {
-    // The router clones the state of each layer several times per request, so that must be cheap.
+/// Answers the requests to a node.
+pub(crate) fn handler(app: App) -> Handler {
+    // The router clones its state several times per request, so that must be cheap.
     let shared = Arc::new(app);
     let router = document::router()
         .merge(dkv::grpc_services())
         .route(LINK, get(accept_link))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path);
-    guarded(router, Arc::clone(&shared)).with_state(shared)
+    guarded(router.with_state(Arc::clone(&shared)), shared)
 }
 
-/// Adds the checks that every request must pass, whatever it asks for.
-pub(crate) fn guarded<S, G>(router: Router<S>, program: Arc<G>) -> Router<S>
-where
-    S: Clone + Send + Sync + 'static,
-    G: Guarded,
-{
-    // A single layer, because the router clones and boxes each layer several times per request.
-    router.layer(from_fn_with_state(program, check_all::<G>))
+/// Puts the checks that every request must pass in front of a router. As one of its layers, they would be cloned and
+/// boxed several times per request.
+pub(crate) fn guarded(router: Router, program: Arc<impl Guarded>) -> Handler {
+    Arc::new(move |peer, request| {
+        Box::pin(check_all(Arc::clone(&program), router.clone(), peer, request))
+    })
 }
 
-async fn check_all<G: Guarded>(
-    State(program): State<Arc<G>>,
-    ConnectInfo(peer): ConnectInfo<Peer>,
+async fn check_all(
+    program: Arc<impl Guarded>,
+    mut router: Router,
+    peer: Peer,
     request: Request,
-    next: Next,
 ) -> Response {
-    let (program, peer) = (&*program, &peer);
-    let authorize = |request| program.authorize(peer, request, next);
+    let (program, peer, is_head) = (&*program, &peer, request.method() == Method::HEAD);
+    let route = move |mut request: Request| {
+        request.extensions_mut().insert(ConnectInfo(peer.clone()));
+        router.call(request).map(|Ok(response)| response)
+    };
+    let authorize = |request| program.authorize(peer, request, route);
     let serve = |request| headers::serve(request, authorize);
     let busy = |message: &str| Failure::new(Code::Busy, message).into();
     let admit = |mut request: Request| {
@@ -67,7 +71,9 @@ async fn check_all<G: Guarded>(
         connections::admit(peer, claim, request, busy, serve)
     };
     let dialect = Dialect::of(&request);
-    dialect.translate(guard::check(program, peer, request, admit).await)
+    let response = dialect.translate(guard::check(program, peer, request, admit).await);
+    // The router does this for its own answers, but not for refusals.
+    if is_head { response.map(|_| Body::empty()) } else { response }
 }
 
 async fn accept_link(

@@ -22,7 +22,6 @@ mod server;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use kv_core::model::error::Code;
@@ -30,7 +29,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api::http::error::Failure;
-use crate::server::connections::Connections;
+use crate::server::connections::{Connections, Handler};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use placement::Placement;
@@ -42,7 +41,7 @@ const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
 /// How long requests wait until the first server has said where keys are.
 const START_WAIT: Duration = Duration::from_secs(2);
 
-/// Starts to follow the servers at these addresses, and returns the router of the proxy.
+/// Starts to follow the servers at these addresses, and returns the handler of the proxy.
 ///
 /// `authorization` is for the proxy's own requests, and `hosts` are the names by which browsers reach it.
 pub(crate) fn start(
@@ -52,7 +51,7 @@ pub(crate) fn start(
     connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
-) -> Router {
+) -> Handler {
     let mut headers = HeaderMap::from_iter([(PROXY, HeaderValue::from_static("1"))]);
     headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
     let servers = servers.into_iter().map(|address| Arc::new(Server::new(address))).collect();
@@ -62,7 +61,7 @@ pub(crate) fn start(
     let proxy =
         Arc::new(Proxy { headers, servers, placement, connections, security, audit_log, hosts });
     tokio::spawn(Arc::clone(&proxy).follow_servers());
-    routes::router(proxy)
+    routes::handler(proxy)
 }
 
 /// What all requests share.

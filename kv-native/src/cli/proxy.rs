@@ -98,7 +98,7 @@ async fn run_until_stopped(
     let connections = Connections::new(limits);
     let (closing, close) = watch::channel(false);
     info!("listening on {listen}, number of servers: {}", servers.len());
-    let router = proxy::start(
+    let handler = proxy::start(
         servers,
         authorization,
         args.clients.hosts(),
@@ -106,7 +106,7 @@ async fn run_until_stopped(
         Arc::clone(&security),
         audit_log,
     );
-    let serving = serve::Servers::start(listeners, &connections, &security, &router, &close);
+    let serving = serve::Servers::start(listeners, &connections, &security, &handler, &close);
     stop.await;
     info!("stopping");
     closing.send_replace(true);

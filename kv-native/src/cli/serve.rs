@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use axum::Router;
 use kv_core::io::Boot;
 use kv_core::model::auth::Hidden;
 use kv_core::model::limit::Scale;
@@ -27,7 +26,7 @@ use crate::api;
 use crate::api::http::app::App;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
-use crate::server::connections::{self, Connections};
+use crate::server::connections::{self, Connections, Handler};
 use crate::server::disk::{FileDisk, FolderError};
 use crate::server::driver::{Control, Ending};
 use crate::server::limits::{Budget, Limits, Program};
@@ -151,7 +150,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         listeners,
         &app.connections,
         &app.security,
-        &api::router(app.clone()),
+        &api::handler(app.clone()),
         &close,
     );
 
@@ -329,7 +328,7 @@ fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {
         .map_err(|error| Exit::failed(format!("cannot get random bytes from the OS: {error}")))
 }
 
-/// The HTTP servers, one for each address, with a common router.
+/// The HTTP servers, one for each address, with a common handler.
 pub(crate) struct Servers(Vec<tokio::task::JoinHandle<()>>);
 
 impl Servers {
@@ -338,7 +337,7 @@ impl Servers {
         listeners: Vec<TcpListener>,
         connections: &Arc<Connections>,
         security: &Arc<Security>,
-        router: &Router,
+        handler: &Handler,
         close: &watch::Receiver<bool>,
     ) -> Self {
         let Limits { budget, connections: most, .. } = *connections.limits;
@@ -350,7 +349,7 @@ impl Servers {
                 listener,
                 connections,
                 security,
-                router.clone(),
+                Arc::clone(handler),
                 close.clone(),
             ))
         };

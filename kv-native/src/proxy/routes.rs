@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
@@ -21,15 +20,15 @@ use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
 use crate::api::http::error::Failure;
 use crate::api::http::guard::Guarded;
-use crate::server::connections::Peer;
+use crate::server::connections::{Handler, Peer};
 use crate::server::limits::{Claim, Class, Client};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use crate::service::metrics;
 use axum::http::header::CONTENT_TYPE;
 
-/// The router of a proxy.
-pub(super) fn router(proxy: Arc<Proxy>) -> Router {
+/// Answers the requests to a proxy.
+pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
     let router = Router::new()
         .route("/set", put(async |to: RemotePairs, body: Body| pairs::set(&to, body).await))
         .route(
@@ -51,7 +50,7 @@ pub(super) fn router(proxy: Arc<Proxy>) -> Router {
         .route("/metrics", get(metrics))
         .method_not_allowed_fallback(api::wrong_method)
         .fallback(unknown_path);
-    api::guarded(router, Arc::clone(&proxy)).with_state(proxy)
+    api::guarded(router.with_state(Arc::clone(&proxy)), proxy)
 }
 
 async fn locate(from: RemotePairs, uri: Uri) -> Result<Response, Failure> {
@@ -120,9 +119,14 @@ impl Guarded for Proxy {
     }
 
     /// Refuses other proxies.
-    async fn authorize(&self, _: &Peer, request: Request, next: Next) -> Response {
+    async fn authorize<F: Future<Output = Response> + Send>(
+        &self,
+        _: &Peer,
+        request: Request,
+        next: impl FnOnce(Request) -> F + Send,
+    ) -> Response {
         if !request.headers().contains_key(PROXY) {
-            return next.run(request).await;
+            return next(request).await;
         }
         let message = "this is a proxy, not a node; nothing was changed. List only nodes as the other proxy's servers";
         Failure::new(Code::InvalidRequest, message).into()

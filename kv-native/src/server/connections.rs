@@ -18,7 +18,7 @@ mod socket;
 pub(crate) use admission::admit;
 pub(crate) use answer::Farewell;
 pub(crate) use request::status_of;
-pub(crate) use serve::serve;
+pub(crate) use serve::{Handler, serve};
 pub(crate) use socket::Peer;
 
 use std::collections::BTreeMap;

@@ -12,7 +12,6 @@ use axum::extract::{FromRequestParts, Request};
 use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::auth::Auth;
 use kv_core::model::error::Code;
@@ -110,11 +109,11 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
 }
 
 /// Refuses requests without a valid token once the cluster serves only users.
-pub(crate) async fn authorize(
+pub(crate) async fn authorize<F: Future<Output = Response>>(
     app: &App,
     peer: &Peer,
     mut request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     // Only a member knows the users. The body is not read yet, so a waiting request takes only its slot.
     if request.extensions().get::<TooEarly>().is_some() {
@@ -130,11 +129,11 @@ pub(crate) async fn authorize(
         return no_token(message);
     }
     let Some(Caller::User(user)) = request.extensions().get() else {
-        return next.run(request).await;
+        return next(request).await;
     };
     let (name, method, uri) =
         (Arc::clone(&user.name), request.method().clone(), request.uri().clone());
-    let response = next.run(request).await;
+    let response = next(request).await;
     let is_denied = response.status() == StatusCode::FORBIDDEN
         || response.headers().get("grpc-status").is_some_and(|status| status == "7");
     if is_denied {

@@ -18,7 +18,6 @@ use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method};
-use axum::middleware::Next;
 use axum::response::Response;
 use kv_core::model::error::Code;
 
@@ -54,11 +53,11 @@ pub(crate) trait Guarded: Send + Sync + 'static {
     fn identify(&self, peer: &Peer, request: &mut Request) -> Claim;
 
     /// The last check of a request: passes it on if its sender may be served.
-    fn authorize(
+    fn authorize<F: Future<Output = Response> + Send>(
         &self,
         peer: &Peer,
         request: Request,
-        next: Next,
+        next: impl FnOnce(Request) -> F + Send,
     ) -> impl Future<Output = Response> + Send;
 }
 
@@ -108,11 +107,11 @@ impl Guarded for App {
         caller::identify(self, peer, request)
     }
 
-    fn authorize(
+    fn authorize<F: Future<Output = Response> + Send>(
         &self,
         peer: &Peer,
         request: Request,
-        next: Next,
+        next: impl FnOnce(Request) -> F + Send,
     ) -> impl Future<Output = Response> {
         caller::authorize(self, peer, request, next)
     }

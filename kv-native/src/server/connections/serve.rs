@@ -1,5 +1,6 @@
 //! Accepts connections, and serves HTTP/1 and HTTP/2 on them. `axum::serve` cannot limit buffers and headers.
 
+use std::convert::Infallible;
 use std::error::Error;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -7,8 +8,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::ConnectInfo;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
@@ -16,7 +20,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch::Receiver;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
-use tonic::codegen::Service;
 use tracing::warn;
 
 use super::Connections;
@@ -33,12 +36,15 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// How many connections are accepted before other tasks get a turn.
 const ACCEPTED_AT_ONCE: u64 = 16;
 
+/// Answers requests.
+pub(crate) type Handler = Arc<dyn Fn(Peer, Request) -> BoxFuture<'static, Response> + Send + Sync>;
+
 /// Serves until `close` becomes true, and then until the open requests are answered.
 pub(crate) async fn serve(
     listener: TcpListener,
     connections: Arc<Connections>,
     security: Arc<Security>,
-    router: Router,
+    handler: Handler,
     close: Receiver<bool>,
 ) {
     let (mut tasks, mut closing) = (JoinSet::new(), pin!(closed(close.clone())));
@@ -49,11 +55,11 @@ pub(crate) async fn serve(
             Some(_) = tasks.join_next() => {}
             (stream, address) = accept(&listener, &connections) => {
                 let (connections, security) = (Arc::clone(&connections), Arc::clone(&security));
-                let (router, close) = (router.clone(), close.clone());
+                let (handler, close) = (Arc::clone(&handler), close.clone());
                 tasks.spawn(async move {
                     if let Some((socket, peer)) = Socket::new(stream, address, &connections, &security).await {
                         // Boxed, so that a connection is small while it waits for a place.
-                        Box::pin(serve_connection(socket, peer, router, close)).await;
+                        Box::pin(serve_connection(socket, peer, handler, close)).await;
                     }
                 });
                 // Let these connections be counted, and close others, before more take file descriptors.
@@ -89,11 +95,10 @@ async fn accept(listener: &TcpListener, connections: &Connections) -> (TcpStream
     }
 }
 
-async fn serve_connection(socket: Socket, peer: Peer, router: Router, close: Receiver<bool>) {
+async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: Receiver<bool>) {
     let connection = Arc::clone(&peer.connection);
-    let service = service_fn(move |mut request: hyper::Request<_>| {
-        request.extensions_mut().insert(ConnectInfo(peer.clone()));
-        router.clone().call(request)
+    let service = service_fn(move |request: Request<_>| {
+        handler(peer.clone(), request.map(Body::new)).map(Ok::<_, Infallible>)
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().max_buf_size(HEAD_BYTES as usize);

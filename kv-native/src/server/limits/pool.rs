@@ -164,8 +164,10 @@ impl State {
 
     fn subtract(&mut self, client: &Client, amount: u64) {
         self.used -= amount;
+        // The only client keeps its entry for its next request.
+        let is_alone = self.held.len() == 1;
         match self.held.get_mut(client) {
-            Some(held) if *held > amount => *held -= amount,
+            Some(held) if *held > amount || is_alone => *held -= amount,
             _ => drop(self.held.remove(client)),
         }
     }
@@ -277,7 +279,7 @@ mod tests {
         assert_eq!(held.each_ref().map(Vec::len), [32, 16, 8]);
         assert!(pool.try_take(&user("d"), 8, 0).is_some(), "a single request may take the rest");
         drop(held);
-        assert_eq!((pool.used(), lock(&pool.0).held.len()), (0, 0));
+        assert_eq!((pool.used(), lock(&pool.0).held.len()), (0, 1));
     }
 
     #[tokio::test]
