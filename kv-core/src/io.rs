@@ -26,7 +26,7 @@ use crate::storage::{Job, JobResult, StoreOptions};
 /// The parameters with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// The node's name. Its [`NodeId`](crate::model::id::NodeId) is derived from it.
+    /// The node's name. Its [`NodeId`] is derived from it.
     pub name: String,
     /// The address at which other nodes reach it, as `HOST:PORT`.
     pub address: String,
