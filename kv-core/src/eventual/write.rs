@@ -30,8 +30,9 @@ use crate::storage::StoreError;
 use crate::storage::disk::Disk;
 
 /// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
-/// applies only if there are siblings.
-const SIBLINGS_BYTES_MAX: usize = 16 << 20;
+/// applies only if there are siblings. Each owner may accept this much during a partition, and the smallest memory
+/// budget must suffice to merge and read all of it.
+const SIBLINGS_BYTES_MAX: usize = 8 << 20;
 
 impl Eventual {
     /// Writes to the local copy, then asks the other owners to store the result. `seen` is what a read

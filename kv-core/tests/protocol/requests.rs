@@ -20,7 +20,7 @@ fn reads_do_not_wait_for_a_replica_that_is_down() {
 #[test]
 fn siblings_are_limited_to_what_fits_in_a_message() {
     let mut net = Net::cluster(1);
-    let large = |fill| put_with("k", vec![fill; 6 << 20], Basis::Context(Context::default()));
+    let large = |fill| put_with("k", vec![fill; 3 << 20], Basis::Context(Context::default()));
     assert!(is_written(Some(&net.ask(0, large(1)))));
     assert!(is_written(Some(&net.ask(0, large(2)))));
     let third = net.ask(0, large(3));
