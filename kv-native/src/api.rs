@@ -56,7 +56,7 @@ async fn check_all(
     program: Arc<impl Guarded>,
     mut router: Router,
     peer: Peer,
-    request: Request,
+    mut request: Request,
 ) -> Response {
     let (program, peer, is_head) = (&*program, &peer, request.method() == Method::HEAD);
     let route = move |mut request: Request| {
@@ -64,14 +64,19 @@ async fn check_all(
         router.call(request).map(|Ok(response)| response)
     };
     let authorize = |request| program.authorize(peer, request, route);
-    let serve = |request| headers::serve(request, authorize);
-    let busy = |message: &str| Failure::new(Code::Busy, message).into();
-    let admit = |mut request: Request| {
-        let claim = program.identify(peer, &mut request);
-        connections::admit(peer, claim, request, busy, serve)
+    let dialect = &Dialect::of(&request);
+    let serve = |request| headers::serve(request, authorize).map(|it| dialect.translate(it));
+    let busy = |message: &str| dialect.translate(Failure::new(Code::Busy, message).into());
+    let mut response = match guard::check(program, peer, &request) {
+        Ok(()) => {
+            let claim = program.identify(peer, &mut request);
+            connections::admit(peer, claim, request, busy, serve).await
+        }
+        Err(failure) => {
+            connections::refuse(peer, request.version(), dialect.translate(failure.into()))
+        }
     };
-    let dialect = Dialect::of(&request);
-    let response = dialect.translate(guard::check(program, peer, request, admit).await);
+    guard::protect(response.headers_mut());
     // The router does this for its own answers, but not for refusals.
     if is_head { response.map(|_| Body::empty()) } else { response }
 }

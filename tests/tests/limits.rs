@@ -4,6 +4,10 @@
 #[cfg(target_os = "linux")]
 mod attacker;
 #[cfg(target_os = "linux")]
+mod http2;
+#[cfg(target_os = "linux")]
+mod large;
+#[cfg(target_os = "linux")]
 mod memory;
 #[cfg(target_os = "linux")]
 mod outsiders;
@@ -55,6 +59,17 @@ fn read_until_closed(mut stream: TcpStream) -> Vec<u8> {
         Err(error) if error.kind() != ErrorKind::ConnectionReset => panic!("{error}"),
         _ => bytes,
     }
+}
+
+/// Reads the status line and the headers of an answer.
+#[cfg(target_os = "linux")]
+fn read_head(stream: &mut TcpStream) -> String {
+    let (mut head, mut byte) = (Vec::new(), [0]);
+    while !head.ends_with(b"\r\n\r\n") {
+        stream.read_exact(&mut byte).unwrap();
+        head.extend(byte);
+    }
+    String::from_utf8(head).unwrap()
 }
 
 /// The value of a metric.

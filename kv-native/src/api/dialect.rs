@@ -35,7 +35,7 @@ impl Dialect {
     }
 
     /// Rewrites the response of a [`Failure`], and keeps the headers that were added to it.
-    pub(super) fn translate(self, response: Response) -> Response {
+    pub(super) fn translate(&self, response: Response) -> Response {
         let mut response = self.translated(response);
         if matches!(self, Self::Grpc) {
             dkv::error::add_pushback(response.headers_mut());

@@ -15,7 +15,7 @@ mod request;
 mod serve;
 mod socket;
 
-pub(crate) use admission::admit;
+pub(crate) use admission::{admit, refuse};
 pub(crate) use answer::Farewell;
 pub(crate) use request::status_of;
 pub(crate) use serve::{Handler, serve};
@@ -24,7 +24,7 @@ pub(crate) use socket::Peer;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::task::AtomicWaker;
@@ -34,7 +34,7 @@ use utoipa::ToSchema;
 
 use super::limits::{Cause, Client, Limits, lock};
 use super::secure::Channel;
-use answer::Answer;
+use answer::Sending;
 
 /// How often the deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -59,7 +59,7 @@ pub(crate) struct Connections {
     /// Wakes a connection that waits for a place.
     vacancy: Notify,
     /// The answers that are sent in parts.
-    answers: Mutex<Vec<Weak<Mutex<Answer>>>>,
+    answers: Mutex<Vec<Sending>>,
     /// The time of the last check, in milliseconds from 1 on. Deadlines need no better clock.
     now: AtomicU64,
 }
@@ -85,6 +85,8 @@ struct Group {
 struct Activity {
     /// The number of open requests; HTTP/2 allows several at once. A link counts as one.
     requests: AtomicU64,
+    /// The number of refusals that have not left yet.
+    refusals: AtomicU64,
     /// When the last request ended.
     used_at: AtomicU64,
     /// When the first byte of the next request arrived, or 0.
@@ -142,14 +144,9 @@ impl Connections {
             self.now.store(1 + start.elapsed().as_millis() as u64, Relaxed);
             self.close_overdue();
             while self.close_surplus(&mut lock(&self.table), |_, it| self.is_unused(it)) {}
-            let answers = {
-                let mut answers = lock(&self.answers);
-                answers.retain(|answer| answer.strong_count() > 0);
-                answers.iter().filter_map(Weak::upgrade).collect::<Vec<_>>()
-            };
-            for answer in answers {
-                lock(&answer).end_if(|unread_since| self.is_overdue(unread_since, READ_WAIT));
-            }
+            let mut answers = std::mem::take(&mut *lock(&self.answers));
+            answers.retain_mut(Sending::keep_deadlines);
+            lock(&self.answers).append(&mut answers);
         }
     }
 

@@ -13,6 +13,7 @@
 //! `docs/limits.md` has the figures.
 
 mod budget;
+pub(crate) mod echo;
 mod logins;
 mod pool;
 mod rate;
@@ -25,7 +26,7 @@ use std::time::Duration;
 
 pub(crate) use budget::{Budget, Program};
 pub(crate) use logins::Logins;
-pub(crate) use pool::{Client, Permit, Pool};
+pub(crate) use pool::{Client, Permit, Pool, Standing};
 pub(crate) use rate::Rate;
 pub(crate) use refusals::{Cause, Refusals};
 pub(crate) use reservation::{Reservation, Shortage, with_copies};

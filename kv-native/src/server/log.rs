@@ -13,6 +13,8 @@ use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::format::debug_fn;
 
+use super::limits::echo;
+
 /// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
 /// `info,kv_native::server::transport=debug`.
 pub(crate) fn init(filter: &str) -> Result<(), String> {
@@ -92,7 +94,7 @@ impl AuditLog {
 
     fn log(&self, from: IpAddr, reason: &str) {
         if let Some(count) = self.count(from, Instant::now()) {
-            tracing::warn!(%from, count, "refused: {reason}");
+            tracing::warn!(%from, count, "refused: {}", echo::message(reason.into()));
         }
     }
 

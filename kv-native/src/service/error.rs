@@ -32,6 +32,8 @@ pub(crate) enum Error {
     InvalidPosition,
     /// The node has no room for another watch.
     TooManyWatches,
+    /// A watch has ended, because the node has had no memory or no turn for its next change for too long.
+    WatchBusy,
     /// No owner of some `eventual` keys still knows the changes after the position of a watch.
     ChangesMissed,
     /// A watch cannot start, because no owner of some `eventual` keys answers.
@@ -72,6 +74,7 @@ impl Error {
             Self::InvalidContext(_) => Code::InvalidContext,
             Self::InvalidPosition => Code::InvalidOption,
             Self::TooManyWatches => Code::TooManyWatches,
+            Self::WatchBusy => Code::Busy,
             Self::ChangesMissed => Code::Compacted,
             Self::NoOwner => Code::NoQuorum,
             Self::WatchInterrupted(cause) => cause.code(),
@@ -96,6 +99,7 @@ impl Error {
     /// This cause as the end of a running watch: an interruption, if another node may not have the same problem.
     pub(super) fn interrupts_watch(self) -> Self {
         match self {
+            Self::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })) => Self::WatchBusy,
             Self::Request(cause)
                 if cause.is_retryable() || matches!(cause, RequestError::Unknown(_)) =>
             {
@@ -138,6 +142,7 @@ impl fmt::Display for Error {
             Self::InvalidContext(problem) => return problem.fmt(f),
             Self::InvalidPosition => "this is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes",
             Self::TooManyWatches => "this node has reached its maximum number of watches, each of which counts once per shard; nothing was changed. Close some watches, or use another node",
+            Self::WatchBusy => "the watch has ended, because this node is too busy to read the next change (--memory); no change was lost. Continue after the last id shortly, or on another node",
             Self::ChangesMissed => "changes may have been missed, because all owners of some keys have restarted or discarded those changes. Start a watch without an id, then read the keys",
             Self::NoOwner => "some keys have no reachable owner. Try again later",
             // A watch changes nothing, so it has no outcome that could be unknown.

@@ -6,6 +6,11 @@ use std::net::{SocketAddr, TcpStream};
 use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
 use socket2::{Domain, Socket, Type};
 
+pub(super) const DATA: u8 = 0;
+pub(super) const HEADERS: u8 = 1;
+pub(super) const RESET: u8 = 3;
+const SETTINGS: u8 = 4;
+
 /// A request as an attacker sends it.
 #[derive(Clone, Debug)]
 pub(super) struct Attack {
@@ -67,10 +72,6 @@ impl Attack {
     /// The same as streams of one HTTP/2 connection, which lets the node send no data. Only the first bytes of a body
     /// are sent.
     pub(super) fn over_http_2(&self, node: &NodeProcess, clients: u32) -> TcpStream {
-        const DATA: u8 = 0;
-        const HEADERS: u8 = 1;
-        const RESET: u8 = 3;
-        const SETTINGS: u8 = 4;
         let mut headers = Vec::new();
         for (name, value) in [
             (":method", &*self.method),
@@ -85,10 +86,7 @@ impl Attack {
                     .concat(),
             );
         }
-        let (mut bytes, is_complete) =
-            (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), self.length == self.body.len());
-        // The initial window of each stream is 0.
-        bytes.extend(frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0]));
+        let (mut bytes, is_complete) = (preface(0), self.length == self.body.len());
         for stream in (0..clients).map(|number| 2 * number + 1) {
             bytes.extend(frame(HEADERS, 4, stream, &headers));
             bytes.extend(frame(
@@ -113,7 +111,13 @@ impl Attack {
     }
 }
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+/// The beginning of HTTP/2, which lets the node send only `window` bytes of each answer.
+pub(super) fn preface(window: u8) -> Vec<u8> {
+    [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, window])]
+        .concat()
+}
+
+pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
         .concat()
 }

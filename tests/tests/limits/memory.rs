@@ -13,7 +13,7 @@ use super::attacker::{self, Attack};
 use super::{LARGE, MIB, metric, node, refusals};
 use crate::test_or_soak;
 
-const BUDGET: (&str, &str) = ("KV_MEMORY", "256MiB");
+pub(super) const BUDGET: (&str, &str) = ("KV_MEMORY", "256MiB");
 
 /// So many large bodies or answers would not fit the budget.
 const CLIENTS: usize = 100;
@@ -221,7 +221,7 @@ fn check<T>(
 }
 
 /// The most resident memory that a process has had.
-fn peak_mib(process: &NodeProcess) -> u64 {
+pub(super) fn peak_mib(process: &NodeProcess) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
     let kib =
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));

@@ -10,12 +10,12 @@ use tempfile::TempDir;
 use tungstenite::protocol::CloseFrame;
 
 use super::attacker::{self, Attack};
-use super::{metric, node};
+use super::{metric, node, read_head};
 
 const LOGIN: &[u8] = br#"{"user":"ann","password":"correct horse"}"#;
 
 /// Starts a node with few file descriptors that requires tokens. Also returns the authorization of `ann`.
-fn secured() -> (TempDir, NodeProcess, String) {
+pub(super) fn secured() -> (TempDir, NodeProcess, String) {
     let folder = tempfile::tempdir().unwrap();
     let secret = folder.path().join("secret").display().to_string();
     assert!(command(&["secret", &secret]).output().unwrap().status.success());
@@ -59,6 +59,18 @@ fn unfinished_logins_lock_nobody_out() {
     node.get("/ready").is(200).unwrap();
     node.post("/v1/auth/login", LOGIN).is(200).unwrap();
     assert!(node.log().contains("too many open"), "{}", node.log());
+}
+
+#[test]
+fn a_body_without_a_token_is_no_larger_than_a_login() {
+    let (_folder, node, _) = secured();
+    let mut stream = attacker::connect(&node);
+    let head = "POST /grpc.health.v1.Health/Check HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/grpc\r\nContent-Length: 9437184\r\n\r\n";
+    stream.write_all(head.as_bytes()).unwrap();
+    let answer = read_head(&mut stream);
+    assert!(answer.contains("grpc-status: 11") && answer.contains("token"), "{answer}");
+    let longest = [LOGIN, &vec![b' '; (64 << 10) - LOGIN.len()]].concat();
+    node.post("/v1/auth/login", &longest).is(200).unwrap();
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! the proxy ([`crate::proxy`]).
 //!
 //! A list is read in batches, one after the other, so a request takes little memory however long its list is.
+//! If the values of a batch do not fit into memory together, its keys are read in smaller groups.
 //! A failure of some keys does not affect the others: the answer then has the status 206 and names them, and
 //! the header `KV-Error` contains the first reason. If all keys fail because the node is busy, the answer is 503.
 
@@ -38,6 +39,9 @@ pub(crate) const ERROR: HeaderName = HeaderName::from_static("kv-error");
 /// The most bytes of JSON in the answer to a read of given keys, which is complete before it is sent.
 pub(crate) const ANSWER_BYTES_MAX: usize = 128 << 20;
 
+/// A group of keys that has taken less memory than this, in bytes, is followed by a larger one.
+const SMALL_GROUP_BYTES: u64 = 2 << 20;
+
 /// What is known of each key after a read. Absent keys are missing.
 pub(crate) type Found = BTreeMap<Element, Result<Element, Failure>>;
 
@@ -49,7 +53,7 @@ pub(crate) trait PairStore: Send + Sync {
     /// Stores pairs with different keys. Returns the keys that are not certainly stored.
     fn put(&self, pairs: Vec<Pair>) -> impl Future<Output = BTreeMap<Element, Failure>> + Send;
 
-    /// Reads different keys.
+    /// Reads different keys. Those whose values do not fit beside the others fail with [`Code::BodyTooLarge`].
     fn get(&self, keys: Vec<Element>) -> impl Future<Output = Found> + Send;
 
     /// The parts in which all pairs can be listed, each with its beginning, or the reason why it cannot be
@@ -174,53 +178,100 @@ pub(crate) async fn read(
     body: Body,
 ) -> Result<Response, Failure> {
     let mut incoming = Incoming::<Element>::new(body, store.reservation());
-    let (mut text, mut failure, mut has_read) = (vec![b'['], None, false);
+    let mut rows = Rows { wanted, text: vec![b'['], failure: None, has_read: false };
+    let (reservation, mut group_max) = (store.reservation(), usize::MAX);
     while let Some(keys) = incoming.next().await.map_err(|refusal| unreadable(&refusal))? {
-        let valid: BTreeSet<&Element> = keys.iter().filter(|key| key.fault().is_none()).collect();
-        let found = store.get(valid.into_iter().cloned().collect()).await;
-        // Half of the memory for the values is for their text.
-        let (before, mut room) = (text.len(), text.len() as u64 + incoming.in_use() / 2);
-        for key in &keys {
+        let (start, base, mut rest) = (rows.text.len(), reservation.bytes(), &keys[..]);
+        while !rest.is_empty() {
+            let group = &rest[..rest.len().min(group_max)];
+            let valid: BTreeSet<&Element> =
+                group.iter().filter(|key| key.fault().is_none()).collect();
+            let found = store.get(valid.into_iter().cloned().collect()).await;
+            let in_use = incoming.in_use();
+            // Half of the memory for the values is for their text.
+            let room = rows.text.len() as u64
+                + in_use.saturating_sub((rows.text.len() - start) as u64) / 2;
+            let added = rows.add(group, &found, room, reservation).await?;
+            if added < group.len() {
+                let fitting = found.values().filter(|value| value.is_ok()).count();
+                group_max =
+                    if fitting > 0 { fitting.min(group.len() / 2) } else { group.len() / 2 };
+            } else if reservation.bytes().saturating_sub(base + (rows.text.len() - start) as u64)
+                < SMALL_GROUP_BYTES
+            {
+                group_max = group_max.saturating_mul(2);
+            }
+            drop(found);
+            rest = &rest[added..];
+            if !rest.is_empty() {
+                reservation.resize(base + (rows.text.len() - start) as u64);
+            }
+        }
+        incoming.release((rows.text.len() - start) as u64);
+    }
+    rows.text.push(b']');
+    respond(rows.text, rows.failure, rows.has_read)
+}
+
+/// The answer to a read so far.
+struct Rows {
+    wanted: Wanted,
+    text: Vec<u8>,
+    /// Why the first key failed.
+    failure: Option<Failure>,
+    has_read: bool,
+}
+
+impl Rows {
+    /// Adds the rows of keys, up to the first one that must be read again in a smaller group. Returns how many these
+    /// are. `room` is the length of the text up to which memory is reserved.
+    async fn add(
+        &mut self,
+        keys: &[Element],
+        found: &Found,
+        mut room: u64,
+        reservation: &Reservation,
+    ) -> Result<usize, Failure> {
+        for (added, key) in keys.iter().enumerate() {
             let value = match (key.fault().map(invalid), found.get(key)) {
                 (Some(fault), _) => Err(fault),
                 (None, Some(Err(error))) => Err(error.clone()),
                 (None, Some(Ok(value))) => Ok(Some(value)),
                 (None, None) => Ok(None),
             };
-            has_read |= value.is_ok();
-            let value = match (value, wanted) {
+            self.has_read |= value.is_ok();
+            let is_too_large = value.as_ref().is_err_and(|it| it.code() == Code::BodyTooLarge);
+            let value = match (value, self.wanted) {
                 (Ok(value), Wanted::Presence) => Shown::Presence(value.is_some()),
                 (Ok(Some(value)), Wanted::Values) => Shown::Value(value),
                 (Ok(None), Wanted::Values) => Shown::Absent(NoValue {}),
+                (Err(_), _) if is_too_large && keys.len() > 1 => return Ok(added),
+                (Err(error), Wanted::Values) if is_too_large => {
+                    reservation.count_refusal();
+                    return Err(error);
+                }
                 (Err(error), _) => {
-                    failure.get_or_insert(error);
+                    self.failure.get_or_insert(error);
                     Shown::Unknown
                 }
             };
-            if text.len() > 1 {
-                text.push(b',');
+            if self.text.len() > 1 {
+                self.text.push(b',');
             }
             // Writing to memory cannot fail.
-            let _ = serde_json::to_writer(&mut text, &Row { key, value });
+            let _ = serde_json::to_writer(&mut self.text, &Row { key, value });
             // A key may occur many times in a batch.
-            if text.len() > ANSWER_BYTES_MAX {
+            if self.text.len() > ANSWER_BYTES_MAX {
                 return Err(too_much());
             }
-            if room < text.len() as u64 {
-                let more = text.len() as u64 - room;
-                store
-                    .reservation()
-                    .grow(more)
-                    .await
-                    .map_err(|shortage| unreadable(&shortage.into()))?;
+            if room < self.text.len() as u64 {
+                let more = self.text.len() as u64 - room;
+                reservation.grow(more).await.map_err(|shortage| unreadable(&shortage.into()))?;
                 room += more;
             }
         }
-        drop(found);
-        incoming.release((text.len() - before) as u64);
+        Ok(keys.len())
     }
-    text.push(b']');
-    respond(text, failure, has_read)
 }
 
 /// The failure for keys whose values would take too much memory.

@@ -9,7 +9,7 @@ use kv_core::model::error::{Code, Conflict, Invalid, RequestError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::server::limits::Logins;
+use crate::server::limits::{Logins, echo};
 use crate::service::Error;
 
 /// A request that was not carried out, or whose outcome is unknown.
@@ -59,7 +59,16 @@ impl Failure {
             _ => Outcome::Unchanged,
         };
         let (found, operation, oldest, limit) = (None, None, None, None);
-        ErrorBody { error: message.into(), code, outcome, found, operation, oldest, limit }.into()
+        ErrorBody {
+            error: echo::message(message.into()),
+            code,
+            outcome,
+            found,
+            operation,
+            oldest,
+            limit,
+        }
+        .into()
     }
 
     /// The failure that a node has reported. It keeps its status, because this version may not know its code.

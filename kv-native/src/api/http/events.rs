@@ -30,6 +30,8 @@ pub(crate) fn respond<W: Watch, D: Serialize + 'static>(
             Ok(Event::Changed(change)) => event.id(watch.position()).json_data(data(change)),
             Ok(Event::Progress) => Ok(event.id(watch.position()).comment("here")),
             Err(error) => {
+                let event =
+                    if error.code() == Code::Busy { event.id(watch.position()) } else { event };
                 return Some((event.event("end").json_data(Failure::from(error).body()), None));
             }
         };

@@ -25,7 +25,7 @@ use super::app::App;
 use super::caller;
 use super::error::Failure;
 use crate::server::connections::Peer;
-use crate::server::limits::Claim;
+use crate::server::limits::{Claim, echo};
 use crate::server::link::LINK;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Channel, Reach, Security, is_local_name};
@@ -61,29 +61,20 @@ pub(crate) trait Guarded: Send + Sync + 'static {
     ) -> impl Future<Output = Response> + Send;
 }
 
-/// Serves or refuses a request. Headers keep pages of other origins from using the answer.
-pub(crate) async fn check<F: Future<Output = Response>>(
-    guarded: &impl Guarded,
-    peer: &Peer,
-    request: Request,
-    next: impl FnOnce(Request) -> F,
-) -> Response {
+/// Refuses a request whose sender may not use this program.
+pub(crate) fn check(guarded: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
     let path = request.uri().path();
-    let checked = check_distance(guarded, peer, path)
+    check_distance(guarded, peer, path)
         .and_then(|()| check_origin(request.method(), path, request.headers()))
-        .and_then(|()| check_host(&request, |host| guarded.is_known_host(host)));
-    let mut response = match checked {
-        Ok(()) => next(request).await,
-        Err(failure) => {
-            guarded.audit_log().refused(peer.address.ip(), failure.message());
-            failure.into()
-        }
-    };
-    let headers = response.headers_mut();
+        .and_then(|()| check_host(request, |host| guarded.is_known_host(host)))
+        .inspect_err(|failure| guarded.audit_log().refused(peer.address.ip(), failure.message()))
+}
+
+/// Keeps pages of other origins from using an answer.
+pub(crate) fn protect(headers: &mut HeaderMap) {
     headers.entry(X_CONTENT_TYPE_OPTIONS).or_insert(HeaderValue::from_static("nosniff"));
     headers.entry(RESOURCE_POLICY).or_insert(HeaderValue::from_static("same-origin"));
     headers.entry(X_FRAME_OPTIONS).or_insert(HeaderValue::from_static("DENY"));
-    response
 }
 
 impl Guarded for App {
@@ -203,6 +194,7 @@ fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Fa
     for authority in header.iter().chain(request.uri().authority()) {
         let host = authority.host();
         if !(is_ip_address(host) || is_local_name(host) || is_own(host)) {
+            let host = echo::input(host);
             return Err(Failure::new(
                 Code::UnknownHost,
                 format!(

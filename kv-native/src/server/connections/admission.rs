@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
-use axum::http::header::{CONNECTION, RETRY_AFTER};
+use axum::http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode, Version};
 use axum::response::Response;
 
-use super::answer::{self, Open};
+use super::answer::{self, Open, UnsentRefusal};
 use super::request::RequestBody;
 use super::{Connection, Peer};
 use crate::server::limits::{Claim, Class, Reservation};
@@ -20,36 +20,40 @@ const SMALL_BYTES: u64 = 16 << 10;
 
 const NO_SLOT: &str = "this client has as many open requests as it may (--max-connections, --memory); nothing was changed. Try again shortly or ask another node";
 
-/// Serves a request if the limits allow it, with its [`Reservation`] as an extension. Otherwise, `refuse` makes an
-/// answer from the reason.
+/// Serves a request if the limits allow it, with its [`Reservation`] as an extension. Otherwise, `busy` makes an
+/// answer from the reason. The body of the result must not be replaced, because the limits count that body.
 pub(crate) async fn admit<F: Future<Output = Response>>(
     peer: &Peer,
     claim: Claim,
     request: Request,
-    refuse: impl Fn(&str) -> Response,
+    busy: impl Fn(&str) -> Response,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let all = &peer.connection.all;
+    let (version, only_reads) = (request.version(), request.method().is_safe());
+    let is_http_1 = version < Version::HTTP_2;
     // Other nodes must get in whatever clients do. Until their hello, their connections can be closed to make room.
-    let is_link = request.uri().path() == LINK;
+    let is_link = is_http_1 && request.uri().path() == LINK;
     let slot = if is_link { None } else { all.limits.slot(&claim) };
     let is_admitted = is_link || slot.is_some();
     let active = peer.connection.begin(claim.is_known && is_admitted);
     let reservation = Reservation::new(&all.limits, &claim);
-    let (is_http_1, only_reads) = (request.version() < Version::HTTP_2, request.method().is_safe());
     let (mut head, mut body) = request.into_parts();
     if !body.is_end_stream() {
-        body = Body::new(RequestBody::new(body, &head, &reservation, &peer.connection));
+        body = Body::new(RequestBody::new(body, &head, &claim, &reservation, &peer.connection));
     }
     let mut response = if is_admitted {
         head.extensions.insert(reservation.clone());
         next(Request::from_parts(head, body)).await
     } else {
-        refuse(NO_SLOT)
+        busy(NO_SLOT)
     };
     if is_http_1 && !is_link {
         close_if_crowded(&peer.connection, &mut response);
     }
+    let Some(slot) = slot else { return refuse(peer, version, response) };
+    // A stream in both directions still needs the room of its body.
+    let reservation = if reservation.is_receiving() { reservation.part(0) } else { reservation };
     if let Some(bytes) = response.body().size_hint().exact() {
         if bytes == 0 || bytes <= SMALL_BYTES && is_http_1 {
             return response;
@@ -57,14 +61,31 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         // Answers with values have their room already. The outcome of a write is never withheld.
         if only_reads
             && claim.class != Class::Control
-            && let Err(shortage) = reservation.try_grow(bytes.saturating_sub(reservation.bytes()))
+            && let missing @ 1.. = bytes.saturating_sub(reservation.bytes())
+            && let Err(shortage) = reservation.try_grow(missing.min(reservation.left()))
         {
             reservation.count_refusal();
-            return refuse(shortage.message());
+            return refuse(peer, version, busy(shortage.message()));
         }
         reservation.resize(bytes);
     }
-    answer::send(response, reservation, Arc::new(Open { active, _slot: slot }))
+    answer::send(response, reservation, Arc::new(Open::Admitted { active, _slot: slot }))
+}
+
+/// Sends a short answer that no slot pays for. With HTTP/2, a client can leave many of them unread. So all but a few
+/// lose their body, and then need no permission from the client to leave.
+pub(crate) fn refuse(peer: &Peer, version: Version, mut response: Response) -> Response {
+    if version < Version::HTTP_2 || response.body().is_end_stream() {
+        return response;
+    }
+    let Some(refusal) = UnsentRefusal::on(&peer.connection) else {
+        for name in [CONTENT_TYPE, CONTENT_LENGTH] {
+            response.headers_mut().remove(name);
+        }
+        return response.map(|_| Body::empty());
+    };
+    let reservation = Reservation::own(&peer.connection.all.limits);
+    answer::send(response, reservation, Arc::new(Open::Refused(refusal)))
 }
 
 /// Tells a client to close its connection if there is no room to keep it. If it were closed later, that could cross the

@@ -1,10 +1,11 @@
 //! An answer on its way to the client. It keeps its slot and its memory until the last byte has left.
 //!
 //! The HTTP library gets only small copies of it. So if the client stops reading, the answer can be dropped at once, with
-//! whatever produces it, while the library still waits for the client.
+//! whatever produces it, while the library still waits for the client. Only closing the connection ends that wait.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
 
 use axum::body::{Body, HttpBody};
@@ -12,11 +13,14 @@ use axum::response::Response;
 use bytes::{Buf, Bytes};
 use http_body::{Frame, SizeHint};
 
-use super::ActiveRequest;
+use super::{ActiveRequest, Connection, READ_WAIT};
 use crate::server::limits::{Cause, Permit, Reservation, lock};
 
 /// How many bytes the HTTP library gets at a time.
 const SLICE_BYTES: usize = 32 << 10;
+
+/// How many refusals may wait for their client on one connection.
+const UNSENT_REFUSALS_MAX: u64 = 4;
 
 /// An extension of an answer that is a stream: the last thing to send if the client has not read for too long. Without
 /// it, or in the middle of a frame, the answer breaks off.
@@ -24,14 +28,26 @@ const SLICE_BYTES: usize = 32 << 10;
 pub(crate) struct Farewell(pub(crate) fn() -> Bytes);
 
 /// What a request keeps until its answer has left.
-pub(super) struct Open {
-    pub(super) active: ActiveRequest,
-    pub(super) _slot: Option<Permit>,
+pub(super) enum Open {
+    Admitted { active: ActiveRequest, _slot: Permit },
+    Refused(UnsentRefusal),
+}
+
+/// An answer without a slot. Its connection counts as idle, so it may be closed to make room.
+pub(super) struct UnsentRefusal(Arc<Connection>);
+
+/// Keeps the deadlines of an answer.
+#[derive(Debug)]
+pub(super) struct Sending {
+    answer: Weak<Mutex<Answer>>,
+    open: Weak<Open>,
+    /// Since when only the HTTP library has held anything of the answer.
+    ended_at: Option<u64>,
 }
 
 /// What is left to send.
 #[derive(Debug)]
-pub(super) struct Answer {
+struct Answer {
     /// `None` once the answer was ended early.
     body: Option<Body>,
     /// The rest of the current frame.
@@ -55,18 +71,67 @@ struct Slice {
 
 /// Makes a response count towards the limits while it is sent.
 pub(super) fn send(mut response: Response, reservation: Reservation, open: Arc<Open>) -> Response {
-    let (all, farewell) = (&open.active.0.all, response.extensions_mut().remove());
+    let (all, farewell) = (&open.connection().all, response.extensions_mut().remove());
     let body = Some(std::mem::take(response.body_mut()));
     let answer =
         Answer { body, rest: Bytes::new(), reservation, unread_since: Some(all.now()), farewell };
     let answer = Arc::new(Mutex::new(answer));
-    lock(&all.answers).push(Arc::downgrade(&answer));
+    let sending =
+        Sending { answer: Arc::downgrade(&answer), open: Arc::downgrade(&open), ended_at: None };
+    lock(&all.answers).push(sending);
     response.map(|_| Body::new(AnswerBody { answer, open }))
+}
+
+impl Open {
+    fn connection(&self) -> &Connection {
+        match self {
+            Self::Admitted { active, .. } => &active.0,
+            Self::Refused(refusal) => &refusal.0,
+        }
+    }
+}
+
+impl UnsentRefusal {
+    /// `None` if the connection has too many.
+    pub(super) fn on(connection: &Arc<Connection>) -> Option<Self> {
+        let before = connection.activity.refusals.fetch_add(1, Relaxed);
+        let refusal = Self(Arc::clone(connection));
+        (before < UNSENT_REFUSALS_MAX).then_some(refusal)
+    }
+}
+
+impl Drop for UnsentRefusal {
+    fn drop(&mut self) {
+        self.0.activity.refusals.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Sending {
+    /// Ends an answer that is not read, and later closes its connection. Returns whether the answer is still open.
+    pub(super) fn keep_deadlines(&mut self) -> bool {
+        let Some(open) = self.open.upgrade() else { return false };
+        let Connection { all, activity, address, .. } = open.connection();
+        let is_overdue = |since| all.is_overdue(since, READ_WAIT);
+        let answer = self.answer.upgrade();
+        let has_ended = answer.as_ref().is_none_or(|answer| {
+            let mut answer = lock(answer);
+            answer.end_if(is_overdue);
+            answer.body.is_none()
+        });
+        if has_ended {
+            self.ended_at.get_or_insert_with(|| all.now());
+        }
+        // An answer that still exists was counted when it was ended.
+        if self.ended_at.is_some_and(is_overdue) && activity.close() && answer.is_none() {
+            all.limits.refusals.count(Cause::SlowDownload, address);
+        }
+        true
+    }
 }
 
 impl Answer {
     /// Ends the answer if the client has left it unread since a time that `is_overdue`.
-    pub(super) fn end_if(&mut self, is_overdue: impl Fn(u64) -> bool) {
+    fn end_if(&mut self, is_overdue: impl Fn(u64) -> bool) {
         if self.unread_since.is_some_and(is_overdue) && self.body.take().is_some() {
             if !std::mem::take(&mut self.rest).is_empty() {
                 self.farewell = None;
@@ -121,7 +186,7 @@ impl HttpBody for AnswerBody {
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let mut answer = lock(&self.answer);
         let polled = answer.poll_next(context);
-        answer.unread_since = polled.is_ready().then(|| self.open.active.0.all.now());
+        answer.unread_since = polled.is_ready().then(|| self.open.connection().all.now());
         let owned = |bytes| Bytes::from_owner(Slice { bytes, _open: Arc::clone(&self.open) });
         polled.map_ok(|frame| frame.map_data(owned))
     }

@@ -21,7 +21,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use tonic::Status;
 
 use super::{Connection, SEND_WAIT};
-use crate::server::limits::{Cause, Reservation, Shortage, with_copies};
+use crate::server::limits::{Cause, Claim, Reservation, Shortage, with_copies};
 
 /// A body must arrive at least this fast, in bytes per second, apart from pauses.
 const RATE_MIN: u64 = 16 << 10;
@@ -29,6 +29,9 @@ const RATE_MIN: u64 = 16 << 10;
 /// For how many bytes of a body room is reserved at once. The rest gets it as it arrives, because a longer body is
 /// usually a list, whose handler gives room back as it proceeds.
 const AT_ONCE_MAX: u64 = 9 << 20;
+
+/// The longest body of a caller who lacks a required token, in bytes. Any login fits.
+const OUTSIDER_BYTES_MAX: u64 = 64 << 10;
 
 /// How much of an unread body is drained, in bytes.
 const DRAINED_MAX: usize = 96 << 20;
@@ -46,6 +49,8 @@ pub(super) struct RequestBody {
     has_begun: bool,
     /// For how many more bytes there is room.
     room: u64,
+    /// For how many more bytes room may be made.
+    allowed: u64,
     /// A reservation under way, with the frame that waits for it.
     reserving: Option<(Growth, Option<Frame<Bytes>>)>,
     /// How much longer the client may pause.
@@ -80,6 +85,7 @@ impl RequestBody {
     pub(super) fn new(
         inner: Body,
         head: &Parts,
+        claim: &Claim,
         reservation: &Reservation,
         connection: &Arc<Connection>,
     ) -> Self {
@@ -89,6 +95,7 @@ impl RequestBody {
             kind.starts_with(b"application/grpc")
                 && head.uri.path().split('/').nth(1).is_some_and(|it| it.contains('.'))
         };
+        reservation.set_receiving(true);
         Self {
             inner,
             reservation: reservation.clone(),
@@ -102,6 +109,7 @@ impl RequestBody {
             is_coming: !head.headers.contains_key(EXPECT),
             has_begun: false,
             room: 0,
+            allowed: if claim.is_known { u64::MAX } else { OUTSIDER_BYTES_MAX },
             reserving: None,
             patience: SEND_WAIT.min(connection.all.limits.idle),
             deadline: None,
@@ -110,7 +118,13 @@ impl RequestBody {
 
     /// Makes room for this many more bytes, at once or by `self.reserving`.
     fn reserve(&mut self, bytes: u64) -> Result<(), Status> {
-        self.room += bytes;
+        let Some(allowed) = self.allowed.checked_sub(bytes) else {
+            self.reservation.count_refusal();
+            return Err(Status::out_of_range(format!(
+                "without a token, a body may have at most {OUTSIDER_BYTES_MAX} bytes; nothing was changed. Send less, or send a token"
+            )));
+        };
+        (self.allowed, self.room) = (allowed, self.room + bytes);
         let (reservation, bytes) = (&self.reservation, with_copies(bytes));
         match reservation.try_grow(bytes) {
             Err(Shortage::Busy) if self.is_http_1 => {
@@ -238,6 +252,7 @@ impl HttpBody for RequestBody {
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
+        self.reservation.set_receiving(false);
         if !self.is_http_1 || !self.is_coming || self.inner.is_end_stream() {
             return;
         }

@@ -30,6 +30,9 @@ use crate::server::secure::Security;
 /// The most bytes of a request's line and headers. The longest causal context fits.
 const HEAD_BYTES: u32 = 40 << 10;
 
+/// The most open requests on a connection with HTTP/2. RFC 9113 recommends no fewer.
+const STREAMS: u32 = 100;
+
 /// The pause before the next attempt when no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -102,7 +105,11 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().max_buf_size(HEAD_BYTES as usize);
-    builder.http2().max_header_list_size(HEAD_BYTES).max_send_buf_size(HEAD_BYTES as usize);
+    builder
+        .http2()
+        .max_concurrent_streams(STREAMS)
+        .max_header_list_size(HEAD_BYTES)
+        .max_send_buf_size(HEAD_BYTES as usize);
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(socket), service));
     let result = tokio::select! {
         biased;

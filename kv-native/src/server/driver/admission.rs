@@ -28,6 +28,9 @@ const SCAN_BYTES: u64 = 250 << 10;
 /// The memory that a watch takes while it waits for one shard or member, in bytes.
 pub(crate) const WATCH_BYTES: u64 = with_copies(ROOM_MIN as u64);
 
+/// For how many request timeouts a watch waits for a busy node.
+const WATCH_TIMEOUTS: u32 = 5;
+
 /// The first and the longest pause before a request is offered again to a node that is busy.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
 
@@ -88,18 +91,18 @@ impl Handle {
     }
 
     /// Sends a watch. It waits in a separate queue, so it never takes the place of a read or write. If there is no
-    /// memory for its changes, it waits for that, too.
+    /// memory for its changes, it waits for that, too, and then fails with [`Unavailable::NoRoom`].
     pub(crate) async fn watch(&self, request: &Request) -> Result<Reply, RequestError> {
-        let mut room = ROOM_MIN;
+        let (mut room, mut deadline) = (ROOM_MIN, None);
         loop {
             self.check(request)?;
-            match self.reservation.try_grow(with_copies(room.into())) {
-                Ok(()) => {}
-                Err(Shortage::TooLarge) => return Err(Unavailable::NoRoom { bytes: room }.into()),
-                Err(Shortage::Busy) => {
-                    sleep(PAUSES.1).await;
-                    continue;
+            if self.reservation.try_grow_for_reply(with_copies(room.into())).is_err() {
+                if *deadline.get_or_insert_with(|| self.watch_deadline()) < Instant::now() {
+                    self.reservation.count_refusal();
+                    return Err(Unavailable::NoRoom { bytes: room }.into());
                 }
+                sleep(PAUSES.1).await;
+                continue;
             }
             let result = self.ask(&self.shared.watches, request, Room(room)).await;
             match self.settle(room, &result) {
@@ -110,8 +113,13 @@ impl Handle {
         }
     }
 
+    /// When a watch ends if it cannot read a change that it has found now.
+    pub(crate) fn watch_deadline(&self) -> Instant {
+        Instant::now() + self.default_time_limit() * WATCH_TIMEOUTS
+    }
+
     async fn reserve(&self, room: u32) -> Result<u32, RequestError> {
-        match self.reservation.grow(with_copies(room.into())).await {
+        match self.reservation.grow_for_reply(with_copies(room.into())).await {
             Ok(()) => Ok(room),
             Err(Shortage::Busy) => Err(RequestError::Busy),
             Err(Shortage::TooLarge) => Err(Unavailable::NoRoom { bytes: room }.into()),

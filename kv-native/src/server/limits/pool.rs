@@ -40,11 +40,18 @@ pub(crate) struct Permit {
     amount: u64,
 }
 
+/// An amount that is held for long, such as the memory of a watch. It counts towards its client's share. But it is no
+/// request, so the client's only request may still take whatever is free.
+#[derive(Debug)]
+pub(crate) struct Standing(Permit);
+
 #[derive(Debug, Default)]
 struct State {
     capacity: u64,
     used: u64,
     held: BTreeMap<Client, u64>,
+    /// How much of that is [`Standing`].
+    standing: BTreeMap<Client, u64>,
     /// The clients that wait, in the order of their turns, each with its requests.
     queues: VecDeque<(Client, VecDeque<Waiter>)>,
 }
@@ -148,8 +155,12 @@ impl Pool {
 impl State {
     fn take(&mut self, client: &Client, amount: u64, own: u64) -> bool {
         let Some(left) = self.capacity.checked_sub(self.used + amount) else { return false };
+        // With more than a quarter standing, the only request could leave nothing for the others.
+        let standing = || self.standing.get(client).filter(|it| **it <= self.capacity / 4);
+        let is_only =
+            |held: u64| held <= own || standing().is_some_and(|it| held.saturating_sub(own) <= *it);
         match self.held.get_mut(client) {
-            Some(held) if *held > own && *held + amount > left => return false,
+            Some(held) if *held + amount > left && !is_only(*held) => return false,
             Some(held) => *held += amount,
             None => drop(self.held.insert(client.clone(), amount)),
         }
@@ -224,6 +235,11 @@ impl Permit {
         self.amount
     }
 
+    pub(crate) fn into_standing(self) -> Standing {
+        *lock(&self.pool.0).standing.entry(self.client.clone()).or_default() += self.amount;
+        Standing(self)
+    }
+
     /// Adds another permit of the same client from the same pool.
     pub(crate) fn merge(&mut self, mut other: Self) {
         self.amount += std::mem::take(&mut other.amount);
@@ -243,6 +259,17 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         self.give_back(self.amount);
+    }
+}
+
+impl Drop for Standing {
+    fn drop(&mut self) {
+        let Permit { pool, client, amount } = &self.0;
+        let mut state = lock(&pool.0);
+        match state.standing.get_mut(client) {
+            Some(standing) if *standing > *amount => *standing -= amount,
+            _ => drop(state.standing.remove(client)),
+        }
     }
 }
 

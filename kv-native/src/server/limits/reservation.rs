@@ -2,11 +2,16 @@
 //!
 //! It grows before a body is read or a value is loaded, and ends when the answer has left the process. The first few
 //! kilobytes come with the request's slot, so small requests are served even while large ones use up all memory.
+//!
+//! A request may have two thirds of the pool. Whatever is stored must be readable, so a single reply may need more. It
+//! waits for those two thirds and overdraws the rest, which keeps all other large requests waiting.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{Cause, Claim, Class, Client, Limits, Permit, lock};
+use super::{Cause, Claim, Class, Client, Limits, Permit, Standing, lock};
 
 /// How long a request waits for memory.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -33,6 +38,8 @@ struct Shared {
     client: Client,
     /// The bytes that need not be taken from the pool.
     included: u64,
+    /// Whether the body of the request is still being read.
+    is_receiving: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -41,6 +48,8 @@ struct State {
     /// How many of the included bytes are in use.
     included: u64,
     permit: Option<Permit>,
+    /// The most bytes from the pool while many replies are read together.
+    group_max: Option<u64>,
 }
 
 /// Why a reservation cannot grow. It is unchanged.
@@ -72,7 +81,13 @@ impl Reservation {
 
     fn including(included: u64, limits: &Arc<Limits>, client: &Client) -> Self {
         let (limits, client) = (Arc::clone(limits), client.clone());
-        Self(Arc::new(Shared { limits, client, included, state: Mutex::default() }))
+        Self(Arc::new(Shared {
+            limits,
+            client,
+            included,
+            is_receiving: AtomicBool::new(false),
+            state: Mutex::default(),
+        }))
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -81,6 +96,57 @@ impl Reservation {
 
     pub(crate) fn limits(&self) -> &Limits {
         &self.0.limits
+    }
+
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.0.is_receiving.load(Relaxed)
+    }
+
+    pub(crate) fn set_receiving(&self, is_receiving: bool) {
+        self.0.is_receiving.store(is_receiving, Relaxed);
+    }
+
+    /// Reserves the memory of a watch of the same client.
+    pub(crate) async fn for_watch(&self, bytes: u64) -> Option<Standing> {
+        let permit = self.0.limits.memory.take(self.client(), bytes, 0, PATIENCE).await;
+        if permit.is_none() {
+            self.count_refusal();
+        }
+        permit.map(Permit::into_standing)
+    }
+
+    /// Reads many replies together. Those that do not fit into a small part of the pool are too large, so that they do
+    /// not wait for memory that the others hold. The caller must read them again in a smaller group.
+    pub(crate) async fn in_group<T>(&self, reads: impl Future<Output = T>) -> T {
+        {
+            let mut state = lock(&self.0.state);
+            state.group_max = Some(self.most().min(state.own() + self.most() / 4));
+        }
+        let replies = reads.await;
+        lock(&self.0.state).group_max = None;
+        replies
+    }
+
+    /// Like [`Self::grow`], for a reply. Any size is possible unless the reservation has other large contents.
+    pub(crate) async fn grow_for_reply(&self, bytes: u64) -> Result<(), Shortage> {
+        match self.try_grow_for_reply(bytes) {
+            Err(Shortage::Busy) => {
+                let awaited = bytes.min(self.left());
+                self.grow(awaited).await.map(|()| self.force(bytes - awaited))
+            }
+            grown => grown,
+        }
+    }
+
+    /// The same if the bytes are free now.
+    pub(crate) fn try_grow_for_reply(&self, bytes: u64) -> Result<(), Shortage> {
+        match self.try_grow(bytes) {
+            Err(Shortage::TooLarge) if self.may_overdraw() => {
+                let left = self.left();
+                self.try_grow(left).map(|()| self.force(bytes.saturating_sub(left)))
+            }
+            grown => grown,
+        }
     }
 
     /// Reserves more bytes. Waits briefly if other requests use them.
@@ -130,7 +196,21 @@ impl Reservation {
 
     pub(crate) fn bytes(&self) -> u64 {
         let state = lock(&self.0.state);
-        state.included + state.permit.as_ref().map_or(0, Permit::amount)
+        state.included + state.own()
+    }
+
+    /// How many more bytes the request may take from the pool.
+    pub(crate) fn left(&self) -> u64 {
+        self.most().saturating_sub(lock(&self.0.state).own())
+    }
+
+    fn most(&self) -> u64 {
+        self.0.limits.budget.requests() / 3 * 2
+    }
+
+    fn may_overdraw(&self) -> bool {
+        let state = lock(&self.0.state);
+        state.group_max.is_none() && state.own() <= self.most() / 4
     }
 
     /// Uses included bytes if enough are left. Otherwise, returns how many the reservation has from the pool.
@@ -140,8 +220,8 @@ impl Reservation {
             state.included += bytes;
             return Ok(None);
         }
-        let own = state.permit.as_ref().map_or(0, Permit::amount);
-        let fits = own.saturating_add(bytes) <= self.0.limits.budget.requests() / 3 * 2;
+        let own = state.own();
+        let fits = own.saturating_add(bytes) <= state.group_max.unwrap_or_else(|| self.most());
         if fits { Ok(Some(own)) } else { Err(Shortage::TooLarge) }
     }
 
@@ -152,6 +232,13 @@ impl Reservation {
             none => *none = Some(more),
         }
         Ok(())
+    }
+}
+
+impl State {
+    /// The bytes from the pool.
+    fn own(&self) -> u64 {
+        self.permit.as_ref().map_or(0, Permit::amount)
     }
 }
 

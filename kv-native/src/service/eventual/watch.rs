@@ -21,10 +21,11 @@ use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use tokio::time::Instant;
 
 use super::{Eventual, Read};
 use crate::server::driver::WATCH_BYTES;
-use crate::server::limits::Reservation;
+use crate::server::limits::Standing;
 use crate::service::watch::{Event, Watch};
 use crate::service::{Error, Service};
 
@@ -65,8 +66,10 @@ pub(crate) struct EventualWatch {
     reads: usize,
     /// How long to wait if the node is busy.
     pause: Duration,
+    /// When the watch ends if the node stays busy.
+    deadline: Option<Instant>,
     /// The memory for all the rest.
-    _reservation: Reservation,
+    _memory: Standing,
 }
 
 /// The answer of a member.
@@ -81,14 +84,14 @@ impl Eventual<'_> {
     ) -> Result<EventualWatch, Error> {
         let given = after.map(|text| Cursor::from_text(text).ok_or(Error::InvalidPosition));
         let members = self.0.status().layout.as_ref().map_or(0, |layout| layout.members.len());
-        let reservation = self.0.reservation().part(0);
         let bytes = WATCH_BYTES * members as u64 + REMEMBERED_MAX as u64 * REMEMBERED_BYTES;
-        reservation.grow(bytes).await.map_err(|_| Error::TooManyWatches)?;
+        let memory = self.0.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)?;
         let mut watch = EventualWatch {
             step: self.0.for_step(0),
             reads: READS,
             pause: RETRY,
-            _reservation: reservation,
+            deadline: None,
+            _memory: memory,
             service: self.0.clone(),
             prefix,
             cursor: Cursor::default(),
@@ -126,7 +129,10 @@ impl Watch for EventualWatch {
             }
             let count = changed.keys.len().min(self.reads);
             match self.read(&changed.keys[..count]).await {
-                Ok(()) => drop(changed.keys.drain(..count)),
+                Ok(()) => {
+                    changed.keys.drain(..count);
+                    self.deadline = None;
+                }
                 Err(Error::Request(RequestError::Busy)) => self.pause().await?,
                 Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })))
                     if count > 1 =>
@@ -154,6 +160,9 @@ impl EventualWatch {
         for (member, answer) in join_all(self.members().into_iter().map(ask)).await {
             match answer {
                 Ok(changed) => self.cursor.advance(member, &changed),
+                Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. }))) => {
+                    return Err(Error::WatchBusy);
+                }
                 Err(Error::Request(RequestError::Unavailable(_))) => {
                     self.silent.insert(member);
                 }
@@ -202,7 +211,11 @@ impl EventualWatch {
                     ChangedKeys { is_last: changed.is_last && is_recent, ..changed },
                 ));
             }
-            Err(error @ Error::Request(RequestError::Denied(_))) => return Err(error),
+            Err(
+                error @ Error::Request(
+                    RequestError::Denied(_) | RequestError::Unavailable(Unavailable::NoRoom { .. }),
+                ),
+            ) => return Err(error),
             // The other owners of its keys report the same changes.
             Err(_) => {
                 self.silent.insert(member);
@@ -245,6 +258,11 @@ impl EventualWatch {
 
     /// Gives a busy node time, and reads one key at a time afterwards.
     async fn pause(&mut self) -> Result<(), Error> {
+        if *self.deadline.get_or_insert_with(|| self.service.handle.watch_deadline())
+            < Instant::now()
+        {
+            return Err(Error::WatchBusy);
+        }
         self.reads = 1;
         self.step.reservation().resize(0);
         // Each attempt loads a value only to learn its size.

@@ -24,7 +24,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::{SHARDS_AT_ONCE, Strong, revisions};
 use crate::server::driver::WATCH_BYTES;
-use crate::server::limits::Reservation;
+use crate::server::limits::{Reservation, Standing};
 use crate::service::watch::{Event, Watch};
 use crate::service::{Error, Service};
 
@@ -59,7 +59,7 @@ pub(crate) struct StrongWatch {
     current: Option<Answer>,
     heartbeat: Interval,
     /// The memory for the open requests.
-    _reservation: Reservation,
+    _memory: Standing,
 }
 
 /// The changes in a shard up to a revision, oldest first.
@@ -84,15 +84,12 @@ impl Strong<'_> {
             None => vec![None; shards.len()],
             Some(text) => parse_position(text, shards.len())?.into_iter().map(Some).collect(),
         };
-        let reservation = self.0.reservation().part(WATCH_BYTES);
-        reservation
-            .grow(WATCH_BYTES * shards.len() as u64)
-            .await
-            .map_err(|_| Error::TooManyWatches)?;
+        let bytes = WATCH_BYTES * shards.len() as u64;
+        let memory = self.0.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)?;
         let begin = |(shard, after)| start(self.0.clone(), shard, prefix.clone(), after, timeout);
         let each = stream::iter(shards.into_iter().zip(given)).map(begin);
         let position = each.buffered(SHARDS_AT_ONCE).try_collect().await?;
-        Ok(StrongWatch::new(self.0.clone(), prefix, position, reservation))
+        Ok(StrongWatch::new(self.0.clone(), prefix, position, memory))
     }
 }
 
@@ -147,17 +144,12 @@ impl Watch for StrongWatch {
 }
 
 impl StrongWatch {
-    fn new(
-        service: Service,
-        prefix: Bytes,
-        position: Vec<Index>,
-        _reservation: Reservation,
-    ) -> Self {
+    fn new(service: Service, prefix: Bytes, position: Vec<Index>, _memory: Standing) -> Self {
         let mut heartbeat = interval(HEARTBEAT);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let requests = FuturesUnordered::new();
         let mut watch =
-            Self { service, prefix, position, requests, current: None, heartbeat, _reservation };
+            Self { service, prefix, position, requests, current: None, heartbeat, _memory };
         // The first waits differ in length, so that later the shards are not all asked at once.
         let shards = watch.position.len() as u64;
         for (shard, number) in (0..).zip(1..=shards) {

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::api::http::body::ReadError;
 use crate::api::http::error::{Failure, respond};
+use crate::server::limits::echo;
 use crate::service::Error;
 
 /// An error of `/v0`.
@@ -76,7 +77,11 @@ pub(crate) fn refused_request(failure: &Failure) -> Response {
 
 impl From<Status> for DkvError {
     fn from(status: Status) -> Self {
-        Self { code: status.code().into(), message: status.message().into(), details: Vec::new() }
+        Self {
+            code: status.code().into(),
+            message: echo::message(status.message().into()),
+            details: Vec::new(),
+        }
     }
 }
 

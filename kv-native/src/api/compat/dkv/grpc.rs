@@ -23,6 +23,10 @@ use super::{health, proto, service};
 use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
+use crate::server::limits::echo;
+
+/// The limit for messages that hold no value, in bytes.
+const SMALL: usize = 1 << 10;
 
 /// Implements the services of `dkv`.
 #[derive(Clone)]
@@ -53,8 +57,10 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 
 /// The answer to a call of an unknown method.
 pub(crate) fn unknown_method(uri: &Uri) -> Response {
-    let message =
-        format!("unknown method {}; the reflection service lists all methods", uri.path());
+    let message = format!(
+        "unknown method {}; the reflection service lists all methods",
+        echo::input(uri.path())
+    );
     Status::new(Code::Unimplemented, message).into_http()
 }
 
@@ -71,11 +77,12 @@ async fn store(app: App, request: Request) -> Response {
 }
 
 async fn cluster(app: App, request: Request) -> Response {
-    call(ClusterServiceServer::new(Served(app)), request).await
+    call(ClusterServiceServer::new(Served(app)).max_decoding_message_size(SMALL), request).await
 }
 
 async fn check(app: App, request: Request) -> Response {
-    call(HealthServer::new(health::Served(app.service)), request).await
+    call(HealthServer::new(health::Served(app.service)).max_decoding_message_size(SMALL), request)
+        .await
 }
 
 async fn call<S>(mut service: S, request: Request) -> Response
@@ -101,7 +108,8 @@ fn reflection() -> Result<Router<Arc<App>>, Error> {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let (new, old) = (descriptors().build_v1()?, descriptors().build_v1alpha()?);
-    Ok(mounted(new).merge(mounted(old)))
+    Ok(mounted(new.max_decoding_message_size(SMALL))
+        .merge(mounted(old.max_decoding_message_size(SMALL))))
 }
 
 fn mounted<S>(service: S) -> Router<Arc<App>>

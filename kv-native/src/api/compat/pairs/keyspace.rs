@@ -8,19 +8,20 @@ use axum::body::Body;
 use axum::http::Uri;
 use axum::response::Response;
 use futures_util::future::join_all;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::eventual::ScanRequest;
 use utoipa_axum::routes;
 
 use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
-    Wanted, too_much,
+    Wanted, too_much, unreadable,
 };
 use crate::api::http::app::App;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::openapi::{ReadErrors, Routes, complete};
-use crate::server::limits::Reservation;
-use crate::service::Service;
+use crate::server::limits::{Reservation, Shortage};
 use crate::service::eventual::{Bulk, Read};
+use crate::service::{Error, Service};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;
@@ -79,7 +80,8 @@ async fn fetch(app: App, body: Body) -> Result<Response, Failure> {
     ),
 )]
 async fn query(app: App, body: Body) -> Result<Response, Failure> {
-    super::read(&Keyspace::of(app), Wanted::Presence, body).await
+    super::read(&Keyspace { wanted: Wanted::Presence, ..Keyspace::of(app) }, Wanted::Presence, body)
+        .await
 }
 
 /// Lists all pairs in the `eventual` keyspace.
@@ -114,11 +116,12 @@ async fn locate(app: App, uri: Uri) -> Result<Json<KeyOwners>, Failure> {
 struct Keyspace {
     service: Service,
     bulk: Bulk,
+    wanted: Wanted,
 }
 
 impl Keyspace {
     fn of(app: App) -> Self {
-        Self { bulk: app.service.eventual().bulk(), service: app.service }
+        Self { bulk: app.service.eventual().bulk(), service: app.service, wanted: Wanted::Values }
     }
 
     /// Stores a pair. Returns its key if that fails.
@@ -138,10 +141,14 @@ impl Keyspace {
             // The newest value comes first.
             Ok(Read { values, .. }) => {
                 let value = &values.first()?.value;
+                let value = if self.wanted == Wanted::Values { &value[..] } else { &[] };
                 match taken.fetch_add(value.len(), Ordering::Relaxed) > ANSWER_BYTES_MAX {
                     true => Err(too_much()),
                     false => Ok(Element::of_value(value)),
                 }
+            }
+            Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. }))) => {
+                Err(unreadable(&Shortage::TooLarge.into()))
             }
             Err(error) => Err(error.into()),
         };
@@ -163,7 +170,9 @@ impl PairStore for Keyspace {
     async fn get(&self, keys: Vec<Element>) -> Found {
         let (length, taken) = (keys.len(), AtomicUsize::new(0));
         let reads = keys.into_iter().map(|key| self.read(key, length, &taken));
-        join_all(reads).await.into_iter().flatten().collect()
+        let reads = join_all(reads);
+        let found = if length > 1 { self.reservation().in_group(reads).await } else { reads.await };
+        found.into_iter().flatten().collect()
     }
 
     async fn parts(&self) -> Vec<Result<Position, Failure>> {
