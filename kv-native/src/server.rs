@@ -9,6 +9,7 @@ pub(crate) mod auth;
 pub(crate) mod clock;
 pub(crate) mod connections;
 pub(crate) mod driver;
+pub(crate) mod echo;
 pub(crate) mod limits;
 pub(crate) mod link;
 pub(crate) mod log;

@@ -13,7 +13,6 @@
 //! `docs/limits.md` has the figures.
 
 mod budget;
-pub(crate) mod echo;
 mod logins;
 mod pool;
 mod rate;

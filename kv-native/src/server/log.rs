@@ -13,7 +13,7 @@ use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::format::debug_fn;
 
-use super::limits::echo;
+use super::echo;
 
 /// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
 /// `info,kv_native::server::transport=debug`.

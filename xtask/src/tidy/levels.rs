@@ -56,6 +56,7 @@ const NATIVE: [(&str, &[Level]); 4] = [
     (
         "crate::server",
         &[
+            Ordered(&["echo"]),
             Independent(&["auth", "clock", "disk", "limits", "log"]),
             Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),
         ],

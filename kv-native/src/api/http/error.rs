@@ -9,7 +9,8 @@ use kv_core::model::error::{Code, Conflict, Invalid, RequestError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::server::limits::{Logins, echo};
+use crate::server::echo;
+use crate::server::limits::Logins;
 use crate::service::Error;
 
 /// A request that was not carried out, or whose outcome is unknown.

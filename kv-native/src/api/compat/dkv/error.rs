@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::api::http::body::ReadError;
 use crate::api::http::error::{Failure, respond};
-use crate::server::limits::echo;
+use crate::server::echo;
 use crate::service::Error;
 
 /// An error of `/v0`.
@@ -122,7 +122,7 @@ mod tests {
     fn an_unknown_outcome_is_never_reported_as_unchanged() {
         let unknown = failure(RequestError::Unknown(Unknown::ShardTimeout));
         assert_eq!(unknown.code(), Code::DeadlineExceeded);
-        assert!(unknown.message().contains("may still have taken effect"));
+        assert!(unknown.message().contains("may have taken effect"));
         assert_eq!(failure(Error::UnexpectedReply).code(), Code::Unknown);
         for unchanged in [RequestError::Busy, Unavailable::NotMember.into()] {
             assert!(unchanged.is_retryable());

@@ -23,7 +23,7 @@ use super::{health, proto, service};
 use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
-use crate::server::limits::echo;
+use crate::server::echo;
 
 /// The limit for messages that hold no value, in bytes.
 const SMALL: usize = 1 << 10;

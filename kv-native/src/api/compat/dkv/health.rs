@@ -13,7 +13,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::grpc;
 use crate::server::driver::PublishedState;
-use crate::server::limits::echo;
+use crate::server::echo;
 use crate::service::Service;
 
 /// Answers health checks from what the node has published.
