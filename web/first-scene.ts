@@ -1,13 +1,11 @@
 /**
- * A Vite plugin that records the start of the first lesson while the page is built. The page plays these frames until
- * the core has loaded. The core computes the very same frames, so it takes over without a jump.
+ * A Vite plugin that computes the first frame of the first lesson while the page is built. The page shows it until the
+ * core has loaded.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import type { Plugin } from 'vite';
 
 const MODULE = 'virtual:first-scene';
-/** Three seconds, in which even a slow connection loads the core. */
-const FRAMES = 180;
 
 export function firstScene(): Plugin {
   const at = (path: string) => new URL(path, import.meta.url);
@@ -19,15 +17,11 @@ export function firstScene(): Plugin {
       const core: typeof import('kv-wasm') = await import(at('../kv-wasm/pkg/kv_wasm.js').href);
       core.initSync({ module: await readFile(at('../kv-wasm/pkg/kv_wasm_bg.wasm')) });
       const [first] = (await readdir(at('lessons'))).sort();
-      const tape = new core.LessonTape(await readFile(at(`lessons/${first}`), 'utf8'));
-      const { text } = tape.scene();
-      const frames = Array.from({ length: FRAMES }, () => {
-        const frame = { ...tape.scene(), text: undefined };
-        tape.play(1);
-        return frame;
-      });
+      const simulation = new core.Simulation(await readFile(at(`lessons/${first}`), 'utf8'), 0);
+      const [scene, overview] = [simulation.scene('hidden'), simulation.overview()];
+      overview.sliders = overview.sliders.filter(({ name }) => scene.text.sliders.includes(name));
       // Browsers parse JSON faster than the same data as code.
-      return `export default JSON.parse(${JSON.stringify(JSON.stringify({ text, frames }))})`;
+      return `export default JSON.parse(${JSON.stringify(JSON.stringify({ scene, overview }))})`;
     },
   };
 }

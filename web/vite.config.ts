@@ -13,7 +13,7 @@ export default defineConfig({
   resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },
-  worker: { format: 'es' },
-  build: { target: 'es2022', assetsInlineLimit: 0, reportCompressedSize: false },
+  // One script and one style sheet, which a page that is saved as one file contains.
+  build: { target: 'es2022', cssCodeSplit: false, assetsInlineLimit: 0, reportCompressedSize: false },
   test: { include: ['src/**/*.test.ts'], environment: 'node' },
 });

@@ -66,7 +66,7 @@ use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
-pub use anti_entropy::{ComparisonView, RepairView};
+pub use anti_entropy::{ComparisonView, RepairView, TreeView};
 pub use counters::{Counters, parse_reservation, parse_reservation_key};
 use operation::{Intent, Operation, Phase, StandIns};
 pub use partition_clock::{PartitionClocks, parse_clock_key};

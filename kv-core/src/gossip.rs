@@ -92,6 +92,33 @@ struct Peer {
     alive: bool,
 }
 
+impl Peer {
+    /// After how long a silence it is suspected by a node that has this many peers.
+    fn allowed_silence(&self, peers: usize, settings: &Settings) -> Micros {
+        // A heartbeat reaches most members through others. Each doubling of the cluster adds about one hop.
+        let hops = (peers as u64 / (FAN_OUT + 1)).max(1).ilog2();
+        let spreading = u64::from(hops) * settings.span(Setting::GossipIntervalMs).0;
+        Micros(
+            settings.span(Setting::GossipAllowedMs).max(self.allowed).0.saturating_add(spreading),
+        )
+    }
+}
+
+/// A row of a node's gossip table.
+#[derive(Clone, Copy, Debug)]
+pub struct HeartbeatView {
+    /// The member that the row is about.
+    pub node: NodeId,
+    /// The highest heartbeat of the member that has arrived.
+    pub version: u64,
+    /// How long ago it arrived.
+    pub silent: Micros,
+    /// After how long a silence the member is suspected.
+    pub allowed: Micros,
+    /// Whether the member is trusted.
+    pub alive: bool,
+}
+
 /// What a heartbeat message contains besides the heartbeats.
 #[derive(Clone, Copy, Debug)]
 pub struct Digest {
@@ -274,6 +301,20 @@ impl Gossip {
             let silent = is_known.then(|| now - peer.renewed);
             (node, self.linked.contains(&node), peer.alive, silent)
         })
+    }
+
+    /// The gossip table, beginning with this node's own heartbeat.
+    pub fn table(&self, now: Mono, settings: &Settings) -> impl Iterator<Item = HeartbeatView> {
+        let row = move |(node, peer): (NodeId, &Peer)| HeartbeatView {
+            node,
+            version: peer.latest.version,
+            silent: now - peer.renewed,
+            allowed: peer.allowed_silence(self.peers.len(), settings),
+            alive: peer.alive,
+        };
+        let (Heartbeat { node, version, .. }, none) = (self.me, Micros(0));
+        let own = HeartbeatView { node, version, silent: none, allowed: none, alive: true };
+        [own].into_iter().chain(self.peers.iter().map(row))
     }
 
     /// When [`Self::on_timer`] is due.
@@ -483,14 +524,10 @@ impl Gossip {
     }
 
     fn suspect_silent_members(&mut self, now: Mono, settings: &Settings, out: &mut Outbox) {
-        let allowed = settings.span(Setting::GossipAllowedMs);
-        // A heartbeat reaches most members through others. Each doubling of the cluster adds about one hop.
-        let hops = (self.peers.len() as u64 / (FAN_OUT + 1)).max(1).ilog2();
-        let spreading = u64::from(hops) * settings.span(Setting::GossipIntervalMs).0;
-        let mut has_changed = false;
+        let (peers, mut has_changed) = (self.peers.len(), false);
         for (node, peer) in self.peers.iter_mut() {
             let silent = now - peer.renewed;
-            if peer.alive && silent.0.saturating_sub(spreading) > allowed.max(peer.allowed).0 {
+            if peer.alive && silent > peer.allowed_silence(peers, settings) {
                 peer.alive = false;
                 has_changed = true;
                 out.event(EventKind::Suspected { node, silent });

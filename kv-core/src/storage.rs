@@ -79,8 +79,8 @@ pub use options::{StoreOptions, TableForm};
 pub use recovery::{Cut, Damage, Fault, OpenError, Recovery};
 pub use root::Suspect;
 pub use store::{
-    Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Scan, Snapshot,
-    Step, Store, StoreView, TableView,
+    Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Probe, Scan,
+    Snapshot, Step, Store, StoreView, TableView,
 };
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use sweep::Sweep;

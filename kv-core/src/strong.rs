@@ -54,7 +54,7 @@ use self::operation::Operation;
 pub use self::placement::{NewShard, limits};
 use self::shard::ShardReplica;
 use self::shard_sets::ShardSets;
-pub use self::store_key::{describe_key, value_of};
+pub use self::store_key::{data as data_key, describe_key, value_of};
 use crate::collections::{Map, Set};
 use crate::model::id::{
     BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,

@@ -4,18 +4,14 @@
 //! The page runs several searches, each in its own worker.
 
 use kv_core::model::settings::Setting;
-use kv_sim::checker::{Property, Violation};
-use kv_sim::fault::Fault;
+use kv_sim::checker::Property;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements};
-use kv_sim::{ActionRefused, Run, World, scenario, share_link};
+use kv_sim::{ActionRefused, scenario, share_link};
 use serde::{Deserialize, Serialize};
 use tsify::{Ts, Tsify};
 use wasm_bindgen::prelude::*;
 
-use crate::config::{SettingValue, settings_to_core};
-use crate::lines::Names;
-use crate::why::WhyObject;
 use crate::{from_js, refusal, to_js};
 
 /// What to attack, and which properties to check.
@@ -23,8 +19,8 @@ use crate::{from_js, refusal, to_js};
 pub struct Attack {
     /// The number of nodes.
     pub nodes: u16,
-    /// The settings that differ from their defaults.
-    pub settings: Vec<SettingValue>,
+    /// The names and values of the settings.
+    pub settings: Vec<(String, u64)>,
     /// The names of the properties to check. `recovers` means that the cluster recovers when all faults have
     /// ended.
     pub properties: Vec<String>,
@@ -35,10 +31,6 @@ pub struct Attack {
 /// The result of one run.
 #[derive(Clone, Debug, Serialize, Tsify)]
 pub struct Attempt {
-    /// The number of simulator events in the run.
-    pub events: u64,
-    /// The number of operations that clients began.
-    pub operations: u64,
     /// The smallest failing run so far, if any run has failed.
     pub found: Option<FailingRun>,
 }
@@ -50,12 +42,6 @@ pub struct FailingRun {
     pub guarantee: String,
     /// A description of the violation.
     pub description: String,
-    /// The simulated time of the violation, in microseconds.
-    pub at_us: u64,
-    /// The time of the first fault, or that of the violation if it needs no fault.
-    pub fault_us: u64,
-    /// The explanation of the violation, if it is an old answer. Only the smallest run has one.
-    pub why: Option<WhyObject>,
     /// The number of nodes in the run.
     pub nodes: u16,
     /// Descriptions of the actions in the run.
@@ -87,9 +73,8 @@ impl Search {
     /// Attacks the cluster of a seed.
     pub fn attack(&mut self, seed: u32) -> Result<Ts<Attempt>, JsError> {
         let report = trial::of_seed(u64::from(seed), &self.plan).map_err(refusal)?;
-        let (events, operations) = (report.run.steps, report.operations);
         self.shrinking = Shrinking::new(report).map(Shrinking::keeping_settings);
-        to_js(&Attempt { events, operations, found: self.found() })
+        to_js(&Attempt { found: self.found() })
     }
 
     /// Tries one smaller version of the failing run.
@@ -97,9 +82,7 @@ impl Search {
         if let Some(shrinking) = &mut self.shrinking {
             shrinking.step();
         }
-        let best = self.shrinking.as_ref().map(Shrinking::best);
-        let (events, operations) = best.map_or((0, 0), |best| (best.run.steps, best.operations));
-        to_js(&Attempt { events, operations, found: self.found() })
+        to_js(&Attempt { found: self.found() })
     }
 
     /// The failing run as a script of the core's test suite, with the verdict of that suite, which checks all
@@ -116,13 +99,9 @@ impl Search {
         let Report { schedule, run, violation: Some(violation), .. } = shrinking.best() else {
             return None;
         };
-        let fault = schedule.actions.iter().find(|timed| Fault::of(&timed.action).is_some());
         Some(FailingRun {
             guarantee: violation.guarantee.to_string(),
             description: violation.description.clone(),
-            at_us: violation.at.0,
-            fault_us: fault.map_or(violation.at, |fault| fault.at.min(violation.at)).0,
-            why: shrinking.is_done().then(|| explain(run, violation)).flatten(),
             nodes: schedule.config.nodes,
             actions: schedule.actions.iter().map(|timed| timed.action.to_string()).collect(),
             trials: shrinking.trials(),
@@ -132,18 +111,15 @@ impl Search {
     }
 }
 
-fn explain(run: &Run, violation: &Violation) -> Option<WhyObject> {
-    let mut run = Run { until: violation.at, ..run.clone() };
-    run.actions.retain(|timed| timed.at <= violation.at);
-    let world = World::replay(&run).ok()?;
-    WhyObject::of_violation(&world, &violation.operations, &Names::of(&world))
-}
-
 /// The request timeout of all runs. It is shorter than the default, to keep runs short.
 const TIMEOUT_MS: (Setting, u64) = (Setting::RequestTimeoutMs, 500);
 
 fn plan(attack: &Attack) -> Result<Plan, ActionRefused> {
-    let mut settings = settings_to_core(&attack.settings)?;
+    let known = |(name, value): &(String, u64)| match Setting::of_name(name) {
+        Some(setting) => Ok((setting, *value)),
+        None => Err(ActionRefused(format!("there is no setting named {name}"))),
+    };
+    let mut settings = attack.settings.iter().map(known).collect::<Result<Vec<_>, _>>()?;
     settings.retain(|(setting, _)| *setting != TIMEOUT_MS.0);
     settings.push(TIMEOUT_MS);
     let names = &attack.properties;

@@ -5,7 +5,7 @@ const HEAD_START_MS = 3_000;
 
 /** Starts the service worker. Browsers allow that only with HTTPS or on localhost, and not in every frame. */
 export function keepOffline(): void {
-  if (import.meta.env.DEV) return;
+  if (import.meta.env.DEV || location.protocol === 'file:') return;
   setTimeout(async () => {
     try {
       await navigator.serviceWorker.register('service-worker.js');

@@ -6,8 +6,8 @@ use anyhow::Result;
 use clap::Subcommand;
 
 use crate::page::{self, Profile};
-use crate::setup::{self, Browser, Wasm};
-use crate::{shell, test, workspace};
+use crate::setup::{self, Wasm};
+use crate::{shell, workspace};
 
 /// The available benchmarks.
 #[derive(Subcommand)]
@@ -39,7 +39,7 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// The page: time and bytes until the first lesson moves, time per frame, and time per seek.
+    /// The page: time until the first click works, per move of a slider, per frame and per seek, and memory.
     Page,
     /// The proxy: its processor time, the latency that it adds, and lists of keys compared with single keys.
     Proxy {
@@ -91,14 +91,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
             clusters("strong", quick, &options)
         }
         Bench::Page => {
-            setup::check_node()?;
-            let browser = Browser::ensure()?;
-            page::package(&Wasm::ensure()?)?;
-            let page = page::page()?;
-            let kv = page::kv(Profile::Release)?;
-            shell::step("measure the page", "loading, frames and seeks", || {
-                shell::run(test::playwright(&browser, &kv, &page)?.args(["run", "bench"]))
-            })
+            page::drive("bench", "measure the page", "loading, sliders, frames and memory")
         }
         Bench::Proxy { quick, mut options } => {
             options.push("--proxy".to_owned());

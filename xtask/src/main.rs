@@ -56,6 +56,8 @@ enum Command {
         #[arg(default_value = "site")]
         folder: PathBuf,
     },
+    /// Record the animation of the README again, as docs/images/stale-read.gif.
+    Animation,
     /// Run the tests of every area, or of one.
     Test(test::Options),
     /// Run the tests with all their seeds, variants and data, and then the fuzzer.
@@ -96,6 +98,7 @@ fn main() -> ExitCode {
         Command::Dist => dist::build(),
         Command::Package { publish } => dist::package(publish),
         Command::Page { folder } => page::export(&folder),
+        Command::Animation => page::drive("animation", "record the animation", "for the README"),
         Command::Test(options) => test::run(&options),
         Command::Soak(options) => soak::run(&options),
         Command::Lint => lint::run(),

@@ -6,8 +6,8 @@ use std::process::Command;
 use anyhow::Result;
 use wasm_bindgen_cli_support::Bindgen;
 
-use crate::setup::{self, Wasm};
-use crate::{shell, workspace};
+use crate::setup::{self, Browser, Wasm};
+use crate::{shell, test, workspace};
 
 /// The Cargo profile to build `kv` with.
 #[derive(Clone, Copy)]
@@ -27,6 +27,15 @@ pub(crate) fn package(wasm: &Wasm) -> Result<()> {
     shell::step("build the WASM package", "the page runs the simulator as WebAssembly", || {
         package_directly(wasm, &package_folder())
     })
+}
+
+/// Builds the page, and runs a script of `tests/browser` that uses it in Chromium.
+pub(crate) fn drive(script: &str, step: &str, why: &str) -> Result<()> {
+    setup::check_node()?;
+    let browser = Browser::ensure()?;
+    package(&Wasm::ensure()?)?;
+    let page = page()?;
+    shell::step(step, why, || shell::run(test::playwright(&browser, &page)?.args(["run", script])))
 }
 
 /// The folder of the WASM package.

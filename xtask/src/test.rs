@@ -35,8 +35,10 @@ pub(crate) enum Area {
     Unit,
     /// Storage, Raft and the protocols of the core
     Core,
-    /// Simulated clusters, scripts, checkers, lessons and injected bugs
+    /// Simulated clusters, scripts, checkers and injected bugs
     Sim,
+    /// Lessons, sliders, explanations and diagrams, without a browser
+    Stage,
     /// Real nodes, real files and the command line
     Nodes,
     /// The core without std, and as WebAssembly in Chromium
@@ -111,6 +113,7 @@ impl Selection<'_> {
             Area::Unit => native::units(self, artifacts),
             Area::Core => native::core(self, artifacts),
             Area::Sim => native::simulator(self, artifacts),
+            Area::Stage => native::stage(self, artifacts),
             Area::Nodes => native::nodes(self, artifacts),
             Area::Wasm => web::wasm(self, artifacts),
             Area::Page => web::page(artifacts),

@@ -215,6 +215,8 @@ pub enum Action {
         /// The node.
         node: u16,
     },
+    /// A new machine starts, and its node joins the cluster. It gets the next free index.
+    Add,
 }
 
 /// What a client asks for in a simulated run.
@@ -341,6 +343,7 @@ impl Action {
             | Self::Delay { .. }
             | Self::CausalShare(_)
             | Self::Vary
+            | Self::Add
             | Self::MixedClients(_)
             | Self::Bandwidth { .. }
             | Self::Workload(_) => None,

@@ -18,14 +18,11 @@ use kv_core::node::Node;
 use crate::durability::Image;
 use crate::{CausalOperation, OperationRecord, World};
 
-/// How many keys [`World::has_seen`] lists at most.
-const KEYS_SHOWN: usize = 8;
-
 impl World {
     /// The write that a running node has applied under a causal key.
     #[must_use]
     pub fn causal_version(&self, node: u16, key: &[u8]) -> Option<Version> {
-        self.node(node)?.causal_version(key, self.disk(node)?)
+        self.disk(node)?.inspect(|disk| self.node(node)?.causal_version(key, disk))
     }
 
     /// The value of that write.
@@ -40,11 +37,10 @@ impl World {
         self.node(node).map_or(0, Node::causal_held)
     }
 
-    /// A client's context for people: the causal keys that it has last read or written, oldest first, each with
-    /// its value, or `None` for a delete.
+    /// What a client sends as its context; `None` until it has had an answer.
     #[must_use]
-    pub fn has_seen(&self, client: u16) -> Vec<(Bytes, Option<Bytes>)> {
-        self.clients.causal.get(&client).map(|client| client.seen.clone()).unwrap_or_default()
+    pub fn causal_context(&self, client: u16) -> Option<&CausalContext> {
+        self.clients.causal.get(&client).map(|client| &client.context)
     }
 
     /// The number of entries in a client's context.
@@ -70,7 +66,6 @@ pub(crate) struct CausalClient {
     pub(crate) context: CausalContext,
     /// The number of the last operation that was sent with this context.
     pub(crate) sent_with: Option<u64>,
-    seen: Vec<(Bytes, Option<Bytes>)>,
 }
 
 impl CausalClient {
@@ -79,12 +74,6 @@ impl CausalClient {
         match self.sent_with.take() == Some(record.number) {
             true => self.context.clone_from(&reply.context),
             false => self.context.merge(&reply.context),
-        }
-        let key = record.operation.key();
-        if let Some(version) = &reply.version {
-            self.seen.retain(|(other, _)| other != key);
-            self.seen.push((key.clone(), version.value.clone()));
-            self.seen.drain(..self.seen.len().saturating_sub(KEYS_SHOWN));
         }
     }
 }

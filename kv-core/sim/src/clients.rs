@@ -86,6 +86,7 @@ pub(crate) struct Clients {
     pub(crate) waits_while_busy: bool,
     /// The outcomes that a drill has not taken yet.
     pub(crate) of_drill: Map<u64, Outcome>,
+    pub(crate) operator_errors: Vec<RequestError>,
 }
 
 /// A request that has not been answered yet.
@@ -116,6 +117,7 @@ impl Clients {
             uses_causal: false,
             waits_while_busy: true,
             of_drill: Map::new(),
+            operator_errors: Vec::new(),
         }
     }
 

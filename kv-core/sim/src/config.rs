@@ -308,7 +308,8 @@ impl fmt::Display for ActionRefused {
 
 impl core::error::Error for ActionRefused {}
 
-pub(crate) fn refuse<T>(reason: impl Into<String>) -> Result<T, ActionRefused> {
+/// Fails with a reason.
+pub fn refuse<T>(reason: impl Into<String>) -> Result<T, ActionRefused> {
     Err(ActionRefused(reason.into()))
 }
 

@@ -95,6 +95,7 @@ impl Fault {
             | Action::Workload(_)
             | Action::CausalShare(_)
             | Action::Vary
+            | Action::Add
             | Action::MixedClients(_)
             | Action::Bandwidth { per_second: 0, .. }
             | Action::Client { .. } => None,

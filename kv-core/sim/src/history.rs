@@ -48,7 +48,7 @@ impl History {
     /// The history as it was at a time when the operations below `end` had begun.
     #[must_use]
     pub fn until(&self, at: Mono, end: u64) -> Self {
-        let mut past = Self::default();
+        let mut past = Self { disk_losses: self.disk_losses.clone(), ..Self::default() };
         for (number, record) in self.records.range(..end) {
             let outcome = record.outcome.clone().filter(|(ended, _)| *ended <= at);
             past.records.insert(*number, OperationRecord { outcome, ..record.clone() });
@@ -111,7 +111,7 @@ impl History {
 }
 
 /// Leaves only writes of its own key in the context of each answer. Contexts may also cover others.
-pub(crate) fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
+fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
     let mut writes: Map<Bytes, Set<Dot>> = Map::new();
     for operation in &mut operations {
         let key = operation.key.clone();
@@ -136,7 +136,7 @@ fn versions_of(operation: &mut Operation) -> Option<&mut Versions> {
 }
 
 /// Whether a property applies to an operation.
-pub(crate) fn applies_to(property: Property, record: &OperationRecord) -> bool {
+fn applies_to(property: Property, record: &OperationRecord) -> bool {
     record.operation.keyspace() == property.keyspace()
 }
 

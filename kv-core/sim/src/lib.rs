@@ -45,8 +45,6 @@ pub mod fault;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod journal;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod lesson;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod nemesis;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod scenario;
@@ -55,13 +53,7 @@ pub mod share_link;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod shrink;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod timeline;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod transcript;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod twin;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod why;
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use self::{
@@ -71,7 +63,6 @@ pub use self::{
     history::History,
     network::InFlight,
     perform::ACTIONS_MAX,
-    verdicts::Verdicts,
     world::{TraceEntry, World},
 };
 
@@ -86,8 +77,8 @@ mod network;
 mod perform;
 mod queue;
 mod recent_log;
+mod replay;
 mod scheduled;
-mod verdicts;
 mod world;
 
 /// A stamp of the sources of the simulator and of the core. Recordings and share links carry it, because

@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 
 use kv_core::codec;
 use kv_core::collections::{Map, Set};
-use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::time::{Micros, Mono};
 
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
@@ -218,9 +218,12 @@ impl Network {
         self.flights.iter().map(|flight| &flight.info)
     }
 
-    /// Like [`Self::in_flight`], with the contents of each message.
-    pub(crate) fn contents(&self) -> impl Iterator<Item = (&InFlight, &Envelope)> {
-        self.flights.iter().map(|flight| (&flight.info, &*flight.envelope))
+    pub(crate) fn sent_after(&self, number: u64) -> impl Iterator<Item = (&InFlight, &Message)> {
+        self.flights.after(number).map(|flight| (&flight.info, &flight.envelope.message))
+    }
+
+    pub(crate) fn message(&self, number: u64) -> Option<&InFlight> {
+        self.flights.get(number).map(|flight| &flight.info)
     }
 
     pub(crate) fn is_cut(&self, from: u16, to: u16) -> bool {

@@ -16,7 +16,7 @@ use crate::action::Action;
 use crate::clients::Purpose;
 use crate::clock::Clocks;
 use crate::config::{
-    ActionRefused, LinkConfig, check_delay, check_disk_delay, check_ratio, refuse,
+    ActionRefused, LinkConfig, SimConfig, check_delay, check_disk_delay, check_ratio, refuse,
 };
 use crate::machine::Machine;
 use crate::world::World;
@@ -26,7 +26,7 @@ pub const ACTIONS_MAX: u64 = 10_000;
 
 impl World {
     /// Checks whether an action is possible now. The error says why not.
-    pub(crate) fn check_action(&self, action: &Action) -> Result<(), ActionRefused> {
+    pub fn check_action(&self, action: &Action) -> Result<(), ActionRefused> {
         if self.actions.len() as u64 >= ACTIONS_MAX {
             return refuse(format!(
                 "a run can have at most {ACTIONS_MAX} actions; start a new one"
@@ -54,6 +54,7 @@ impl World {
             Action::Heal | Action::Vary | Action::MixedClients(_) | Action::Bandwidth { .. } => {
                 Ok(())
             }
+            Action::Add => SimConfig { nodes: self.nodes() + 1, ..SimConfig::default() }.check(),
             Action::Stop { node } if self.is_paused(*node) => {
                 refuse(format!("{} is suspended; resume it first", self.name(*node)?))
             }
@@ -267,6 +268,7 @@ impl World {
                 self.ask_causal(by, CausalRequest::Change(change));
             }
             Action::Vary => self.vary(),
+            Action::Add => self.add_machine(),
             Action::MixedClients(on) => self.switch_mixed_clients(on),
             Action::Bandwidth { per_second, queue } => self.network.limit(per_second, queue),
             Action::Stop { node } => self.deliver(node, Input::Stopping),

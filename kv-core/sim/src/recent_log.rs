@@ -1,6 +1,6 @@
 //! The latest entries of a growing log, in chunks that clones share.
 //!
-//! A timeline keeps many clones of a world, and logs are the largest part of a world. A full chunk is only
+//! The page keeps many clones of a world, and logs are the largest part of a world. A full chunk is only
 //! copied if one of its entries changes.
 
 use alloc::collections::VecDeque;

@@ -17,7 +17,7 @@ use kv_core::io::{Input, Output};
 use kv_core::model::error::Unknown;
 use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::NodeId;
-use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::request::Reply;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
@@ -34,7 +34,7 @@ use crate::checker::Violation;
 use crate::clients::sessions::Sessions;
 use crate::clients::workload::Generators;
 use crate::clients::{Clients, OperationRecord, Purpose};
-use crate::config::{ActionRefused, NetworkConfig, Run, SimConfig, Workload, refuse};
+use crate::config::{ActionRefused, NetworkConfig, Run, SimConfig, Workload};
 use crate::durability::{DurabilityChecker, Sender};
 use crate::journal::Recorder;
 use crate::machine::{Machine, State};
@@ -61,14 +61,14 @@ pub struct TraceEntry {
 #[derive(Clone, Debug)]
 pub struct World {
     config: SimConfig,
-    now: Mono,
+    pub(crate) now: Mono,
     steps: u64,
     hash: Rolling,
     pub(crate) queue: Queue<Scheduled>,
     pub(crate) machines: Vec<Machine>,
     /// The number of nodes that found the cluster. The others join it when they are started.
     founders: u16,
-    indices: Map<NodeId, u16>,
+    pub(crate) indices: Map<NodeId, u16>,
     pub(crate) network: Network,
     pub(crate) clients: Clients,
     pub(crate) generators: Generators,
@@ -185,7 +185,7 @@ impl World {
     /// The number of nodes, running or not.
     #[must_use]
     pub fn nodes(&self) -> u16 {
-        self.config.nodes
+        self.machines.len() as u16
     }
 
     /// The node with this index, if it is running.
@@ -198,7 +198,7 @@ impl World {
     #[must_use]
     pub fn object(&self, index: u16, key: &[u8]) -> Option<Object> {
         let machine = self.machines.get(usize::from(index))?;
-        machine.node()?.object(key, &machine.disk)
+        machine.disk.inspect(|disk| machine.node()?.object(key, disk))
     }
 
     /// Whether a running node cannot tell what it stores under a key because its disk is damaged there.
@@ -206,7 +206,7 @@ impl World {
     pub fn is_lost(&self, index: u16, key: &[u8]) -> bool {
         let machine = self.machines.get(usize::from(index));
         machine.is_some_and(|machine| {
-            machine.node().is_some_and(|node| node.is_lost(key, &machine.disk))
+            machine.node().is_some_and(|node| machine.disk.inspect(|disk| node.is_lost(key, disk)))
         })
     }
 
@@ -268,7 +268,8 @@ impl World {
     }
 
     /// Estimates how much memory a clone takes, in multiples of what one node takes.
-    pub(crate) fn weight(&self) -> usize {
+    #[must_use]
+    pub fn weight(&self) -> usize {
         /// The number of messages that take as much memory as a node.
         const MESSAGES: usize = 200;
         /// The number of Raft log entries that take as much memory as a node.
@@ -284,6 +285,17 @@ impl World {
     /// All messages under way. A lost message stays listed until it would have arrived.
     pub fn in_flight(&self) -> impl Iterator<Item = &InFlight> {
         self.network.in_flight()
+    }
+
+    /// The messages under way whose numbers are above this one, with their contents.
+    pub fn sent_after(&self, number: u64) -> impl Iterator<Item = (&InFlight, &Message)> {
+        self.network.sent_after(number)
+    }
+
+    /// The message with this number, if it is under way.
+    #[must_use]
+    pub fn message(&self, number: u64) -> Option<&InFlight> {
+        self.network.message(number)
     }
 
     /// The latest operations of all clients, at least 1,000 of them, in the order of their numbers.
@@ -325,26 +337,6 @@ impl World {
         }
     }
 
-    /// Replays a run. Compare the hash of the world with that of the run to see whether it took the same
-    /// course; with another build of the core, it may take a different one. Fails if an action is not
-    /// possible at its time.
-    pub fn replay(run: &Run) -> Result<Self, ActionRefused> {
-        let mut world = Self::new(run.config.clone())?;
-        for TimedAction { at, action } in &run.actions {
-            if *at < world.now || *at > run.until {
-                return refuse("the actions of the run are not sorted by time");
-            }
-            if !world.run_until(*at, run.steps.saturating_sub(world.steps)) {
-                return refuse("the run has more events before its actions than it declares");
-            }
-            world.act(action.clone())?;
-        }
-        // A run can stop between two events of the same time, so the number of events matters too.
-        world.run_until(run.until, run.steps.saturating_sub(world.steps));
-        world.now = run.until;
-        Ok(world)
-    }
-
     /// Runs the next simulator event and returns its time. If no event is due, time does not advance.
     pub fn step(&mut self) -> Mono {
         if let Some((at, event)) = self.queue.take() {
@@ -384,11 +376,6 @@ impl World {
     #[must_use]
     pub fn next_due(&self) -> Option<Mono> {
         self.queue.next()
-    }
-
-    /// Advances the time to `at`. No event may be due before it.
-    pub(crate) fn arrive_at(&mut self, at: Mono) {
-        self.now = self.now.max(at);
     }
 
     /// Carries out an action, after all events that are due at the current time. The action becomes part of
@@ -610,7 +597,7 @@ impl World {
             machine.crash(jobs.iter());
         }
         self.queue.withdraw_all(|event| event.is_lost_in_crash(node));
-        for other in (0..self.config.nodes).filter(|other| *other != node) {
+        for other in (0..self.nodes()).filter(|other| *other != node) {
             self.network.abandon_if_dormant(self.now, node, other);
         }
         self.network.forget(node);
@@ -620,7 +607,7 @@ impl World {
 
     /// Opens and closes the links of a node to match which nodes run and which links are cut.
     pub(crate) fn connect(&mut self, node: u16) {
-        for other in (0..self.config.nodes).filter(|other| *other != node) {
+        for other in (0..self.nodes()).filter(|other| *other != node) {
             let machines = &self.machines;
             let hello = |index: u16| {
                 machines

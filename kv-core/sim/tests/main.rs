@@ -10,12 +10,9 @@ mod fault_kinds;
 mod gossip;
 mod journal;
 mod large_clusters;
-mod lessons;
 mod links;
 mod script_runner;
 mod scripts;
-mod timeline;
-mod why;
 mod world;
 
 /// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.

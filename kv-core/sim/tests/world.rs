@@ -141,6 +141,43 @@ fn an_interactive_run_can_be_replayed_from_its_share_link() {
 
 /// They change only when the requests are sent, because a client waits for each answer.
 #[test]
+fn a_run_that_ends_between_two_events_can_be_replayed_in_slices() {
+    let mut recorded = world(busy(3));
+    recorded.run_until(Mono(1_000_000), u64::MAX);
+    recorded.act(Action::Crash { node: 1 }).unwrap();
+    (0..777).for_each(|_| _ = recorded.step());
+    let (run, mut replayed) = (recorded.run(), world(busy(3)));
+    while !replayed.go_on_replaying(&run, 100).unwrap() {}
+    assert_eq!(state(&replayed), state(&recorded));
+}
+
+#[test]
+fn an_added_node_joins_and_no_request_fails() {
+    let mut world = world(busy(4));
+    world.run_until(Mono(5_000_000), u64::MAX);
+    let added = world.nodes();
+    world.act(Action::Add).unwrap();
+    world.run_until(Mono(10_000_000), u64::MAX);
+    let layout = world.layout().unwrap();
+    assert!(layout.is_settled() && layout.members.contains_key(&world.node_id(added)));
+    let later = || world.operations().filter(|record| record.called > Mono(5_000_000));
+    assert!(later().any(|record| record.node == added));
+    assert!(later().all(|record| !matches!(record.outcome, Some((_, Err(_))))));
+    assert_eq!(World::replay(&world.run()).unwrap().hash(), world.hash());
+}
+
+#[test]
+fn looking_at_a_key_does_not_use_up_a_misread() {
+    let workload = Workload { clients: 20, per_second: 500, keys: 1_000, ..Workload::default() };
+    let mut world = world(SimConfig { nodes: 3, workload, ..SimConfig::default() });
+    while world.act(Action::Misread { node: 0 }).is_err() {
+        world.run_until(world.now() + Micros(100_000), u64::MAX);
+    }
+    let found = (1..=1_000).filter_map(|key| world.object(0, format!("k{key}").as_bytes()));
+    assert!(found.count() > 0 && world.disk(0).unwrap().will_misread());
+}
+
+#[test]
 fn loss_and_latency_do_not_change_the_requests_of_clients() {
     let requests = |loss, latency_max| {
         let network = NetworkConfig { loss, latency_max, ..NetworkConfig::default() };

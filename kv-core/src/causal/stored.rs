@@ -55,7 +55,9 @@ pub fn parse_key(bytes: &[u8]) -> Option<(u16, &[u8])> {
     }
 }
 
-pub(super) fn version_key(key: &[u8]) -> Vec<u8> {
+/// The key in the store under which the write of a client's key is kept.
+#[must_use]
+pub fn version_key(key: &[u8]) -> Vec<u8> {
     key_at(partition_of(key), key)
 }
 

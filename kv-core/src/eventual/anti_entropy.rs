@@ -41,7 +41,7 @@ use crate::model::version::{Clock, Dot, Object};
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
-pub use view::{ComparisonView, RepairView};
+pub use view::{ComparisonView, RepairView, TreeView};
 
 /// How long the node waits before it looks at a difference again, and before it compares its copies with
 /// those of a member that has returned.

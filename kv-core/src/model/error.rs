@@ -45,9 +45,9 @@ pub enum RequestError {
         "the disk of a required node is full; nothing was changed. Free some space and try again"
     )]
     Full,
-    /// The request may have taken effect, or still take effect later. Read before trying again.
+    /// The request may have taken effect, or still take effect later.
     #[error(
-        "{0}; the request may still have taken effect, so check the current state before you retry"
+        "{0}; the request may have taken effect or may still do so, so retry only if repeating it is harmless"
     )]
     Unknown(Unknown),
 }

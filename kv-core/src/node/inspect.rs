@@ -4,13 +4,19 @@ use alloc::vec::Vec;
 
 use super::Node;
 use crate::collections::Set;
-use crate::eventual::Eventual;
-use crate::model::id::{Index, ShardId};
+use crate::eventual::{self, Eventual, TreeView};
+use crate::gossip::HeartbeatView;
+use crate::model::Keyspace;
+use crate::model::id::{GroupId, Index, NodeId, PartitionId, ShardId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
+use crate::model::time::Mono;
 use crate::model::version::{Dot, Object};
+use crate::raft::Group;
+use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::strong::Strong;
+use crate::{causal, strong};
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 impl Node {
@@ -48,7 +54,7 @@ impl Node {
     #[must_use]
     pub fn is_lost(&self, key: &[u8], disk: &impl Disk) -> bool {
         let Some(layout) = self.cluster.layout() else { return false };
-        let place = crate::eventual::object_key(layout.ring.partition_of(key), key);
+        let place = eventual::object_key(layout.ring.partition_of(key), key);
         self.store.peek(&place, disk).is_err()
     }
 
@@ -71,6 +77,52 @@ impl Node {
     #[must_use]
     pub fn layout(&self) -> Option<&Layout> {
         self.cluster.layout()
+    }
+
+    /// The node's store, which holds all keyspaces.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// The key under which the store keeps a client's key. `None` until the node has a layout.
+    #[must_use]
+    pub fn store_key(&self, keyspace: Keyspace, key: &[u8]) -> Option<Vec<u8>> {
+        let layout = self.cluster.layout()?;
+        Some(match keyspace {
+            Keyspace::Eventual => eventual::object_key(layout.ring.partition_of(key), key),
+            Keyspace::Causal => causal::stored::version_key(key),
+            Keyspace::Strong => strong::data_key(layout.shard_of(key)?, key),
+        })
+    }
+
+    /// The node's replica of a Raft group, if it has one.
+    #[must_use]
+    pub fn raft_group(&self, group: GroupId) -> Option<&Group> {
+        self.groups.get(group)
+    }
+
+    /// The node's Merkle tree of a partition, with this number of buckets.
+    #[must_use]
+    pub fn merkle_tree(&self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
+        self.eventual.tree(partition, buckets)
+    }
+
+    /// The number of live eventual keys that the node stores in a partition.
+    #[must_use]
+    pub fn live_keys(&self, partition: PartitionId) -> u64 {
+        self.eventual.live_keys(partition)
+    }
+
+    /// How many hints the node keeps for each owner that has missed writes.
+    #[must_use]
+    pub fn hints(&self) -> Vec<(NodeId, u64)> {
+        self.eventual.missed_writes()
+    }
+
+    /// The node's gossip table, beginning with its own heartbeat.
+    pub fn gossip_table(&self, now: Mono) -> impl Iterator<Item = HeartbeatView> {
+        self.gossip.table(now, &self.settings)
     }
 
     /// The settings in force on this node.

@@ -55,6 +55,11 @@ impl Filter {
             .all(|bit| self.bits[(bit / 8) as usize] & (1 << (bit % 8)) != 0)
     }
 
+    /// All bits, and the positions of those that a key with this hash sets.
+    pub(super) fn probe(&self, hash: u64) -> (Bytes, Vec<u64>) {
+        (self.bits.clone(), places(hash, self.probes, self.bits.len() as u64 * 8).collect())
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.bits.len() as u64
     }

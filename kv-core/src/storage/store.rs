@@ -15,7 +15,7 @@ mod view;
 pub use loan::Loan;
 pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
-pub use view::{LevelView, StoreView, TableView};
+pub use view::{LevelView, Probe, StoreView, TableView};
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;

@@ -95,7 +95,9 @@ pub(super) fn key(shard: ShardId, tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn data(shard: ShardId, client_key: &[u8]) -> Vec<u8> {
+/// The key in the store under which a shard keeps a client's key.
+#[must_use]
+pub fn data(shard: ShardId, client_key: &[u8]) -> Vec<u8> {
     key(shard, DATA, &[client_key])
 }
 

@@ -12,7 +12,6 @@ use kv_core::model::time::Mono;
 use kv_core::text;
 use kv_sim::journal::{self, JournalError, Replayed};
 use kv_sim::share_link::{self, LinkError};
-use kv_sim::timeline::Timeline;
 use kv_sim::trial::Schedule;
 use kv_sim::{ActionRefused, BUILD, Run, World};
 use serde_json::json;
@@ -155,12 +154,12 @@ fn replay_with_progress(run: &Run) -> Result<World, Exit> {
 fn replay(run: &Run, mut observe: impl FnMut(&World) -> io::Result<()>) -> Result<World, Exit> {
     /// The number of steps between two calls. The world keeps the events of more steps than this.
     const STEPS: u64 = 100;
-    let mut timeline = Timeline::of_run(run).map_err(refused)?;
+    let mut world = World::new(run.config.clone()).map_err(refused)?;
     loop {
-        let reached = timeline.go_on(STEPS).map_err(refused)?;
-        observe(timeline.world()).map_err(|error| Exit::output_failed(&error))?;
+        let reached = world.go_on_replaying(run, STEPS).map_err(refused)?;
+        observe(&world).map_err(|error| Exit::output_failed(&error))?;
         if reached {
-            return Ok(timeline.world().clone());
+            return Ok(world);
         }
     }
 }
@@ -223,7 +222,9 @@ fn link_in(text: &str) -> &str {
         .map(str::trim)
         .find(|line| !line.is_empty() && (!line.starts_with('#') || line.starts_with("#run=")));
     let line = line.unwrap_or_default();
-    line.split_once("#run=").map_or(line, |(_, text)| text)
+    let link = line.split_once("#run=").map_or(line, |(_, text)| text);
+    // The page adds how it shows the run.
+    link.split_once('&').map_or(link, |(run, _)| run)
 }
 
 fn name_of(node: u16) -> String {

@@ -149,7 +149,7 @@ impl Server {
 
     fn no_answer(&self, problem: &str) -> Failure {
         let message = format!(
-            "{} {problem}; a write may still have taken effect, so read the key before you retry",
+            "{} {problem}; a write may have taken effect or may still do so, so retry only if repeating it is harmless",
             self.address
         );
         Failure::new(Code::Timeout, message)

@@ -133,7 +133,7 @@ impl fmt::Display for Error {
         const ELSEWHERE: &str = "continue after the last id on another node";
         f.write_str(match self {
             Self::Request(error)  => return error.fmt(f),
-            Self::UnexpectedReply => "internal error: unexpected reply; the request may have taken effect, so check the current state before you retry",
+            Self::UnexpectedReply => "internal error: unexpected reply; the request may have taken effect, so retry only if repeating it is harmless",
             Self::System(reason) => reason,
             Self::ValueTooLarge { limit } => return write!(f, "the value is larger than value_bytes_max ({limit} bytes); nothing was changed. Store it in parts or raise the setting"),
             Self::ConditionNotMet { found: None, .. } => "the condition is not met: the key does not exist; nothing was changed",

@@ -1,11 +1,13 @@
 <script lang="ts">
   // Where a teacher writes a lesson. The text is kept in the address, so Back and reload do not lose it.
   import { onDestroy, untrack } from 'svelte';
-  import { pack } from './address';
-  import { LESSONS } from './catalog';
-  import { messageOf, type Runner } from './runner.svelte';
+  import { Simulated } from '../source/simulated';
+  import { LESSONS } from '../state/catalog';
+  import { messageOf } from '../state/format';
+  import { pack } from '../state/packing';
+  import type { Page } from '../state/page.svelte';
 
-  const { runner }: { runner: Runner } = $props();
+  const { page }: { page: Page } = $props();
 
   /** How long after the last keystroke the text is saved. Browsers limit how often an address may change. */
   const SAVE_MS = 400;
@@ -19,13 +21,20 @@
     'phone: get n1 cart': 'A request. Also put and delete.',
     'until quiet': 'Waits for all answers.',
     'take …': 'The sentence to remember. It ends a step.',
+    'sliders read_quorum': 'Sliders below the stage.',
+    'view log': 'A diagram beside the stage.',
   };
 
-  let source = $state(untrack(() => runner.source) || (LESSONS.find(({ name }) => name === 'timeout')?.source ?? ''));
+  let source = $state(untrack(() => page.script) || (LESSONS.find(({ name }) => name === 'timeout')?.source ?? ''));
   let error = $state('');
   let field: HTMLTextAreaElement | undefined = $state();
   let timer: number | undefined;
-  onDestroy(() => clearTimeout(timer));
+  /** A worker of its own, because a text may keep it busy for a long time. */
+  let checker = $state.raw<Simulated | null>(null);
+  onDestroy(() => {
+    clearTimeout(timer);
+    checker?.close();
+  });
 
   async function save(): Promise<string> {
     clearTimeout(timer);
@@ -36,14 +45,17 @@
 
   function saveSoon() {
     clearTimeout(timer);
+    error = '';
     timer = window.setTimeout(save, SAVE_MS);
   }
 
   async function play() {
     const packed = await save();
+    checker?.close();
+    [checker, error] = [new Simulated(), ''];
     try {
-      await runner.engine.call('check', source);
-      runner.navigate(`#own=${packed}/1`);
+      await checker.call('check', source);
+      page.navigate(`#own=${packed}/1`);
     } catch (thrown) {
       error = messageOf(thrown);
       const line = thrown instanceof Error && typeof thrown.cause === 'number' ? thrown.cause : 0;

@@ -1,17 +1,20 @@
 <script lang="ts">
   // The one dark button. It stays the same element through a step, so that it keeps the keyboard focus.
-  import type { Runner } from './runner.svelte';
-  import type { Text } from './scene';
+  import type { Scene } from 'kv-wasm';
+  import type { Page } from '../state/page.svelte';
 
-  const { runner, text }: { runner: Runner; text: Text } = $props();
+  const { page, scene }: { page: Page; scene: Scene } = $props();
+  const { phase, button } = $derived(scene.text);
+  const isPlaying = $derived(phase === 'playing' || (phase === 'free' && page.run.isRunning));
   const labels = $derived({
-    asking: text.button,
+    asking: button,
     playing: 'Skip to the result',
-    done: runner.following?.label ?? 'Start again',
+    done: page.following?.label ?? 'Start again',
+    free: scene.frame >= scene.length ? 'Watch again' : isPlaying ? 'Stop here' : 'Watch',
   });
 </script>
 
 <!-- The second half of a double click would skip what the first half started. -->
-<button class="main" class:quiet={text.phase === 'playing'} onclick={({ detail }) => detail < 2 && runner.proceed()}>
-  {labels[text.phase]}
+<button class="main" class:quiet={isPlaying} onclick={({ detail }) => detail < 2 && page.proceed()}>
+  {labels[phase]}
 </button>

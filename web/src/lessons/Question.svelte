@@ -1,16 +1,20 @@
 <script lang="ts">
-  // The text of a step: the situation, the guess, and afterwards what to remember.
+  // The text of a step: the situation, the guess, and afterwards what to remember, if it held in this run.
+  import type { Text } from 'kv-wasm';
+  import type { Page } from '../state/page.svelte';
   import MainButton from './MainButton.svelte';
-  import type { Runner } from './runner.svelte';
-  import type { Text } from './scene';
 
-  const { runner, text, showsChoices }: { runner: Runner; text: Text; showsChoices: boolean } = $props();
+  const { page, text, showsChoices }: { page: Page; text: Text; showsChoices: boolean } = $props();
 
-  let article: HTMLElement | undefined = $state();
   let heading: HTMLElement | undefined = $state();
+  let result: HTMLElement | undefined = $state();
   const isDone = $derived(text.phase === 'done');
-  const isPage = $derived(runner.mode === 'page');
+  const isPage = $derived(page.mode === 'page');
   const step = $derived(`${text.title} ${text.step}`);
+  const isChangedBySender = $derived.by(() => {
+    const { pins = [], inputs = [] } = page.demo?.recording ?? {};
+    return !isDone && (pins.length > 0 || inputs.some(({ command }) => command !== 'go'));
+  });
   let shownStep: string | undefined;
 
   // Keyboards and screen readers begin each new step at its top.
@@ -18,11 +22,11 @@
     if (step !== (shownStep ?? step) && isPage) heading?.focus();
     shownStep = step;
   });
-  $effect(() => article?.scrollTo(0, isDone ? article.scrollHeight : 0));
+  $effect(() => void (isDone && result?.scrollTo(0, result.scrollHeight)));
 
   function verdict(index: number): string {
-    if (index === text.happened) return index === runner.guess ? '✓ as you guessed' : 'what happened';
-    return index === runner.guess ? 'your guess' : '';
+    if (index === text.happened) return index === page.guess ? '✓ as you guessed' : 'what happened';
+    return index === page.guess ? 'your guess' : '';
   }
 </script>
 
@@ -30,44 +34,58 @@
   {#each paragraph.split('**') as part, index (index)}{#if index % 2}<strong>{part}</strong>{:else}{part}{/if}{/each}
 {/snippet}
 
-<article bind:this={article}>
-  <h1 tabindex="-1" bind:this={heading}>{text.title}</h1>
-  {#if isPage && text.steps > 1}<p class="small step">Step {text.step + 1} of {text.steps}</p>{/if}
-  {#if isPage || (!isDone && (runner.mode === 'embed' || !text.question))}
+<!-- Only the introduction and the explanation scroll, so that the answers always stay in view. -->
+<article class:done={isDone} class:asks={text.question}>
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+  <div class="introduction" tabindex="0" role="group" aria-label="The situation">
+    <h1 tabindex="-1" bind:this={heading}>{page.title}</h1>
+    {#if isPage && text.steps > 1}<p class="small step">Step {text.step + 1} of {text.steps}</p>{/if}
     {#each text.introduction as paragraph, index (index)}<p>{@render rich(paragraph)}</p>{/each}
-  {/if}
+  </div>
+  {#if isChangedBySender}<p class="difference">This run has the changes of its sender.</p>{/if}
   {#if text.question}<p class="ask">{@render rich(text.question)}</p>{/if}
   {#if text.question && showsChoices}
     <div class="choices" role="group" aria-label="Your guess">
       {#each text.choices as choice, index (index)}
         <button
           class:happened={index === text.happened}
-          aria-pressed={index === runner.guess}
+          aria-pressed={index === page.guess}
           aria-disabled={isDone}
-          onclick={() => !isDone && (runner.guess = index)}>
+          onclick={() => !isDone && (page.guess = index)}>
           <span>{choice}</span> <small>{verdict(index)}</small>
         </button>
       {/each}
     </div>
   {/if}
-  <div class="result" aria-live="polite">
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+  <div
+    class="result"
+    aria-live="polite"
+    role="group"
+    aria-label="The result"
+    tabindex={isDone ? 0 : -1}
+    bind:this={result}>
     {#if isDone}
-      {#if text.changed}
-        <p>
-          You changed this run. <button class="link" onclick={() => runner.replay()}>
-            Watch it without your changes
-          </button>
-        </p>
-      {:else if runner.mode !== 'present'}
-        {#each text.explanation as paragraph, index (index)}<p>{@render rich(paragraph)}</p>{/each}
+      {#if page.mode !== 'present'}
+        {#each text.explanation as paragraph, index (index)}<p class="explanation">{@render rich(paragraph)}</p>{/each}
       {/if}
-      <p class="takeaway">{@render rich(text.takeaway)}</p>
+      {#if text.takeaway}<p class="takeaway">{@render rich(text.takeaway)}</p>{/if}
+      {#if text.difference}<p class="difference">{text.difference}</p>{/if}
+      {#if text.changed}<p>
+          <button class="link" onclick={() => page.replay()}>Watch it without your changes</button>
+        </p>{/if}
+      {#if page.proof}<p class="small">{page.proof}</p>{/if}
     {/if}
   </div>
-  {#if isPage}
-    <div class="action"><MainButton {runner} {text} /></div>
-    {#if runner.index === 0 && !isDone}
-      <p class="small">
+  {#if isPage && page.run.scene}
+    <div class="actions">
+      <div class="action"><MainButton {page} scene={page.run.scene} /></div>
+      {#if page.demo || !page.following}<button class="plain-button" onclick={() => page.takeOver()}>
+          Take over
+        </button>{/if}
+    </div>
+    {#if page.index === 0 && !isDone}
+      <p class="small hint">
         Guess, then press the button. Or click any server or cable to break it. Lesson 2 explains the sliders.
       </p>
     {/if}
@@ -76,12 +94,26 @@
 
 <style>
   article {
+    --gap: 0.85em;
     display: flex;
     flex-direction: column;
-    gap: 0.85em;
-    padding: var(--article-top) 8px 0 var(--edge);
+    gap: var(--gap);
+    min-height: 0;
+    padding: var(--article-top) 8px 6px var(--edge);
+  }
+  .introduction,
+  .result {
+    display: grid;
+    gap: var(--gap);
     overflow-y: auto;
-    scroll-padding-bottom: 5em;
+    outline-offset: -2px;
+  }
+  .introduction {
+    flex: 0 1000 auto;
+    min-height: 2.4em;
+  }
+  .result:not(:has(p)) {
+    margin-top: calc(-1 * var(--gap));
   }
   p {
     color: var(--soft);
@@ -89,7 +121,8 @@
   }
   strong,
   .ask,
-  .takeaway {
+  .takeaway,
+  .difference {
     color: var(--ink);
     font-weight: 620;
   }
@@ -135,57 +168,84 @@
     font-size: var(--small);
     font-weight: 480;
   }
-  .result {
-    display: grid;
-    gap: inherit;
-  }
-  .result:not(:has(p)) {
-    margin-top: -0.85em;
-  }
-  .takeaway {
+  .takeaway,
+  .difference {
     padding-left: 0.8em;
     border-left: 3px solid var(--new);
+  }
+  .difference {
+    border-color: var(--old);
   }
   .takeaway strong {
     color: var(--new);
   }
-  .action {
-    position: sticky;
-    bottom: 0;
-    margin: -6px 0;
-    padding: 8px 0;
-    background: var(--ground);
+  .actions {
+    display: flex;
+    gap: 10px;
+  }
+  .plain-button {
+    flex: none;
+    padding: 0.7em 1.25em;
+  }
+  :global(:is(.embed, .present)) article {
+    --gap: 0.55em;
   }
   :global(:is(.embed, .present)) .choices button {
-    padding: 0.3em 0.6em;
-  }
-  :global(.embed) .result {
-    padding-bottom: 0.5em;
-  }
-  :global(.present) .choices button {
     flex-wrap: wrap;
     row-gap: 0;
+    padding: 0.3em 0.6em;
   }
-  :global(.present) article {
-    gap: 0.6em;
+  /* A projector needs the room for the premises. Nobody can scroll there. */
+  :global(.present) .introduction p {
+    font-size: 0.72em;
   }
-  /* A long result scrolls the text, but not its title. */
-  @media (min-width: 761px) and (min-height: 600px) {
-    :global(.page) h1 {
-      position: sticky;
-      top: 0;
-      background: var(--ground);
-      box-shadow:
-        0 0 0 5px var(--ground),
-        0 -1em var(--ground);
+  :global(:is(.embed, .present)) .done.asks .introduction p {
+    display: none;
+  }
+  @media (max-height: 780px), (max-width: 760px) {
+    article {
+      --gap: 0.6em;
+    }
+    .choices button {
+      padding: 0.35em 0.8em;
+    }
+    .done.asks .introduction p {
+      display: none;
+    }
+    .done .introduction {
+      min-height: 0;
     }
   }
   @media (max-width: 760px) and (orientation: portrait) {
-    :global(.page) article {
-      order: 1;
-      gap: 0.7em;
-      padding-right: var(--edge);
-      border-top: 1px solid var(--line);
+    article {
+      --gap: 0.4em;
+      padding: 8px var(--edge) 6px;
+      font-size: 14px;
+      line-height: 1.33;
+    }
+    .choices {
+      gap: 4px;
+    }
+    .choices button {
+      padding-block: 0.25em;
+    }
+    .action,
+    .hint,
+    .actions:not(:has(.plain-button)),
+    .done.asks .introduction {
+      display: none;
+    }
+  }
+  /* The smallest frame has room for the question, and then for the conclusion. */
+  @media (max-width: 559px) and (orientation: landscape) {
+    :global(.embed) article {
+      --gap: 0px;
+      padding: 4px var(--edge) 0;
+      font-size: 12px;
+      line-height: 1.25;
+    }
+    :global(.embed) :is(.choices, .explanation, .asks .introduction, .done .ask, .done .introduction, h1) {
+      display: none;
     }
   }
 </style>

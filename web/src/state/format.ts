@@ -1,75 +1,34 @@
-/** Formats times, sizes, counts and names for people. */
+/** Puts numbers and errors into words. */
 
-/** Formats a time in microseconds as seconds, or as minutes and seconds. */
-export function formatTime(us: number): string {
-  const seconds = us / 1e6;
-  if (seconds < 60) return `${seconds.toFixed(2)} s`;
-  const minutes = Math.floor(seconds / 60);
-  return `${minutes} min ${(seconds - 60 * minutes).toFixed(1)} s`;
+export function count(number: number, noun: string): string {
+  return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 }
 
-/** Formats a time in microseconds like a clock, such as 1:02.345. The width hardly changes. */
-export function formatClock(us: number): string {
-  const ms = Math.floor(us / 1_000);
-  const minutes = Math.floor(ms / 60_000);
-  const seconds = Math.floor(ms / 1_000) % 60;
-  return `${minutes}:${String(seconds).padStart(2, '0')}.${String(ms % 1_000).padStart(3, '0')}`;
-}
-
-/** Formats a short time in microseconds, in the largest unit that fits. */
-export function formatSpan(us: number): string {
-  if (us < 1_000) return `${Math.round(us)} µs`;
-  if (us < 1e6) return `${Math.round(us / 1_000)} ms`;
-  return `${(us / 1e6).toFixed(1)} s`;
-}
-
-/** Formats a number of bytes. */
 export function formatBytes(bytes: number): string {
-  if (bytes < 1_024) return `${bytes} B`;
-  if (bytes < 1_024 ** 2) return `${(bytes / 1_024).toFixed(1)} KiB`;
-  return `${(bytes / 1_024 ** 2).toFixed(1)} MiB`;
+  return bytes < 1_000 ? `${bytes} B` : `${(bytes / 1_000).toFixed(bytes < 10_000 ? 1 : 0)} kB`;
 }
 
-/** Formats a share from 0 to 1 in percent; a dash if it is unknown. */
-export function formatShare(share: number | null | undefined): string {
-  if (share === null || share === undefined) return '–';
-  const percent = 100 * share;
-  return `${percent > 0 && percent < 10 ? percent.toFixed(1) : Math.round(percent)} %`;
+/** A simulated time in microseconds, such as "84 ms" or "12.5 s". */
+export function formatTime(us: number): string {
+  return us < 1e6 ? `${Math.floor(us / 1_000)} ms` : `${(Math.floor(us / 1e5) / 10).toFixed(1)} s`;
 }
 
-/** Formats a factor, such as 2.3×; a dash if it is unknown. */
-export function formatTimes(times: number | null | undefined): string {
-  return times === null || times === undefined ? '–' : `${times.toFixed(1)}×`;
+/** Keeps each number on one line with its unit. */
+export function unbroken(text: string): string {
+  return text.replace(/(?<=\d) (?=m?s\b|%)/g, '\u00a0');
 }
 
-/** Formats a playback speed. */
-export function formatSpeed(speed: number): string {
-  return `${speed}×`;
+/** A key or a value as one argument of a command. */
+export function quoted(text: string): string {
+  return `"${text.replace(/["\\]/g, '\\$&')}"`;
 }
 
-/** Formats a number with its noun. */
-export function count(number: number, one: string, many = `${one}s`): string {
-  return `${number} ${number === 1 ? one : many}`;
-}
-
-/** A text with at most this many characters. */
-export function shortened(text: string, most: number): string {
-  const characters = [...text];
-  return characters.length <= most ? text : `${characters.slice(0, most - 1).join('')}…`;
-}
-
-/** The name of the node with this index. */
-export function nodeName(index: number): string {
-  return `n${index + 1}`;
-}
-
-/** The index of the node with this name. */
-export function nodeIndex(name: string): number {
-  return Number(name.slice(1)) - 1;
-}
-
-/** Turns the name of a setting into a label, without its unit. */
-export function label(name: string): string {
-  const text = name.replace(/_(ms|bytes(?!_per))(?=_|$)/, '').replaceAll('_', ' ');
-  return text.charAt(0).toUpperCase() + text.slice(1);
+/** The message of an error as a sentence. Names of nodes keep their small letter. */
+export function messageOf(error: unknown): string {
+  const message = error instanceof Error ? error.message : String(error);
+  return message
+    .trim()
+    .slice(0, 400)
+    .replace(/^[a-z](?!\d)/, (first) => first.toUpperCase())
+    .replace(/\.?$/, '.');
 }

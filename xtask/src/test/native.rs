@@ -1,4 +1,4 @@
-//! The areas that Cargo tests: `unit`, `core`, `sim` and `nodes`.
+//! The areas that Cargo tests: `unit`, `core`, `sim`, `stage` and `nodes`.
 //!
 //! Every command selects the whole workspace and a test target. Any other selection would change the features of
 //! the dependencies, and compile them again.
@@ -24,6 +24,7 @@ pub(super) fn build(areas: &[Area]) -> Result<()> {
                 Area::Unit => cargo.arg("--tests"),
                 Area::Core => cargo.arg("--test=core"),
                 Area::Sim => cargo.arg("--test=sim"),
+                Area::Stage => cargo.arg("--test=stage"),
                 Area::Nodes | Area::Browser => cargo.args(["--test=nodes", "--bin=kv"]),
                 Area::Wasm | Area::Page => continue,
             };
@@ -58,6 +59,14 @@ pub(super) fn simulator(selection: &Selection<'_>, artifacts: &Artifacts<'_>) ->
     artifacts.programs()?;
     shell::step("test simulated clusters", "scripts, seeds and injected bugs", || {
         shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=sim"])?))
+    })
+}
+
+/// Runs the tests in `kv-stage/tests`.
+pub(super) fn stage(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
+    artifacts.programs()?;
+    shell::step("test the stage", "lessons, sliders and explanations", || {
+        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=stage"])?))
     })
 }
 

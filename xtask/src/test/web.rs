@@ -41,7 +41,8 @@ pub(super) fn page(artifacts: &Artifacts<'_>) -> Result<()> {
 /// Runs the tests in `tests/browser`.
 pub(super) fn browser(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
     let kv = page::kv_path(Profile::Debug)?;
-    let mut npm = playwright(artifacts.browser()?, &kv, artifacts.page()?)?;
+    let mut npm = playwright(artifacts.browser()?, artifacts.page()?)?;
+    npm.env("KV_BIN", kv);
     artifacts.programs()?;
     shell::step("run the browser tests", "they use the built page as a person would", || {
         let name = selection.filter.map(|filter| format!("--grep={filter}"));
@@ -49,11 +50,11 @@ pub(super) fn browser(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> R
     })
 }
 
-/// An npm command in `tests/browser` that knows where the browser, `kv` and the page are.
-pub(crate) fn playwright(browser: &Browser, kv: &Path, page: &Path) -> Result<Command> {
+/// An npm command in `tests/browser` that knows where the browser and the page are.
+pub(crate) fn playwright(browser: &Browser, page: &Path) -> Result<Command> {
     setup::install_packages("tests/browser")?;
     let mut npm = workspace::npm("tests/browser");
-    npm.env("KV_CHROMIUM", &browser.chromium).env("KV_BIN", kv).env("KV_PAGE", page);
+    npm.env("KV_CHROMIUM", &browser.chromium).env("KV_PAGE", page);
     Ok(npm)
 }
 

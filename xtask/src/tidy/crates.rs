@@ -7,11 +7,12 @@ use serde_json::Value;
 use super::Finding;
 
 /// Each crate, with the crates of the workspace that it may depend on.
-const ALLOWED: [(&str, &[&str]); 6] = [
+const ALLOWED: [(&str, &[&str]); 7] = [
     ("kv-core", &[]),
     ("kv-sim", &["kv-core"]),
     ("kv-native", &["kv-core", "kv-sim"]),
-    ("kv-wasm", &["kv-core", "kv-sim"]),
+    ("kv-stage", &["kv-core", "kv-sim"]),
+    ("kv-wasm", &["kv-core", "kv-sim", "kv-stage"]),
     ("kv-tests", &["kv-core", "kv-sim", "kv-native", "kv-wasm"]),
     ("xtask", &[]),
 ];
@@ -41,8 +42,8 @@ pub(super) fn check(metadata: &Value) -> Result<Vec<Finding>> {
             // A crate may depend on itself, to turn on a feature for its tests.
             if used != name && !allowed.contains(&used) {
                 find(format!(
-                    "{name} must not depend on {used}; the direction is kv-native and kv-wasm → kv-sim → \
-                     kv-core, kv-tests → all"
+                    "{name} must not depend on {used}; the direction is kv-wasm → kv-stage, \
+                     kv-native and kv-stage → kv-sim → kv-core, kv-tests → all"
                 ));
             }
         }

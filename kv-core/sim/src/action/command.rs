@@ -18,8 +18,8 @@ use kv_core::model::id::FileId;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::rng::Ratio;
-pub use operation::is_operation;
 use operation::operation_of;
+pub use operation::{is_operation, quoted};
 
 use super::Action;
 use crate::World;
@@ -74,6 +74,7 @@ impl fmt::Display for Action {
             }
             Self::CausalShare(ratio) => format!("causal share={}", share(*ratio)),
             Self::Vary => String::from("vary"),
+            Self::Add => String::from("add"),
             Self::MixedClients(on) => format!("mixed {}", if *on { "on" } else { "off" }),
             Self::Bandwidth { per_second, queue } => {
                 format!("bandwidth {per_second} queue={queue}")
@@ -196,6 +197,7 @@ fn other_command(
             Action::Fill { node: node_of(node)?, free: number(free)? }
         }
         ("vary", [], []) => Action::Vary,
+        ("add", [], []) => Action::Add,
         ("mixed", [state @ ("on" | "off")], []) => Action::MixedClients(*state == "on"),
         ("bandwidth", [per_second], [("queue", queue)]) => {
             Action::Bandwidth { per_second: number(per_second)?, queue: number(queue)? }
@@ -369,7 +371,7 @@ pub fn settings_of(pairs: &Pairs<'_>) -> Result<Vec<(Setting, u64)>, ActionRefus
 }
 
 /// Splits a line at its spaces, and each word at its first equals sign. Neither applies within quotes.
-fn words(line: &str) -> Result<Vec<(Option<String>, String)>, ActionRefused> {
+pub fn words(line: &str) -> Result<Vec<(Option<String>, String)>, ActionRefused> {
     let mut words = Vec::new();
     let mut chars = line.chars().peekable();
     loop {
@@ -416,7 +418,8 @@ fn unquote(chars: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<(), Act
 }
 
 /// The name of a node in scripts.
-pub(crate) fn name(node: u16) -> String {
+#[must_use]
+pub fn name(node: u16) -> String {
     format!("n{}", u32::from(node) + 1)
 }
 
@@ -455,11 +458,13 @@ fn groups(nodes: u16, sides: &[&str]) -> Result<Vec<u8>, ActionRefused> {
     Ok(groups)
 }
 
-pub(crate) fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
+/// Parses a whole number.
+pub fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
     text.parse().or_else(|_| refuse(format!("{text} is not a number, or out of range")))
 }
 
-pub(crate) fn duration(text: &str) -> Result<Micros, ActionRefused> {
+/// Parses a duration such as `20ms`.
+pub fn duration(text: &str) -> Result<Micros, ActionRefused> {
     text.parse().or_else(|error| refuse(format!("{text}: {error}")))
 }
 

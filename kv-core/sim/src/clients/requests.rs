@@ -12,6 +12,7 @@ use kv_core::model::request::strong::{SessionSeq, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::node::Node;
 
 use crate::action::ClientOperation;
 use crate::clients::{self, Open, Outcome, Purpose};
@@ -24,6 +25,12 @@ use crate::world::World;
 const BUSY_PAUSE: Micros = Micros::from_millis(10);
 
 impl World {
+    /// Why changes of settings, members or shards have failed, oldest first.
+    #[must_use]
+    pub fn operator_errors(&self) -> &[RequestError] {
+        &self.clients.operator_errors
+    }
+
     /// A client sends a request to a node. `waits` tells whether a generated client waits for the answer
     /// before its next operation.
     pub(crate) fn operate(
@@ -146,8 +153,11 @@ impl World {
         let Some((chosen, operation)) = self.generators.begin(self.now(), client, nodes) else {
             return;
         };
-        // If the node is down, the client tries the next one.
-        let node = (chosen..nodes).chain(0..chosen).find(|node| self.is_up(*node));
+        // If the node is down, the client tries the next one. It learns of an added node once that has joined.
+        let is_known =
+            |index: u16, node: &Node| index < self.config().nodes || node.layout().is_some();
+        let mut order = (chosen..nodes).chain(0..chosen);
+        let node = order.find(|index| self.node(*index).is_some_and(|node| is_known(*index, node)));
         self.operate(Some(client), true, node.unwrap_or(chosen), operation);
     }
 
@@ -181,7 +191,9 @@ impl World {
             Purpose::Removal { node, force: false } if outcome == Ok(Reply::Done) => {
                 self.removed.insert(node);
             }
-            Purpose::Settings | Purpose::Removal { .. } => {}
+            Purpose::Settings | Purpose::Removal { .. } => {
+                self.clients.operator_errors.extend(outcome.err());
+            }
         }
     }
 

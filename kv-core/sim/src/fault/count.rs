@@ -238,6 +238,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::Workload(_)
         | Action::CausalShare(_)
         | Action::Vary
+        | Action::Add
         | Action::MixedClients(_)
         | Action::Bandwidth { per_second: 0, .. }
         | Action::Client { .. } => return,

@@ -4,15 +4,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use kv_core::model::id::{Index, ShardId};
+use kv_core::model::id::{Index, NodeId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
-use kv_core::model::time::{Micros, Mono};
-use kv_core::node::{Node, NodeView};
+use kv_core::model::time::Micros;
+use kv_core::node::NodeView;
 use kv_core::rng::Rng;
 
 use crate::clock::Clocks;
 use crate::config::{LinkConfig, RandomSource};
+use crate::machine::Machine;
 use crate::scheduled::Scheduled;
 use crate::world::World;
 
@@ -53,12 +54,10 @@ impl World {
         machine.and_then(|machine| Some(machine.node()?.shards(&machine.disk))).unwrap_or_default()
     }
 
-    /// The simulated time of a node's next deadline, if it has one. It may be in the past if the node is
-    /// paused.
+    /// The index of the node with this id.
     #[must_use]
-    pub fn deadline(&self, index: u16) -> Option<Mono> {
-        let machine = self.machines.get(usize::from(index))?;
-        machine.node().and_then(Node::next_deadline).map(|at| machine.clocks.truth(at))
+    pub fn index_of(&self, id: NodeId) -> Option<u16> {
+        self.indices.get(&id).copied()
     }
 
     /// The settings of one direction of a link, if it has its own.
@@ -70,11 +69,12 @@ impl World {
     /// The revision and the value that a running node has applied under a key of the `strong` keyspace.
     #[must_use]
     pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Index, Vec<u8>)> {
-        self.node(index)?.strong_value(key, self.disk(index)?)
+        self.disk(index)?.inspect(|disk| self.node(index)?.strong_value(key, disk))
     }
 
     /// The zone of a node; empty if it has none.
-    pub(crate) fn zone(&self, index: u16) -> &str {
+    #[must_use]
+    pub fn zone(&self, index: u16) -> &str {
         self.machines.get(usize::from(index)).map_or("", |machine| &machine.placement.zone)
     }
 
@@ -96,6 +96,14 @@ impl World {
         let running: Vec<u16> = (0..self.nodes()).filter(|node| self.is_up(*node)).collect();
         running.iter().for_each(|node| self.crash(*node));
         running.iter().for_each(|node| self.start(*node));
+    }
+
+    pub(crate) fn add_machine(&mut self) {
+        let index = self.nodes();
+        let is_recorded = !self.journals(0).is_empty();
+        self.machines.push(Machine::new(index, self.config(), is_recorded));
+        self.indices.insert(self.node_id(index), index);
+        self.start(index);
     }
 
     pub(crate) fn pause(&mut self, node: u16) {
@@ -180,6 +188,7 @@ impl World {
 #[cfg(test)]
 mod tests {
     use kv_core::model::settings::Setting;
+    use kv_core::model::time::Mono;
 
     use super::*;
     use crate::{Action, SimConfig, Workload};

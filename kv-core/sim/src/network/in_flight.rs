@@ -103,6 +103,13 @@ impl Flights {
         self.late.values().chain(self.slots.iter().flatten())
     }
 
+    /// The messages whose numbers are above this one, in order.
+    pub(super) fn after(&self, number: u64) -> impl Iterator<Item = &Flight> {
+        let late = self.late.range(number + 1..).map(|(_, flight)| flight);
+        let skipped = self.slot(number + 1).unwrap_or(0).min(self.slots.len());
+        late.chain(self.slots.range(skipped..).flatten())
+    }
+
     /// Like [`Self::iter`], with mutable references.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Flight> {
         self.late.values_mut().chain(self.slots.iter_mut().flatten())

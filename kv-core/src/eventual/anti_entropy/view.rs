@@ -54,6 +54,23 @@ pub struct ComparisonView {
     pub confirmed: bool,
 }
 
+/// The Merkle tree of a partition on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TreeView {
+    /// The hash of the whole partition.
+    pub root: u64,
+    /// The hash of each bucket. That of an empty one is 0.
+    pub buckets: Vec<u64>,
+}
+
+impl TreeView {
+    /// The bucket of a key in trees with this number of buckets. The ring has `partitions` partitions.
+    #[must_use]
+    pub fn bucket_of(key: &[u8], partitions: u16, buckets: usize) -> usize {
+        bucket_of(key, partitions, buckets)
+    }
+}
+
 impl RepairView {
     /// The number of writes that wait for owners that have missed them.
     #[must_use]
@@ -73,6 +90,25 @@ impl ComparisonView {
 }
 
 impl Eventual {
+    /// The Merkle tree of a partition, with this number of buckets. `None` until it has been built.
+    #[must_use]
+    pub fn tree(&self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
+        let tree = self.trees.get(partition)?;
+        Some(TreeView { root: tree.root(), buckets: tree.buckets(buckets) })
+    }
+
+    /// The number of live keys in a partition.
+    #[must_use]
+    pub fn live_keys(&self, partition: PartitionId) -> u64 {
+        self.trees.get(partition).map_or(0, Tree::live)
+    }
+
+    /// How many writes wait for each owner that has missed some.
+    #[must_use]
+    pub fn missed_writes(&self) -> Vec<(NodeId, u64)> {
+        self.hints.missed_writes()
+    }
+
     /// Describes what this node has yet to repair.
     #[must_use]
     pub fn repairs(&self, layout: &Layout, reachable: &Set<NodeId>, now: Mono) -> RepairView {

@@ -209,6 +209,32 @@ impl MemoryDisk {
         self.faults.misread.set(true);
     }
 
+    /// Reads the disk as an observer, which does not use up a pending misread.
+    pub fn inspect<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
+        let pending = self.faults.misread.take();
+        let result = read(self);
+        self.faults.misread.set(pending);
+        result
+    }
+
+    /// Whether creating a file fails.
+    #[must_use]
+    pub fn is_exhausted(&self) -> bool {
+        self.faults.exhausted
+    }
+
+    /// Whether the next sync fails.
+    #[must_use]
+    pub fn will_fail_sync(&self) -> bool {
+        self.faults.sync
+    }
+
+    /// Whether the next read of a table returns bytes from the wrong place.
+    #[must_use]
+    pub fn will_misread(&self) -> bool {
+        self.faults.misread.get()
+    }
+
     /// Removes all limits on bytes and files, and cancels a pending failure of a sync or a read.
     pub fn clear_faults(&mut self) {
         self.faults.capacity = None;

@@ -4,11 +4,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::super::filter;
 use super::super::root::Suspect;
-use super::super::table::reader::{Table, Unreadable};
+use super::super::table::reader::{Found, Table, Unreadable};
 use super::Store;
 use crate::model::id::{FileId, LogPosition};
 use crate::model::status::{CacheStatus, FilterStatus, MemtableStatus, Quotient, WrittenBytes};
+use crate::storage::disk::Disk;
 
 /// Statistics of a store.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -104,6 +106,21 @@ pub struct TableView {
     pub fault: Option<Unreadable>,
 }
 
+/// What one table says about a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Probe {
+    /// The file of the table.
+    pub file: FileId,
+    /// Whether the key is between its first and its last one.
+    pub in_range: bool,
+    /// The bits of its Bloom filter, the lowest bit of each byte first.
+    pub bits: Bytes,
+    /// The positions of the bits that the key sets.
+    pub positions: Vec<u64>,
+    /// Whether the table has a version of the key.
+    pub has_key: bool,
+}
+
 impl Store {
     /// The current statistics of the store.
     #[must_use]
@@ -152,6 +169,32 @@ impl Store {
             suspects: self.tables.root.suspects.clone(),
             levels,
         }
+    }
+
+    /// Whether a memtable has a version of a key.
+    #[must_use]
+    pub fn is_in_memory(&self, key: &[u8]) -> bool {
+        self.active.get(key, u64::MAX).is_some()
+            || self.frozen.iter().any(|frozen| frozen.memtable.get(key, u64::MAX).is_some())
+    }
+
+    /// Looks for a key in every readable table, without changing the counters or the cache.
+    #[must_use]
+    pub fn probe(&self, key: &[u8], disk: &impl Disk) -> Vec<Probe> {
+        let hash = filter::hash(key);
+        let tables = self.tables.levels.iter().flat_map(|level| level.iter());
+        let probes = tables.filter_map(|table| {
+            let (bits, positions) = table.filter()?.probe(hash);
+            let found = table.find(key, hash, u64::MAX, None, disk);
+            Some(Probe {
+                file: table.meta.file,
+                in_range: table.meta.properties.spans(key),
+                bits,
+                positions,
+                has_key: matches!(found, Ok(Found::Version(..))),
+            })
+        });
+        probes.collect()
     }
 
     fn level(&self, level: usize) -> LevelView {

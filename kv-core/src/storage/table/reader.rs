@@ -66,6 +66,10 @@ impl Table {
         self.parts().map(|parts| &parts.index)
     }
 
+    pub(in super::super) fn filter(&self) -> Option<&Filter> {
+        self.parts.as_ref().ok().map(|parts| &parts.filter)
+    }
+
     /// The memory of the filter, and of filter and index together, in bytes.
     pub(in super::super) fn memory(&self) -> (u64, u64) {
         self.parts.as_ref().map_or((0, 0), |parts| {

@@ -81,7 +81,10 @@ impl IntoResponses for WriteErrors {
                 "The request is invalid, or has an unsupported option or header; nothing was changed",
             ),
             ("503", "Too few nodes responded, or the node is busy; nothing was changed"),
-            ("504", "It is unknown whether the write took effect; read before you retry"),
+            (
+                "504",
+                "It is unknown whether the write took effect, and it may still do so; retry only if repeating it is harmless",
+            ),
             ("507", "A disk is full; nothing was acknowledged"),
         ])
     }

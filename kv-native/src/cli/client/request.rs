@@ -94,7 +94,7 @@ impl Request {
     pub(super) fn lost(&self, reason: &str) -> Exit {
         let exit = match self.is_write {
             true => Exit::new(Kind::Unknown, reason).also(
-                "it is unknown whether the write took effect, and it was not repeated. Check the current state before you try again",
+                "it is unknown whether the write took effect, and it was not repeated. It may still arrive, so try again only if repeating it is harmless",
             ),
             false => Exit::new(Kind::Unavailable, reason),
         };

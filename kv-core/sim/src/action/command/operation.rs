@@ -23,7 +23,9 @@ impl fmt::Display for ClientOperation {
 }
 
 impl ClientOperation {
-    pub(crate) fn name(&self) -> &'static str {
+    /// The name of its command, such as `strong_put`.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
         match self {
             Self::Get { .. } => "get",
             Self::Put { .. } => "put",
@@ -109,8 +111,9 @@ pub(super) fn operation_of(
     Ok(Action::Client { client, node: node_of(node)?, operation })
 }
 
-/// Formats bytes as one argument of a command, in quotes if necessary. Shows at most the first [`SHOWN`] bytes.
-fn quoted(bytes: &[u8]) -> String {
+/// Formats bytes as one argument of a command, in quotes if necessary. Shows at most the first 200 bytes.
+#[must_use]
+pub fn quoted(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN)]);
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let more = if bytes.len() > SHOWN { "…" } else { "" };

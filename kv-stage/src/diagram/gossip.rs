@@ -1,0 +1,49 @@
+//! The gossip tables: the latest heartbeat that each node knows of each other one, and its timer.
+
+use serde::Serialize;
+use tsify::Tsify;
+
+use crate::stage::{SMALL, Stage};
+
+/// The tables of all nodes or, in a large cluster, of one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Gossip {
+    /// Each node with its table, which is empty while the node is down.
+    pub tables: Vec<(u16, Vec<Heartbeat>)>,
+}
+
+/// What one node knows about another, or about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Heartbeat {
+    /// The node that it is about.
+    pub node: u16,
+    /// Its highest heartbeat.
+    pub count: u64,
+    /// How long ago that arrived, and after how long a silence it is suspected, in milliseconds.
+    pub silence_ms: (u64, u64),
+    /// Whether it is suspected.
+    pub suspected: bool,
+}
+
+impl Stage {
+    pub(super) fn gossip(&self, chosen: u16) -> Gossip {
+        let table = |observer: u16| {
+            let rows = self.gossip_table(observer).filter_map(|row| {
+                let silence_ms = (row.silent.as_millis(), row.allowed.as_millis());
+                Some(Heartbeat {
+                    node: self.world.index_of(row.node)?,
+                    count: row.version,
+                    silence_ms,
+                    suspected: !row.alive,
+                })
+            });
+            let mut rows: Vec<Heartbeat> = rows.collect();
+            rows.sort_by_key(|row| row.node);
+            (observer, rows)
+        };
+        let observers = self.nodes().filter(|node| *node == chosen || self.world.nodes() <= SMALL);
+        Gossip {
+            tables: observers.filter(|node| !self.world.is_removed(*node)).map(table).collect(),
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The Raft log of the shard of the key that is shown: one row for each replica.
+
+use kv_core::model::id::{GroupId, Index};
+use kv_core::model::message::raft::{Entry, EntryId, Payload};
+use kv_core::model::request::strong::Action;
+use kv_core::raft::RaftRole;
+use kv_core::strong;
+use kv_sim::World;
+use serde::Serialize;
+use tsify::Tsify;
+
+use crate::scene::State;
+use crate::stage::Stage;
+use crate::words::text;
+
+/// How many indices are shown.
+const WIDTH: u64 = 6;
+
+/// The latest entries of all replicas. There are no rows unless the key is strong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct RaftLog {
+    /// The index of the first cell of each row.
+    pub first: u64,
+    /// One for each replica.
+    pub rows: Vec<LogRow>,
+}
+
+/// The log of one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct LogRow {
+    /// The index of its node.
+    pub node: u16,
+    /// Its role and its term, or why it has none.
+    pub role: String,
+    /// The last index that a snapshot has replaced; 0 if none has.
+    pub snapshot: u64,
+    /// Its entries.
+    pub cells: Vec<LogCell>,
+}
+
+/// An entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct LogCell {
+    /// Its place in the log.
+    pub index: u64,
+    /// The term of the leader that appended it.
+    pub term: u64,
+    /// What it says.
+    pub label: String,
+    /// Whether it writes a key that is shown.
+    pub matters: bool,
+    /// Whether the replica knows that it is committed.
+    pub committed: bool,
+    /// What the replica had in this place before another leader replaced it.
+    pub replaced: Option<String>,
+}
+
+/// Remembers the entries that were replaced, of which a log keeps no trace.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Logs {
+    group: Option<GroupId>,
+    /// The uncommitted writes of each node.
+    open: Vec<(u16, EntryId, String)>,
+    replaced: Vec<(u16, Index, String)>,
+}
+
+impl Logs {
+    pub(crate) fn follow(&mut self, world: &World, id: GroupId, keys: &[String]) {
+        if self.group.replace(id) != Some(id) {
+            *self = Self { group: Some(id), ..Self::default() };
+        }
+        for node in 0..world.nodes() {
+            let Some(group) = world.node(node).and_then(|it| it.raft_group(id)) else { continue };
+            let log = group.log();
+            for (_, id, label) in self.open.extract_if(.., |(owner, ..)| *owner == node) {
+                if id.index > log.base().index && log.term(id.index) != Some(id.term) {
+                    self.replaced.push((node, id.index, label));
+                }
+            }
+            let writes = log
+                .from(Index(group.applied().0 + 1))
+                .filter(|it| matches!(it.payload, Payload::Command(_)));
+            self.open.extend(
+                writes.take(WIDTH as usize).map(|entry| (node, entry.id, label(entry, keys).0)),
+            );
+        }
+        self.replaced.drain(..self.replaced.len().saturating_sub(20));
+    }
+}
+
+impl Stage {
+    pub(super) fn raft_log(&self) -> RaftLog {
+        let Some(id) = self.group_id() else { return RaftLog { first: 1, rows: Vec::new() } };
+        let last =
+            self.nodes().filter_map(|node| self.group(node)).map(|group| group.last.index.0).max();
+        let first = (last.unwrap_or(0) + 1).saturating_sub(WIDTH).max(1);
+        let owners = self.owners();
+        let nodes =
+            self.nodes().filter(|node| owners.contains(node) || self.group(*node).is_some());
+        let row = |node: u16| {
+            let Some((group, view)) =
+                self.world.node(node).and_then(|it| it.raft_group(id)).zip(self.group(node))
+            else {
+                let role = if self.state(node) == State::Down { "no power" } else { "no replica" };
+                return LogRow { node, role: role.into(), snapshot: 0, cells: Vec::new() };
+            };
+            let cell = |entry: &Entry| {
+                let (label, matters) = label(entry, &self.setup.keys);
+                let replaced =
+                    self.logs.replaced.iter().rfind(|it| (it.0, it.1) == (node, entry.id.index));
+                let (index, term, committed) =
+                    (entry.id.index.0, entry.id.term.0, entry.id.index <= view.commit);
+                LogCell {
+                    index,
+                    term,
+                    label,
+                    matters,
+                    committed,
+                    replaced: replaced.map(|it| it.2.clone()),
+                }
+            };
+            let role = match view.role {
+                RaftRole::Leader => "leader",
+                RaftRole::Candidate | RaftRole::PreCandidate => "candidate",
+                RaftRole::Follower => "follower",
+                RaftRole::Learner => "learner",
+            };
+            let cells = (first..first + WIDTH)
+                .filter_map(|index| group.log().get(Index(index)))
+                .map(cell)
+                .collect();
+            LogRow {
+                node,
+                role: format!("{role}, term {}", view.term.0),
+                snapshot: group.log().base().index.0,
+                cells,
+            }
+        };
+        RaftLog { first, rows: nodes.map(row).collect() }
+    }
+}
+
+/// What an entry says, and whether it writes one of these keys.
+fn label(entry: &Entry, keys: &[String]) -> (String, bool) {
+    let writes = match &entry.payload {
+        Payload::Empty => return ("elected".into(), false),
+        Payload::Membership(_) => return ("members".into(), false),
+        Payload::Command(command) => strong::writes_in(command),
+    };
+    let is_shown = |key: &[u8]| keys.iter().any(|shown| shown.as_bytes() == key);
+    match writes.first() {
+        None => ("upkeep".into(), false),
+        Some(write) if !is_shown(&write.key) => (text(&write.key), false),
+        Some(write) => match &write.action {
+            Action::Put { value, .. } => (text(value), true),
+            _ => ("delete".into(), true),
+        },
+    }
+}

@@ -1,0 +1,153 @@
+//! The memory and the disk of one node, and the way of a lookup of the key that is shown.
+
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::{Probe, TableView};
+use serde::Serialize;
+use tsify::Tsify;
+
+use crate::stage::{Stage, written_bytes};
+
+/// The most bytes of a Bloom filter that are shown. Those of simulated tables are smaller.
+const FILTER_MAX: usize = 2_048;
+
+/// One node's store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Storage {
+    /// The index of the node.
+    pub node: u16,
+    /// What it has in memory; `None` while it is down.
+    pub memory: Option<Memory>,
+    /// The name and the bytes of each segment of its commit log.
+    pub log: Vec<(String, u64)>,
+    /// Its tables, in the order in which a lookup tries them.
+    pub tables: Vec<Table>,
+}
+
+/// The memtables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Memory {
+    /// The number of versions in the active one.
+    pub versions: u64,
+    /// Its size in bytes, and the size at which it is flushed.
+    pub bytes: (u64, u64),
+    /// How many full ones wait for a flush.
+    pub waiting: u64,
+    /// Whether one of them has the key.
+    pub has_key: bool,
+    /// The bytes of the log that a power cut could lose.
+    pub unsynced_bytes: u64,
+    /// The number of flushes and of compactions in this step.
+    pub jobs: (u64, u64),
+}
+
+/// An `SSTable`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Table {
+    /// The name of its file.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// Its level; `None` while the node is down.
+    pub level: Option<usize>,
+    /// What a lookup of the key finds here.
+    pub lookup: Lookup,
+    /// The bits of its Bloom filter, the lowest bit of each byte first.
+    pub filter: Vec<u8>,
+    /// The positions of the bits that the key sets.
+    pub positions: Vec<u64>,
+}
+
+/// What a lookup finds in one table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Lookup {
+    /// Nothing is known, because the node is down or cannot read the table.
+    Unknown,
+    /// The key is outside of the table's range.
+    OutOfRange,
+    /// The Bloom filter rules the key out.
+    RuledOut,
+    /// The filter lets the key pass, but the table does not have it.
+    FalsePositive,
+    /// The table has a version of the key.
+    Found,
+}
+
+impl Stage {
+    pub(super) fn storage(&self, node: u16) -> Storage {
+        let Some(disk) = self.world.disk(node) else {
+            return Storage { node, memory: None, log: Vec::new(), tables: Vec::new() };
+        };
+        let files = |kind| {
+            let all = disk
+                .list()
+                .unwrap_or_default()
+                .into_iter()
+                .filter(move |file| file.kind() == Some(kind));
+            all.map(|file: FileId| (file.to_string(), written_bytes(disk, file).unwrap_or(0)))
+        };
+        let log = files(FileKind::Log).filter(|(_, bytes)| *bytes > 0).collect();
+        let Some(running) = self.world.node(node) else {
+            let table = |(name, bytes)| Table {
+                name,
+                bytes,
+                level: None,
+                lookup: Lookup::Unknown,
+                filter: Vec::new(),
+                positions: Vec::new(),
+            };
+            return Storage {
+                node,
+                memory: None,
+                log,
+                tables: files(FileKind::Table).map(table).collect(),
+            };
+        };
+        let (store, key) = (
+            running.store(),
+            running.store_key(self.setup.keyspace, self.key()).unwrap_or_default(),
+        );
+        let (view, probes) = (store.view(), disk.inspect(|disk| store.probe(&key, disk)));
+        let levels = view
+            .levels
+            .iter()
+            .enumerate()
+            .flat_map(|(level, it)| it.tables.iter().map(move |table| (level, table)));
+        let memory = Memory {
+            versions: view.memtable.versions,
+            bytes: (view.memtable.bytes, view.memtable.limit_bytes),
+            waiting: view.memtable.waiting,
+            has_key: store.is_in_memory(&key),
+            unsynced_bytes: view.unsynced_bytes,
+            jobs: (self.meter.events_of(node, "flushed"), self.meter.events_of(node, "compacted")),
+        };
+        let tables = levels
+            .map(|(level, view)| table(level, view, probes.iter().find(|it| it.file == view.file)));
+        Storage { node, memory: Some(memory), log, tables: tables.collect() }
+    }
+}
+
+fn table(level: usize, view: &TableView, probe: Option<&Probe>) -> Table {
+    let is_set = |probe: &Probe, bit: u64| {
+        probe.bits.get(bit as usize / 8).is_some_and(|byte| byte >> (bit % 8) & 1 == 1)
+    };
+    let lookup = match probe {
+        None => Lookup::Unknown,
+        Some(probe) if !probe.in_range => Lookup::OutOfRange,
+        Some(probe) if probe.has_key => Lookup::Found,
+        Some(probe) if probe.positions.iter().all(|bit| is_set(probe, *bit)) => {
+            Lookup::FalsePositive
+        }
+        Some(_) => Lookup::RuledOut,
+    };
+    let probe = probe.filter(|probe| probe.bits.len() <= FILTER_MAX);
+    Table {
+        name: view.file.to_string(),
+        bytes: view.bytes,
+        level: Some(level),
+        lookup,
+        filter: probe.map_or_else(Vec::new, |probe| probe.bits.to_vec()),
+        positions: probe.map_or_else(Vec::new, |probe| probe.positions.clone()),
+    }
+}

@@ -1,0 +1,150 @@
+//! The version vectors of the copies of the key that is shown, and the contexts that its clients were given.
+
+use kv_core::model::Keyspace;
+use kv_core::model::causality::{Actor, CausalDot};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::settings::Setting;
+use kv_core::model::version::Dot;
+use serde::Serialize;
+use tsify::Tsify;
+
+use crate::scene::{Tone, Word};
+use crate::stage::{Client, Knob, SMALL, Stage};
+use crate::words::{joined, name};
+
+/// A table with one column for each writer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Versions {
+    /// The names of the writers. A strong key has only its revision.
+    pub writers: Vec<String>,
+    /// The copies, and then the clients.
+    pub rows: Vec<VersionRow>,
+    /// How many pairs the vector of an eventual key keeps.
+    pub threshold: Option<u64>,
+}
+
+/// The vector of a copy, or the context of a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct VersionRow {
+    /// The name of the node or the client.
+    pub name: String,
+    /// The values of a copy, or the word "context".
+    pub value: Word,
+    /// The latest write of each writer that it has seen; 0 for none.
+    pub counters: Vec<u64>,
+}
+
+type Pairs = Vec<(String, u64)>;
+
+impl Stage {
+    pub(super) fn versions(&self) -> Versions {
+        let running =
+            self.owners().into_iter().filter(|node| self.world.is_up(*node)).take(SMALL.into());
+        let copies = running.map(|node| (name(node), joined(self.chips(node)), self.vector(node)));
+        let clients = self.clients.iter().filter_map(|client| {
+            client.told().filter(|it| it.tone != Tone::Failed)?;
+            Some((client.name.clone(), Tone::Plain.word("context"), self.context(client)))
+        });
+        let rows: Vec<(String, Word, Pairs)> = copies.chain(clients).collect();
+        let mut writers: Vec<String> =
+            rows.iter().flat_map(|row| &row.2).map(|(writer, _)| writer.clone()).collect();
+        writers.sort_by_key(|writer| (writer.len(), writer.clone()));
+        writers.dedup();
+        let row = |(name, value, pairs): (String, Word, Pairs)| {
+            let latest = |writer: &String| {
+                pairs.iter().filter(|it| it.0 == *writer).map(|it| it.1).max().unwrap_or(0)
+            };
+            VersionRow { name, value, counters: writers.iter().map(latest).collect() }
+        };
+        let threshold =
+            Knob::named(Setting::ClockThreshold.spec().name).ok().map(|knob| self.value(knob));
+        Versions {
+            rows: rows.into_iter().map(row).collect(),
+            threshold: threshold.filter(|_| self.setup.keyspace == Keyspace::Eventual),
+            writers,
+        }
+    }
+
+    fn vector(&self, node: u16) -> Pairs {
+        match self.setup.keyspace {
+            Keyspace::Eventual => {
+                self.world.object(node, self.key()).map_or_else(Vec::new, |object| {
+                    let entries = object.clock().entries();
+                    entries
+                        .map(|(actor, entry)| self.pair(Dot { actor, counter: entry.counter }))
+                        .collect()
+                })
+            }
+            Keyspace::Causal => {
+                let versions = self
+                    .setup
+                    .keys
+                    .iter()
+                    .filter_map(|key| self.world.causal_version(node, key.as_bytes()));
+                let dots = versions
+                    .flat_map(|it| it.context.writes.latest().chain([it.dot]).collect::<Vec<_>>());
+                dots.map(|dot| self.causal_pair(dot)).collect()
+            }
+            Keyspace::Strong => {
+                Vec::from_iter(self.world.strong_value(node, self.key()).map(|it| revision(it.0.0)))
+            }
+        }
+    }
+
+    fn context(&self, client: &Client) -> Pairs {
+        let Some((_, Ok(reply))) = client.answer.as_ref().and_then(|it| it.record.outcome.as_ref())
+        else {
+            return Vec::new();
+        };
+        match reply {
+            Reply::Eventual(
+                EventualReply::Read { context, .. } | EventualReply::Written { context, .. },
+            ) => context.latest().map(|dot| self.pair(dot)).collect(),
+            Reply::Causal(_) => {
+                let context = client.id.and_then(|id| self.world.causal_context(id));
+                context
+                    .iter()
+                    .flat_map(|it| it.writes.latest())
+                    .map(|dot| self.causal_pair(dot))
+                    .collect()
+            }
+            Reply::Strong(StrongReply::Written { revision: written, .. }) => {
+                vec![revision(written.0)]
+            }
+            Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
+                vec![revision(record.revision.0)]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn pair(&self, dot: Dot) -> (String, u64) {
+        let mut members =
+            self.world.layout().into_iter().flat_map(|layout| layout.members.values());
+        let member = members.find(|member| member.incarnation == dot.actor);
+        // A data folder that is gone has no name any more.
+        (
+            member.map_or_else(
+                || dot.actor.to_string().chars().take(4).collect(),
+                |it| it.name.clone(),
+            ),
+            dot.counter,
+        )
+    }
+
+    fn causal_pair(&self, CausalDot { actor, counter }: CausalDot) -> (String, u64) {
+        let writes_as = |node: &u16| {
+            self.world.layout().and_then(|it| it.causal.actor(self.world.node_id(*node)))
+                == Some(actor)
+        };
+        let Actor { generation, span, replica } = actor;
+        let earlier = || format!("old {}.{}.{replica}", generation.0, span.start);
+        (self.nodes().find(writes_as).map_or_else(earlier, name), counter)
+    }
+}
+
+fn revision(number: u64) -> (String, u64) {
+    ("revision".into(), number)
+}

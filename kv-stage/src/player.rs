@@ -1,0 +1,316 @@
+//! Plays a script frame by frame, carries out what the reader does, and checks the script's claims.
+//!
+//! The frame is the only unit of progress, so a script takes the same course however fast it is drawn.
+
+mod attack;
+mod command;
+mod ending;
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use kv_core::model::time::Mono;
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+use self::attack::Attack;
+pub(crate) use self::ending::Ending;
+use crate::lesson::{Lesson, LessonError, Line, Step};
+use crate::scene::Phase;
+use crate::stage::{Extra, FRAME, Pin, Stage};
+use crate::words::first_word;
+
+/// The command that presses the button of the step.
+pub(crate) const GO: &str = "go";
+/// The command that ends the script, and leaves the cluster to the reader.
+const TAKE_OVER: &str = "take over";
+
+/// For how many frames time goes on after the reader has done something.
+const AFTERMATH: u32 = 360;
+/// For how many frames a command may wait for a condition.
+const PATIENCE: u32 = 3_600;
+/// The same once the reader has changed the run, which may have made the condition impossible.
+pub(crate) const PATIENCE_IF_CHANGED: u32 = 900;
+
+/// A script at one frame. Clone it to be able to return to that frame.
+#[derive(Clone, Debug)]
+pub(crate) struct Player {
+    lesson: Rc<Lesson>,
+    step: usize,
+    pub(crate) phase: Phase,
+    pub(crate) stage: Stage,
+    /// The commands that are still to be carried out.
+    queue: VecDeque<Line>,
+    /// The frame and the time at which the first of them began to wait.
+    waiting_since: Option<(u32, Mono)>,
+    /// Placeholders such as `{leader}`, and what they stand for, the latest first.
+    roles: Vec<(String, String)>,
+    pub(crate) attack: Option<Rc<Attack>>,
+    /// The frame at which the reader last changed the run.
+    changed_at: Option<u32>,
+    /// How many commands the reader has given in this step.
+    pub(crate) given: usize,
+    /// The numbers of those that changed the run before its ending, each with a clause on what it did.
+    pub(crate) changes: Vec<(usize, String)>,
+    /// Whether a `check` of the script has failed because of them.
+    is_derailed: bool,
+    pub(crate) ending: Option<Rc<Ending>>,
+}
+
+/// How far a command has come.
+enum Progress {
+    Done,
+    /// It waits for a condition.
+    Waits,
+    /// It waits for this time.
+    WaitsUntil(Mono),
+    /// It has done a part of a long computation, during which no time passes.
+    Works,
+    /// These commands take its place.
+    Becomes(Vec<String>),
+}
+
+impl Player {
+    /// Prepares the first step of a lesson.
+    pub(crate) fn new(lesson: Lesson) -> Result<Self, LessonError> {
+        let first = lesson.steps.first().and_then(|step| step.preparation.first());
+        let Some((line, ("cluster" | "begin", _))) =
+            first.map(|line| (line, first_word(&line.text)))
+        else {
+            return refuse("the first command must create the cluster, as in `cluster nodes=3`")?;
+        };
+        let mut player = Self {
+            // The first command replaces it.
+            stage: Stage::new("nodes=1").map_err(|error| line.blame(&error))?,
+            lesson: Rc::new(lesson),
+            step: 0,
+            phase: Phase::Asking,
+            queue: VecDeque::new(),
+            waiting_since: None,
+            roles: Vec::new(),
+            attack: None,
+            changed_at: None,
+            given: 0,
+            changes: Vec::new(),
+            is_derailed: false,
+            ending: None,
+        };
+        player.prepare()?;
+        Ok(player)
+    }
+
+    /// Finishes this step and prepares the next one.
+    pub(crate) fn next_step(&mut self) -> Result<(), LessonError> {
+        if self.step + 1 >= self.lesson.steps.len() {
+            return refuse(format!("the lesson ends with step {}", self.step + 1))?;
+        }
+        self.go();
+        while self.phase == Phase::Playing {
+            self.advance()?;
+        }
+        self.step += 1;
+        self.prepare()
+    }
+
+    /// Holds sliders in place from the beginning of the step, and gives it a twin.
+    pub(crate) fn suppose(
+        &mut self,
+        pins: &[Pin],
+        twin: Option<&Pin>,
+    ) -> Result<(), ActionRefused> {
+        for (name, value) in pins {
+            self.stage.pin(name, *value)?;
+        }
+        if let Some((name, value)) = twin {
+            self.stage.start_twin(name, *value)?;
+        }
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Plays one frame. Fails if the script does not go as its text says.
+    pub(crate) fn advance(&mut self) -> Result<(), LessonError> {
+        if self.phase != Phase::Playing {
+            self.stage.repeat_requests();
+        }
+        match (self.follow_commands()?, self.phase) {
+            (false, _) => {}
+            (true, Phase::Playing) => {
+                self.phase = Phase::Done;
+                self.stage.frame += 1;
+                self.ending = Some(self.conclude()?.into());
+            }
+            (true, _) => self.stage.advance(None),
+        }
+        Ok(())
+    }
+
+    /// Carries out a command of the reader. If it fails, a part of it may have been carried out.
+    pub(crate) fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
+        self.given += 1;
+        match command {
+            GO => {
+                self.go();
+                return Ok(());
+            }
+            TAKE_OVER => return self.take_over(),
+            _ => {}
+        }
+        let (marks, actions) =
+            (self.stage.story.entries.last().cloned(), self.stage.world.actions().len());
+        let mut lines = VecDeque::from([String::from(command)]);
+        while let Some(line) =
+            lines.front().filter(|line| *line == command || !self.stage.is_held())
+        {
+            let replacement = match self.carry_out(&line.clone(), self.stage.world.now())? {
+                Progress::Done => Vec::new(),
+                Progress::Becomes(commands) => commands,
+                Progress::Waits | Progress::WaitsUntil(_) | Progress::Works => break,
+            };
+            lines.pop_front();
+            replacement.into_iter().rev().for_each(|line| lines.push_front(line));
+        }
+        for text in lines.into_iter().rev() {
+            self.queue.push_front(Line { number: 0, text });
+            self.waiting_since = None;
+        }
+        self.changed_at = Some(self.stage.frame);
+        if matches!(self.phase, Phase::Asking | Phase::Playing) {
+            let told = self
+                .stage
+                .story
+                .entries
+                .last()
+                .filter(|it| marks.as_ref().is_none_or(|old| !Rc::ptr_eq(old, it)));
+            let clause = match (
+                first_word(command).0.strip_suffix(':'),
+                told,
+                self.stage.world.actions().get(actions),
+            ) {
+                (Some(client), ..) => format!(
+                    "you sent a request from {}",
+                    self.stage.clients[self.stage.client_index(client)?].called()
+                ),
+                (None, Some(told), _) if command.starts_with("toggle") => {
+                    told.mark.sentence.replacen("The ", "the ", 1)
+                }
+                (None, _, Some(timed)) => crate::why::clause(&timed.action),
+                (None, _, None) => format!("you gave the command “{command}”"),
+            };
+            self.changes.push((self.given - 1, clause.trim_end_matches('.').into()));
+        }
+        Ok(())
+    }
+
+    /// Whether time passes. It stands still while the reader thinks, unless there is something to watch.
+    pub(crate) fn is_moving(&self) -> bool {
+        let Stage { clients, frame, .. } = &self.stage;
+        matches!(self.phase, Phase::Playing | Phase::Free)
+            || !self.queue.is_empty()
+            || clients.iter().any(|client| client.repeats)
+            || self.changed_at.is_some_and(|at| *frame < at + AFTERMATH || !self.stage.is_quiet())
+    }
+
+    /// Whether everything that the reader has set in motion is over.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.stage.is_quiet() && (self.phase == Phase::Playing || self.queue.is_empty())
+    }
+
+    /// Whether the script's claims may no longer hold.
+    fn is_changed(&self) -> bool {
+        self.changed_at.is_some() || !self.stage.pins.is_empty() || self.phase == Phase::Free
+    }
+
+    fn go(&mut self) {
+        if self.phase == Phase::Asking {
+            self.phase = Phase::Playing;
+            self.queue.extend(self.current().commands.clone());
+        }
+    }
+
+    fn take_over(&mut self) -> Result<(), ActionRefused> {
+        (self.phase, self.attack, self.ending, self.waiting_since) =
+            (Phase::Free, None, None, None);
+        self.queue.clear();
+        self.stage.pins.clear();
+        self.stage.story.forget_headline();
+        self.stage.clients.iter_mut().for_each(|client| client.repeats = false);
+        let setup = &mut self.stage.setup;
+        (setup.quiet_pace, setup.clients_stay) = (FRAME, false);
+        setup.extras.retain(|extra| *extra != Extra::Comparisons);
+        setup.extras.extend([Extra::Elections, Extra::Hints, Extra::Suspicions]);
+        setup.keys.extend(setup.keys.is_empty().then(|| "cart".into()));
+        self.stage.complete_cast()
+    }
+
+    /// From now on, `{role}` stands for this text.
+    fn assign(&mut self, role: &str, text: String) {
+        self.roles.insert(0, (format!("{{{role}}}"), text));
+    }
+
+    fn fill_in(&self, text: &str) -> String {
+        self.roles.iter().fold(text.into(), |text: String, (role, name)| text.replace(role, name))
+    }
+
+    fn current(&self) -> &Step {
+        &self.lesson.steps[self.step]
+    }
+
+    fn prepare(&mut self) -> Result<(), LessonError> {
+        (self.phase, self.queue) = (Phase::Asking, self.current().preparation.clone().into());
+        while !self.follow_commands()? {}
+        self.phase = if self.current().is_free { Phase::Free } else { Phase::Asking };
+        self.ending = None;
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Carries out commands until one has to wait, and then plays a frame. Returns whether all are done instead.
+    fn follow_commands(&mut self) -> Result<bool, LessonError> {
+        let mut limit = None;
+        while !self.stage.is_held() {
+            let Some(line) = self.queue.front().cloned() else { return Ok(true) };
+            let replacement = match self.attempt(&line) {
+                Ok(Progress::Done) => Vec::new(),
+                Ok(Progress::Becomes(commands)) => commands,
+                Ok(Progress::Works) => {
+                    self.stage.frame += 1;
+                    return Ok(false);
+                }
+                Ok(Progress::Waits) => break,
+                Ok(Progress::WaitsUntil(at)) => {
+                    limit = Some(at);
+                    break;
+                }
+                // The reader may have crashed the very node that this line crashes.
+                Err(_) if self.is_changed() => {
+                    self.is_derailed |= line.text.starts_with("check");
+                    Vec::new()
+                }
+                Err(error) => return Err(line.blame(&error)),
+            };
+            self.queue.pop_front();
+            self.waiting_since = None;
+            for text in replacement.into_iter().rev() {
+                self.queue.push_front(Line { number: line.number, text });
+            }
+        }
+        self.stage.advance(limit);
+        Ok(false)
+    }
+
+    fn attempt(&mut self, line: &Line) -> Result<Progress, ActionRefused> {
+        let now = (self.stage.frame, self.stage.world.now());
+        let (frame, since) = *self.waiting_since.get_or_insert(now);
+        let command = self.fill_in(&line.text);
+        // An answer comes at the latest with its timeout, however slowly that is shown.
+        let is_hopeless = self.is_changed() && !self.stage.clients.iter().any(|it| it.is_busy());
+        let patience = if is_hopeless { PATIENCE_IF_CHANGED } else { PATIENCE };
+        match self.carry_out(&command, since)? {
+            Progress::Waits if self.stage.frame > frame + patience => {
+                refuse(format!("`{command}` still waits after a minute"))
+            }
+            progress => Ok(progress),
+        }
+    }
+}

@@ -1,0 +1,359 @@
+//! What the reader sees in one frame, as plain data. The TypeScript types of the page are generated from it.
+//!
+//! Nothing in a [`Picture`] presumes a simulation. Nodes are referred to by their positions in [`Picture::servers`].
+
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+
+use crate::diagram::View;
+
+/// One frame.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Scene {
+    /// The text of the step.
+    pub text: Text,
+    /// The cluster and its clients.
+    pub picture: Picture,
+    /// The same run with one setting changed, if there is a twin.
+    pub twin: Option<Comparison>,
+    /// The most important thing that has happened lately.
+    pub sentence: String,
+    /// The slider that the sentence is about, if any.
+    pub slider: Option<String>,
+    /// What the reader has cause to ask.
+    pub questions: Vec<Question>,
+    /// What the reader could try next, while no script is playing.
+    pub offer: Option<Offer>,
+    /// The number of frames since the step began.
+    pub frame: u32,
+    /// The last frame that has been played.
+    pub length: u32,
+    /// Whether time passes without the reader doing anything.
+    pub moving: bool,
+    /// The simulated microseconds that pass in this frame.
+    pub pace: u64,
+    /// The simulated time, in microseconds.
+    pub now_us: u64,
+    /// The hash of the run so far, in hexadecimal.
+    pub hash: String,
+}
+
+/// The text of a step, with the names of nodes filled in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Text {
+    /// The title of the lesson.
+    pub title: String,
+    /// The number of the step, counted from 0.
+    pub step: usize,
+    /// The number of steps.
+    pub steps: usize,
+    /// How far the step has come.
+    pub phase: Phase,
+    /// The paragraphs before the question.
+    pub introduction: Vec<String>,
+    /// What the reader should guess; empty if the step asks nothing.
+    pub question: String,
+    /// The answers to choose from.
+    pub choices: Vec<String>,
+    /// The choice that came true.
+    pub happened: Option<usize>,
+    /// The label of the button.
+    pub button: String,
+    /// The node that the button crashes. A click on that node presses the button.
+    pub target: Option<u16>,
+    /// The paragraphs that explain the outcome. Empty until then, and if the reader has changed the run.
+    pub explanation: Vec<String>,
+    /// The conclusion. Empty unless it has held in this run.
+    pub takeaway: String,
+    /// Which changes of the reader kept the conclusion from holding; empty if it held.
+    pub difference: String,
+    /// Whether the reader has changed the run.
+    pub changed: bool,
+    /// The names of the sliders below the stage.
+    pub sliders: Vec<String>,
+    /// The diagram that the step shows, and the node that it is about.
+    pub view: Option<(View, u16)>,
+}
+
+/// How far a step has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// It waits for its button.
+    Asking,
+    /// Its commands are being carried out.
+    Playing,
+    /// It has ended.
+    Done,
+    /// It has no script, or the reader has taken over. Time passes for ever.
+    Free,
+}
+
+/// A cluster and its clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Picture {
+    /// All nodes, running or not.
+    pub servers: Vec<Server>,
+    /// The clients that have names.
+    pub clients: Vec<Device>,
+    /// The messages that matter to the keys that are shown.
+    pub messages: Vec<Flight>,
+    /// Other messages, each as its sender, its receiver, and how far it has come, in thousandths.
+    pub traffic: Vec<(u16, u16, u64)>,
+    /// The directions of links that are cut. If there are many, only those between owners and the nodes of clients.
+    pub cuts: Vec<(u16, u16)>,
+    /// The directions that have their own latency and loss, each with a description.
+    pub tuned: Vec<(u16, u16, String)>,
+    /// The nodes that confirmed the latest write, if quorums are drawn.
+    pub written: Vec<u16>,
+    /// The nodes that answered the latest read, if quorums are drawn.
+    pub read: Vec<u16>,
+}
+
+/// Which messages are in [`Picture::traffic`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Traffic {
+    /// None.
+    #[default]
+    Hidden,
+    /// All but heartbeats.
+    Data,
+    /// All.
+    All,
+}
+
+/// A node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Server {
+    /// Its name in the cluster.
+    pub name: String,
+    /// Its zone; empty if it has none.
+    pub zone: String,
+    /// Whether it runs.
+    pub state: State,
+    /// Whether it should have a copy of the first key that is shown.
+    pub owns: bool,
+    /// The values that it holds under the keys that are shown.
+    pub chips: Vec<Word>,
+    /// A few words on what it is doing; may be empty.
+    pub note: String,
+    /// The faults of its clock and its disk.
+    pub badges: Vec<String>,
+    /// Whether it believes that it leads the shard of the key that is shown.
+    pub leads: bool,
+    /// How much of its election timer is left, in thousandths.
+    pub timer: Option<u64>,
+}
+
+/// Whether a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// It runs.
+    Up,
+    /// It has no power.
+    Down,
+    /// Its process is suspended.
+    Frozen,
+    /// It has stopped by itself, or cannot start from its disk.
+    Halted,
+    /// It is no longer a member.
+    Removed,
+}
+
+/// A client, and what it was told.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Device {
+    /// Its name, such as "phone".
+    pub name: String,
+    /// The node that it talks to.
+    pub node: u16,
+    /// Its latest answer.
+    pub told: Option<Word>,
+    /// A few words on that answer.
+    pub note: String,
+    /// Its request or answer, and how far that is from the client, in thousandths of the way to the node.
+    pub message: Option<(Word, u32)>,
+}
+
+/// A message between two nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Flight {
+    /// Its number in the run.
+    pub number: u64,
+    /// The sender.
+    pub from: u16,
+    /// The receiver.
+    pub to: u16,
+    /// What it says.
+    pub word: Word,
+    /// How far it has come, in thousandths.
+    pub progress: u64,
+    /// Whether it will not arrive.
+    pub lost: bool,
+}
+
+/// A twin beside its original. Each pair has the original first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Comparison {
+    /// The twin's cluster.
+    pub picture: Picture,
+    /// The two values of the setting, such as "R = 2".
+    pub settings: (String, String),
+    /// What is measured in both, such as "120 messages"; empty if nothing is.
+    pub results: (String, String),
+}
+
+/// Something that the reader may ask.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Question {
+    /// The question, such as "Why so slow?".
+    pub label: String,
+    /// What it is about.
+    pub subject: Subject,
+}
+
+/// What "Why?" can be asked about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Subject {
+    /// The mark with this number.
+    Mark(u32),
+    /// The answer of the client with this index, or its lack of one.
+    Client(usize),
+}
+
+/// The answer to "Why?".
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Reason {
+    /// What happened and why.
+    pub sentence: String,
+    /// What led to it, oldest first, each with its time.
+    pub steps: Vec<(String, String)>,
+    /// The nodes that had a part in it.
+    pub nodes: Vec<u16>,
+    /// The links that had a part in it. The smaller node comes first.
+    pub links: Vec<(u16, u16)>,
+    /// The stage when it happened.
+    pub picture: Picture,
+    /// The times of the first step and of the picture, in microseconds.
+    pub period_us: (u64, u64),
+    /// The number of its mark, if it has one.
+    pub mark: Option<u32>,
+}
+
+/// A button that carries out a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Offer {
+    /// Its label.
+    pub label: String,
+    /// The command.
+    pub command: String,
+}
+
+/// What changes less often than the picture: the timeline and the sliders.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Overview {
+    /// What has happened on this branch, also after the current frame.
+    pub marks: Vec<Mark>,
+    /// The data of the charts.
+    pub samples: Vec<Sample>,
+    /// The same for the twin.
+    pub twin_samples: Vec<Sample>,
+    /// All sliders, with their current values.
+    pub sliders: Vec<Slider>,
+    /// The keyspace that is shown.
+    #[tsify(type = "'eventual' | 'causal' | 'strong'")]
+    pub keyspace: &'static str,
+    /// The first key that is shown.
+    pub key: String,
+    /// The first frame and the last one of each branch.
+    pub branches: Vec<(u32, u32)>,
+    /// The index of the branch that is shown.
+    pub branch: usize,
+}
+
+/// Something that happened in a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Mark {
+    /// How many marks came before it.
+    pub number: u32,
+    /// When it happened.
+    pub frame: u32,
+    /// What happened, in a word or two.
+    pub label: Word,
+    /// The same in the past tense, so that it stays true.
+    pub sentence: String,
+}
+
+/// What the clients saw in a second or more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Tsify)]
+pub struct Sample {
+    /// The frame at which that time ended.
+    pub frame: u32,
+    /// The number of requests that succeeded.
+    pub answered: u64,
+    /// The number of those that failed, or whose outcome is unknown.
+    pub failed: u64,
+    /// The number of reads that missed an earlier write.
+    pub stale: u64,
+    /// The median latency of successful requests, in milliseconds.
+    pub median_ms: u64,
+    /// Its 99th percentile.
+    pub p99_ms: u64,
+    /// The messages between nodes, per second.
+    pub messages: u64,
+}
+
+/// A setting of the cluster, its network or its clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Slider {
+    /// Its name in commands.
+    pub name: &'static str,
+    /// Its name for people.
+    pub label: &'static str,
+    /// The heading under which it is listed.
+    pub topic: &'static str,
+    /// What it does.
+    pub help: &'static str,
+    /// The values that can be chosen unless there is an obstacle, ascending, each with its text.
+    pub values: Vec<(u64, String)>,
+    /// The position of the current value among them.
+    pub position: usize,
+    /// Why no other value can be chosen now; empty if one can.
+    pub obstacle: String,
+}
+
+/// A word or two on the stage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Word {
+    /// The text, which may come from a reader or a link.
+    pub text: String,
+    /// What its colour means.
+    pub tone: Tone,
+}
+
+/// What the colour of a word means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Tone {
+    /// Nothing.
+    Plain,
+    /// The newest value, or a success.
+    New,
+    /// A value that a later write has replaced.
+    Old,
+    /// A request that failed, or a fault.
+    Failed,
+}
+
+impl Tone {
+    pub(crate) fn word(self, text: impl Into<String>) -> Word {
+        Word { text: text.into(), tone: self }
+    }
+
+    pub(crate) fn is_wrong(self) -> bool {
+        matches!(self, Self::Old | Self::Failed)
+    }
+}

@@ -1,0 +1,244 @@
+//! Measures what all clients see: for the charts, and to say what a change of a slider does.
+
+use std::collections::BTreeMap;
+
+use kv_core::model::time::{Micros, Mono};
+use kv_sim::{Action, Workload, World};
+
+use super::{SMALL, Stage};
+use crate::scene::{Sample, Tone};
+use crate::why::{self, Finding};
+use crate::words::{count, listed};
+
+/// The time between two samples.
+const PERIOD: Micros = Micros::from_millis(1_000);
+/// How many samples are kept: those of two hours.
+const SAMPLES_MAX: usize = 7_200;
+/// How many of the latest samples describe the present.
+const RECENT: usize = 5;
+/// By how many percent a number must change to count as an effect. Less may be chance.
+const NOTICEABLE: u64 = 7;
+/// How many requests the clients send in a forecast, at least.
+const FORECAST_PER_SECOND: u32 = 50;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Meter {
+    pub(crate) samples: Vec<Sample>,
+    /// The sums of this step, up to the latest sample.
+    pub(super) total: Tally,
+    /// The end of the latest sample.
+    until: Mono,
+    /// How often each node has reported each kind of event in this step.
+    events: BTreeMap<(&'static str, u16), u64>,
+}
+
+/// What happened in some period.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tally {
+    /// The number of successful reads, and the sum of their latencies.
+    reads: (u64, u64),
+    writes: (u64, u64),
+    pub(super) failed: u64,
+    pub(super) stale: u64,
+    messages: u64,
+}
+
+impl Meter {
+    pub(super) fn beginning(until: Mono) -> Self {
+        Self { until, ..Self::default() }
+    }
+
+    pub(super) fn count_event(&mut self, node: u16, name: &'static str) {
+        *self.events.entry((name, node)).or_default() += 1;
+    }
+
+    pub(super) fn events(&self, name: &str) -> u64 {
+        self.events.iter().filter(|((kind, _), _)| *kind == name).map(|(_, count)| *count).sum()
+    }
+
+    pub(crate) fn events_of(&self, node: u16, name: &str) -> u64 {
+        self.events
+            .iter()
+            .find(|((kind, by), _)| (*kind, *by) == (name, node))
+            .map_or(0, |(_, count)| *count)
+    }
+
+    /// A sentence on the requests that have lately gone wrong, if any have.
+    pub(super) fn trouble(&self) -> Option<String> {
+        let recent = &self.samples[self.samples.len().saturating_sub(RECENT)..];
+        let sum = |part: fn(&Sample) -> u64| recent.iter().map(part).sum::<u64>();
+        let (failed, stale) = (sum(|it| it.failed), sum(|it| it.stale));
+        let parts = [(failed, "failed"), (stale, "got an old value")];
+        let parts = parts
+            .iter()
+            .filter(|(number, _)| *number > 0)
+            .map(|(number, what)| format!("{number} {what}"));
+        let (all, seconds) = (count(failed + sum(|it| it.answered), "request"), recent.len());
+        (failed + stale > 0).then(|| {
+            format!("Of {all} in the last {seconds} s, {}.", listed(&parts.collect::<Vec<_>>()))
+        })
+    }
+}
+
+impl Tally {
+    /// Adds the operations that have ended after a time. Returns the latencies of the successful ones.
+    fn add(&mut self, world: &World, after: Mono) -> Vec<u64> {
+        let mut latencies = Vec::new();
+        for record in world.operations() {
+            let Some((ended, outcome)) = record.outcome.as_ref().filter(|it| it.0 > after) else {
+                continue;
+            };
+            if outcome.is_err() {
+                self.failed += 1;
+                continue;
+            }
+            let (number, sum) =
+                if why::is_read(record) { &mut self.reads } else { &mut self.writes };
+            let latency = (*ended - record.called).0;
+            (*number, *sum) = (*number + 1, *sum + latency);
+            latencies.push(latency);
+            self.stale += u64::from(why::finding(world, record) == Finding::Old);
+        }
+        latencies
+    }
+
+    /// What would happen next if nobody did anything. Messages are counted first. Then the clients send enough
+    /// requests for chance to matter little, to as many more keys.
+    pub(super) fn forecast(mut world: World) -> Self {
+        let seconds = if world.nodes() > SMALL { (1, 3) } else { (2, 5) };
+        // A new setting first has to spread.
+        world.run_until(world.now() + Micros(PERIOD.0 / 2), u64::MAX);
+        let (end, mut tally) = (world.now() + Micros(seconds.0 * PERIOD.0), Self::default());
+        let mut latest = world.in_flight().last().map_or(0, |it| it.number);
+        while let Some(due) = world.next_due().filter(|due| *due <= end) {
+            world.run_until(due, u64::MAX);
+            for (info, _) in world.sent_after(latest) {
+                (latest, tally.messages) = (info.number, tally.messages + 1);
+            }
+        }
+        let usual = world.workload();
+        let factor = (FORECAST_PER_SECOND / usual.per_second.max(1)).max(1);
+        let busier =
+            Workload { per_second: usual.per_second * factor, keys: usual.keys * factor, ..usual };
+        // If the run has too many actions or keys for this, the forecast is only less exact.
+        drop(world.act(Action::Workload(busier)));
+        world.run_until(end + Micros(seconds.1 * PERIOD.0), u64::MAX);
+        tally.add(&world, end);
+        tally
+    }
+
+    /// How this differs from another period of the same length, as clauses, the most important first.
+    pub(super) fn effects(&self, other: &Self) -> Vec<String> {
+        let percent = |part: u64, all: u64| (100 * part).div_ceil(all.max(1));
+        let shares = |it: &Self| {
+            [
+                percent(it.failed, it.reads.0 + it.writes.0 + it.failed),
+                percent(it.stale, it.reads.0),
+            ]
+        };
+        let mut effects = Vec::new();
+        for ((new, old), what) in
+            shares(self).into_iter().zip(shares(other)).zip(["requests fail", "reads are stale"])
+        {
+            effects.extend(match (new, old) {
+                (0, 0) => None,
+                (0, _) => Some(format!("no {what} any more")),
+                (_, 0) => Some(format!("{new} % of {what}")),
+                _ => (new.abs_diff(old) >= NOTICEABLE)
+                    .then(|| format!("{new} % of {what} instead of {old} %")),
+            });
+        }
+        let mean = |(number, sum): (u64, u64)| (number >= 3).then(|| sum / number);
+        for (what, new, old) in
+            [("reads", self.reads, other.reads), ("writes", self.writes, other.writes)]
+        {
+            let change = mean(new)
+                .zip(mean(old))
+                .and_then(|(new, old)| change(new, old, ["longer", "less time", "as long"]));
+            effects.extend(change.map(|change| format!("{what} take {change}")));
+        }
+        let traffic = change(self.messages, other.messages, ["more", "fewer", "as many"]);
+        effects.extend(traffic.map(|change| format!("the nodes send {change} messages")));
+        effects.truncate(2);
+        effects
+    }
+}
+
+/// A noticeable change in words, such as "30 % more" or "4 times as many".
+fn change(new: u64, old: u64, [more, less, times]: [&str; 3]) -> Option<String> {
+    let percent = (100 * new).checked_div(old)?;
+    let rounded = |percent: u64| ((percent + 2) / 5 * 5).min(if new < old { 99 } else { u64::MAX });
+    match percent {
+        _ if percent.abs_diff(100) < NOTICEABLE => None,
+        ..100 => Some(format!("{} % {less}", rounded(100 - percent))),
+        100..250 => Some(format!("{} % {more}", rounded(percent - 100))),
+        _ => Some(format!("{} times {times}", (percent + 50) / 100)),
+    }
+}
+
+impl Stage {
+    /// Adds a sample if one is due, and tells when generated clients begin to have trouble.
+    pub(super) fn take_sample(&mut self) {
+        let (now, after) = (self.world.now(), self.meter.until);
+        if now < after + PERIOD {
+            return;
+        }
+        let (was_calm, meter) = (self.meter.trouble().is_none(), &mut self.meter);
+        let before = meter.total.clone();
+        let mut latencies = meter.total.add(&self.world, after);
+        latencies.sort_unstable();
+        let percentile = |percent: usize| {
+            latencies.get(latencies.len() * percent / 100).map_or(0, |it| it / 1_000)
+        };
+        (meter.total.messages, meter.until) = (self.messages.sent, now);
+        meter.samples.push(Sample {
+            frame: self.frame,
+            answered: latencies.len() as u64,
+            failed: meter.total.failed - before.failed,
+            stale: meter.total.stale - before.stale,
+            median_ms: percentile(50),
+            p99_ms: percentile(99),
+            messages: (meter.total.messages - before.messages) * PERIOD.0 / (now - after).0,
+        });
+        meter.samples.drain(..meter.samples.len().saturating_sub(SAMPLES_MAX));
+        if was_calm && self.meter.trouble().is_some() {
+            self.tell_trouble(after);
+        }
+    }
+
+    fn tell_trouble(&mut self, after: Mono) {
+        let is_named = |client| self.clients.iter().any(|it| it.id == client);
+        let ended = self
+            .world
+            .operations()
+            .filter(|it| it.outcome.as_ref().is_some_and(|(at, _)| *at > after));
+        let findings =
+            ended.filter(|it| !is_named(it.client)).map(|it| (it, why::finding(&self.world, it)));
+        let wrong = findings.filter(|(_, it)| !matches!(it, Finding::Fine | Finding::Late)).last();
+        let Some((record, finding)) = wrong else { return };
+        let (label, sentence) = match finding {
+            Finding::Old => {
+                (Tone::Old.word("stale reads"), "Other clients began to get old values.")
+            }
+            _ => (Tone::Failed.word("failures"), "Requests of other clients began to fail."),
+        };
+        self.mention(label, sentence.into(), self.reason(self.why().answer(record)));
+    }
+}
+
+/// At most this many samples that cover the same time.
+pub(crate) fn merged(samples: &[Sample], most: usize) -> Vec<Sample> {
+    let merge = |chunk: &[Sample]| {
+        let sum = |part: fn(&Sample) -> u64| chunk.iter().map(part).sum::<u64>();
+        Sample {
+            frame: chunk.last().map_or(0, |last| last.frame),
+            answered: sum(|it| it.answered),
+            failed: sum(|it| it.failed),
+            stale: sum(|it| it.stale),
+            median_ms: sum(|it| it.median_ms * it.answered) / sum(|it| it.answered).max(1),
+            p99_ms: chunk.iter().map(|it| it.p99_ms).max().unwrap_or(0),
+            messages: sum(|it| it.messages) / chunk.len() as u64,
+        }
+    };
+    samples.chunks(samples.len().div_ceil(most).max(1)).map(merge).collect()
+}

@@ -1,0 +1,75 @@
+//! The parts of which sentences are made: names, lists, counts and times.
+
+use kv_core::model::time::{Micros, Mono};
+pub(crate) use kv_sim::action::command::name;
+
+use crate::scene::{Tone, Word};
+
+/// The most characters of a key or value that are shown.
+const TEXT_MAX: usize = 12;
+
+/// Joins texts as in a sentence, such as "n1, n2 and n3".
+pub(crate) fn listed(texts: &[String]) -> String {
+    match texts {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => texts.concat(),
+    }
+}
+
+/// Lists nodes. A long list ends with the number of those that it leaves out.
+pub(crate) fn names(nodes: &[u16]) -> String {
+    let shown = if nodes.len() > 6 { 4 } else { nodes.len() };
+    let others = (shown < nodes.len()).then(|| format!("{} others", nodes.len() - shown));
+    listed(&nodes[..shown].iter().copied().map(name).chain(others).collect::<Vec<_>>())
+}
+
+pub(crate) fn count(number: u64, noun: &str) -> String {
+    match (number, noun.strip_suffix("py")) {
+        (1, _) => format!("1 {noun}"),
+        (_, Some(stem)) => format!("{number} {stem}pies"),
+        (_, None) => format!("{number} {noun}s"),
+    }
+}
+
+pub(crate) fn span(time: Micros) -> String {
+    match time.as_millis() {
+        0 => format!("{} µs", time.0),
+        millis @ ..1_000 => format!("{millis} ms"),
+        millis => format!("{}.{} s", millis / 1_000, millis % 1_000 / 100),
+    }
+}
+
+pub(crate) fn moment(at: Mono) -> String {
+    span(Micros(at.0))
+}
+
+/// Makes a sentence of a clause. Names of nodes keep their small letter.
+pub(crate) fn sentence(clause: &str) -> String {
+    let mut sentence = format!("{}.", clause.trim_end_matches('.'));
+    let begins_with_node = matches!(clause.as_bytes(), [b'n', b'0'..=b'9', ..]);
+    if let Some(first) = sentence.get_mut(..1).filter(|_| !begins_with_node) {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}
+
+/// A key or a value, shortened to fit on the stage.
+pub(crate) fn text(bytes: &[u8]) -> String {
+    let text = kv_core::text::of_bytes(&bytes[..bytes.len().min(8 * TEXT_MAX)]);
+    let more = text.chars().nth(TEXT_MAX).map(|_| '…');
+    text.chars().take(TEXT_MAX).chain(more).collect()
+}
+
+/// Several values as one word.
+pub(crate) fn joined(values: Vec<Word>) -> Word {
+    let join = |all: Word, next: Word| {
+        let tone = if next.tone == Tone::Old { Tone::Old } else { all.tone };
+        tone.word(format!("{} + {}", all.text, next.text))
+    };
+    values.into_iter().reduce(join).unwrap_or_else(|| Tone::Plain.word("nothing"))
+}
+
+/// Splits a text into its first word and the rest.
+pub(crate) fn first_word(text: &str) -> (&str, &str) {
+    text.split_once(' ').map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
+}

@@ -1,0 +1,144 @@
+//! Each diagram shows its mechanism at work.
+
+use kv_stage::Tape;
+use kv_stage::diagram::storage::Lookup;
+use kv_stage::diagram::{Diagram, Focus, View};
+use kv_stage::scene::State;
+
+use crate::{Reader, assert_has, lab, step};
+
+/// The diagram of a kind, about a node.
+macro_rules! diagram {
+    ($tape:expr, $kind:ident, $node:expr) => {
+        match $tape.diagram(&Focus {
+            view: View::$kind,
+            node: $node,
+            peer: None,
+            partition: None,
+            bucket: None,
+        }) {
+            Diagram::$kind(diagram) => diagram,
+            other => panic!("{other:?}"),
+        }
+    };
+}
+
+#[test]
+fn the_log_shows_an_uncommitted_entry_and_then_what_replaced_it() {
+    let cells = |tape: &Tape| {
+        diagram!(tape, Log, 0).rows.into_iter().flat_map(|row| row.cells).collect::<Vec<_>>()
+    };
+    let mut tape = step("cut-off", 2);
+    let eggs: Vec<_> = cells(&tape).into_iter().filter(|cell| cell.label == "eggs").collect();
+    assert!(matches!(&eggs[..], [cell] if !cell.committed), "{eggs:?}");
+    tape.finish();
+    let cells = cells(&tape);
+    assert!(
+        cells
+            .iter()
+            .any(|cell| cell.replaced.as_deref() == Some("eggs") && cell.index == eggs[0].index)
+    );
+    assert_eq!(cells.iter().filter(|cell| cell.label == "tea" && cell.committed).count(), 3);
+    assert_eq!(diagram!(lab(3), Log, 0).rows, [], "an eventual key has no log");
+}
+
+#[test]
+fn the_space_time_diagram_shows_the_lost_confirmations_of_a_timeout() {
+    let mut tape = step("timeout", 1);
+    tape.finish();
+    let diagram = diagram!(tape, SpaceTime, 0);
+    assert_eq!(diagram.bars[0].answer.as_ref().unwrap().1.text, "not sure");
+    assert!(diagram.arrows.iter().any(|it| it.word.text == "save eggs" && !it.lost));
+    assert!(diagram.arrows.iter().filter(|it| it.word.text == "ok").all(|it| it.lost));
+    assert_eq!(diagram.bands.iter().map(|band| band.nodes).collect::<Vec<_>>(), [(0, 1), (0, 2)]);
+}
+
+#[test]
+fn the_vectors_of_siblings_are_concurrent_until_they_are_merged() {
+    let mut tape = step("siblings", 1);
+    tape.finish();
+    let diagram = diagram!(tape, Versions, 0);
+    let counters =
+        |name: &str| diagram.rows.iter().find(|row| row.name == name).unwrap().counters.clone();
+    let (phone, laptop) = (counters("phone"), counters("laptop"));
+    assert_eq!(diagram.writers, ["n1", "n3"]);
+    assert!(phone[0] > laptop[0] && phone[1] < laptop[1], "{diagram:?}");
+    assert_eq!(counters("n2"), [phone[0], laptop[1]]);
+
+    let mut tape = step("causality", 2);
+    tape.finish();
+    let diagram = diagram!(tape, Versions, 0);
+    assert!(
+        diagram.rows.iter().any(|row| row.name == "Bob" && row.counters.iter().all(|it| *it > 0)),
+        "{diagram:?}"
+    );
+}
+
+#[test]
+fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
+    let mut tape = lab(3);
+    assert!(diagram!(tape, Storage, 0).memory.unwrap().has_key);
+    tape.give("load n1 300; load n1 300", 500);
+    let storage = diagram!(tape, Storage, 0);
+    assert!(!storage.memory.unwrap().has_key);
+    let table = storage.tables.iter().find(|table| table.lookup == Lookup::Found).unwrap();
+    assert!(
+        table.positions.len() == 7
+            && table
+                .positions
+                .iter()
+                .all(|bit| table.filter[*bit as usize / 8] >> (bit % 8) & 1 == 1)
+    );
+    assert!(storage.tables.iter().any(|table| table.lookup == Lookup::RuledOut));
+    tape.act("power n1").unwrap();
+    let after = diagram!(tape, Storage, 0);
+    assert!(after.memory.is_none() && !after.log.is_empty() && !after.tables.is_empty());
+}
+
+#[test]
+fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
+    let mut tape = lab(5);
+    tape.give("load any 200; add", 15_000);
+    let ring = diagram!(tape, Ring, 0);
+    assert!(!ring.moving && ring.members.len() == 6 && ring.keys > 200, "{ring:?}");
+    assert!((ring.keys / 4..ring.keys * 3 / 4).contains(&ring.moved_keys), "{ring:?}");
+    assert_has(&tape.story(), "The change is complete. … keys moved.");
+    assert_eq!(tape.give("dismiss n2", 20_000).picture.servers[1].state, State::Removed);
+    assert!(diagram!(tape, Ring, 0).arcs.iter().all(|arc| !arc.owners.contains(&1)));
+    assert!(tape.overview().samples.iter().all(|sample| sample.failed == 0), "{}", tape.story());
+    tape.give("power n2", 20_000);
+    assert_eq!(diagram!(tape, Ring, 0).members.len(), 6);
+}
+
+#[test]
+fn resharding_divides_the_causal_ring() {
+    let mut tape = lab(5);
+    tape.give("show causal cart; phone: save tea; load any 50; reshard 2", 5_000);
+    let ring = diagram!(tape, Ring, 0);
+    assert_eq!((ring.arcs.len(), ring.keys, ring.moving), (2, 51, false));
+    assert_has(&tape.give("reshard 3", 1_000).sentence, "The change failed");
+}
+
+#[test]
+fn the_merkle_trees_open_the_way_to_the_one_key_that_differs() {
+    let mut tape = step("merkle", 1);
+    let trees = diagram!(tape, Merkle, 0);
+    assert_eq!(trees.levels.iter().map(|level| level.count).collect::<Vec<_>>(), [(8, 1), (32, 1)]);
+    assert_eq!(trees.keys[0], ("cart".into(), "eggs".into(), "milk".into()));
+    tape.finish();
+    assert_eq!(diagram!(tape, Merkle, 0).levels[0].count, (8, 0));
+}
+
+#[test]
+fn a_node_is_suspected_when_its_timer_in_the_gossip_table_has_run_out() {
+    let mut tape = lab(3);
+    let row = |tape: &Tape| diagram!(tape, Gossip, 0).tables[0].1[2].clone();
+    tape.give("pause n3", 1_500);
+    let waiting = row(&tape);
+    assert!(
+        !waiting.suspected && (1_000..waiting.silence_ms.1).contains(&waiting.silence_ms.0),
+        "{waiting:?}"
+    );
+    tape.wait(2_500);
+    assert!(row(&tape).suspected && row(&tape).count == waiting.count);
+}

@@ -1,0 +1,197 @@
+//! Plays the lessons of the page, and tests the format in which they are written.
+//!
+//! With `--nocapture`, the first test prints what a reader is told. `LESSON_SEEDS=50` tries more seeds.
+
+use std::fmt::Write as _;
+
+use kv_stage::Tape;
+use kv_stage::lesson::LessonError;
+use kv_stage::scene::{Phase, Subject};
+
+use crate::{Reader, assert_has, scripts, step, test_or_soak};
+
+pub(crate) const SMALL: &str = "title Test
+cluster
+show cart
+put n1 cart milk
+until agree and quiet
+ask What does the phone show?
+- An error | told phone error
+= Milk | told phone milk
+do Read
+phone: get n1 cart
+until quiet
+take Done.";
+
+#[test]
+fn the_right_answers_of_all_lessons_are_what_the_core_does() {
+    let mut failures = Vec::new();
+    for (name, text) in scripts("lessons") {
+        match play(&text) {
+            Ok(transcript) => println!("{name}\n{transcript}"),
+            Err(error) => failures.push(format!("{name}, {error}")),
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn lessons_do_not_depend_on_a_lucky_seed() {
+    let seeds =
+        std::env::var("LESSON_SEEDS").map_or_else(|_| test_or_soak(2, 5), |it| it.parse().unwrap());
+    let mut failures = Vec::new();
+    for (name, text) in scripts("lessons").into_iter().chain(scripts("lessons/settings")) {
+        for seed in 2..=seeds {
+            let played = play(&text.replace("\ncluster", &format!("\ncluster seed={seed}")));
+            failures.extend(played.err().map(|error| format!("{name}, seed {seed}, {error}")));
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
+    assert_told(&[
+        (
+            "stale",
+            "Why “milk”? The laptop got milk: n3 was cut off from n1 … without knowing about eggs",
+        ),
+        ("quorum", "Why “error”? The phone was told “error”: … lost power … lost power"),
+        ("ticket", "Why “too late”? Bob was told “too late”: Ann had written first"),
+        ("timeout", "Why “not sure”? … n1 was cut off from n2 and n3"),
+        (
+            "election",
+            "Why no answer? The phone has been waiting … needs its leader, but … lost power",
+        ),
+        ("election", "Why so slow? The phone waited … lost power … became the leader in term"),
+    ]);
+}
+
+#[test]
+fn marks_are_traced_to_their_causes() {
+    assert_told(&[
+        ("repair", "n1 sent n3 a repair: n3 lost power … before eggs was written … a read"),
+        ("power", "n2 read … from its log: n2 lost power"),
+        ("silence", "n3 froze at … no node reported a change"),
+        ("silence", "suspected n3 after … n3 froze"),
+        ("silence", "heard from n3 again: n3 woke up"),
+        ("election", "asked for votes … lost power … timer ran out"),
+        ("election", "became the leader … lost power … a majority"),
+        ("tie", "asked for votes … the last election had no winner"),
+        ("cut-off", "stopped being the leader: … was cut off"),
+        ("hint", "n1 sent n3 a repair: … a hint said"),
+        ("hint", "n1 gave n3 the writes that it had missed: n3 lost power"),
+        ("merkle", "differed from … n2 was cut off from n1 … before eggs was written"),
+        ("merkle", "sent n2 a repair: … a comparison showed"),
+    ]);
+}
+
+#[test]
+fn a_step_ends_with_the_answer_to_its_question() {
+    for (lesson, number, sentence) in [
+        ("timeout", 2, "The laptop got “eggs”"),
+        ("cut-off", 2, "n1, n2 and n3 have “tea”."),
+        ("causality", 2, "n3 holds 1 write back, and shows nothing."),
+        ("ticket", 2, "Ann was told “saved” and Bob was told “too late”."),
+    ] {
+        assert_has(&step(lesson, number).finish().sentence, sentence);
+    }
+    let questions = step("timeout", 2).finish().questions;
+    assert_eq!(
+        questions.iter().map(|it| &it.label).collect::<Vec<_>>(),
+        ["Why?"],
+        "“not sure” is old news"
+    );
+    let mut power = step("power", 1);
+    power.finish();
+    assert_has(&power.story(), "n1, n2 and n3 lost power.");
+}
+
+#[test]
+fn an_attack_keeps_the_cast_and_ends_with_a_stale_read_after_a_fault() {
+    let mut overlapping = step("attack", 2);
+    overlapping.pin("read_quorum", 1).unwrap();
+    overlapping.pin("write_quorum", 3).unwrap();
+    for (scene, tape) in [(overlapping.catch_up(), overlapping), {
+        let mut tape = step("attack", 1);
+        (tape.finish(), tape)
+    }] {
+        assert_eq!(
+            (scene.text.happened, scene.picture.servers.len(), scene.picture.clients.len()),
+            (Some(0), 3, 2)
+        );
+        assert_has(&scene.sentence, "although there was a newer value");
+        let reason = tape.why(scene.questions.last().unwrap().subject).unwrap().sentence;
+        assert!(reason.contains("cut off") || reason.contains("lost power"), "{reason}");
+    }
+}
+
+#[test]
+fn the_example_for_teachers_plays() {
+    let guide = include_str!("../../docs/lessons.md");
+    let (_, example) = guide.split_once("```text\n").unwrap();
+    play(example.split_once("```").unwrap().0).unwrap();
+}
+
+#[test]
+fn mistakes_are_reported_with_their_line() {
+    for (right, wrong, message) in [
+        ("told phone milk", "told phone eggs", "line 8: this answer is marked as right, but"),
+        ("told phone error", "agree", "line 7: this answer is marked as wrong, but"),
+        ("Done.", "Done. | down n1", "line 12: this is the conclusion, but `down n1` is false"),
+        (" | told phone milk", "", "line 8: the right answer needs a condition"),
+        ("= Milk", "- Milk", "line 12: a question needs `ask`, and exactly one answer"),
+        ("until quiet", "until holds n1 tea", "line 11: `until holds n1 tea` still waits"),
+        ("until quiet", "until dawn", "line 11: `dawn` is not a condition"),
+        ("until quiet", "run 99999s", "line 11: a lesson can last at most"),
+        ("get n1", "get n7", "line 10: there is no node"),
+        ("show cart", "shout cart", "line 3: shout is not a command"),
+        ("cluster", "cluster nodes=500", "line 2: a simulated cluster must have from 1 to 200"),
+        ("cluster", "", "the first command must create the cluster"),
+        ("do Read", "", "line 12: this step has no button"),
+        ("take Done.", "", "the last step has no end"),
+        ("title Test", "", "the lesson has no title"),
+    ] {
+        let error = play(&SMALL.replace(right, wrong)).unwrap_err().to_string();
+        assert!(error.starts_with(message), "{error}");
+    }
+}
+
+fn assert_told(cases: &[(&str, &str)]) {
+    let lessons = scripts("lessons");
+    for (lesson, pattern) in cases {
+        let (_, text) = lessons.iter().find(|(name, _)| name.ends_with(lesson)).unwrap();
+        assert_has(&play(text).unwrap(), pattern);
+    }
+}
+
+/// Plays all steps of a lesson, and returns what happened in them and why. Each mark must have a reason.
+pub(crate) fn play(text: &str) -> Result<String, LessonError> {
+    let (mut tape, mut transcript) = (Tape::new(text, 0)?, String::new());
+    for step in 0..tape.look().text.steps {
+        tape.open(step)?;
+        tape.act("go")?;
+        while tape.phase() == Phase::Playing {
+            tape.play()?;
+        }
+        let scene = tape.look();
+        writeln!(transcript, "  step {}, {} s", step + 1, scene.frame / 60).unwrap();
+        for mark in tape.overview().marks {
+            let reason = tape.why(Subject::Mark(mark.number)).unwrap();
+            assert!(!reason.nodes.is_empty(), "{reason:?}");
+            writeln!(transcript, "    {}\n      Why? {}", mark.sentence, reason.sentence).unwrap();
+        }
+        for question in scene.questions.iter().filter(|it| matches!(it.subject, Subject::Client(_)))
+        {
+            writeln!(
+                transcript,
+                "    {} {}",
+                question.label,
+                tape.why(question.subject).unwrap().sentence
+            )
+            .unwrap();
+        }
+        writeln!(transcript, "    => {}", scene.sentence).unwrap();
+    }
+    Ok(transcript)
+}

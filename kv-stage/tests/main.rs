@@ -1,0 +1,106 @@
+//! Plays scripts as the page does, and checks what a reader would see.
+//!
+//! The tests are one program, so that they are linked once and run side by side.
+
+mod diagrams;
+mod faults;
+mod lessons;
+mod recordings;
+mod sliders;
+mod truth;
+mod why;
+
+use std::fs;
+use std::path::Path;
+
+use kv_stage::scene::{Phase, Scene, Traffic};
+use kv_stage::{Tape, lesson};
+
+/// What a reader does with a tape.
+trait Reader {
+    fn look(&mut self) -> Scene;
+    /// Waits until the tape has reached the frame or the outcome that was requested.
+    fn catch_up(&mut self) -> Scene;
+    /// Presses the button, and waits for the end of the step.
+    fn finish(&mut self) -> Scene;
+    /// Lets this many simulated milliseconds pass, and waits until no client has a message.
+    fn wait(&mut self, millis: u64) -> Scene;
+    /// Gives commands, separated by semicolons, and lets this many simulated milliseconds pass after each.
+    fn give(&mut self, commands: &str, millis: u64) -> Scene;
+    /// The sentences of all marks, one on each line.
+    fn story(&self) -> String;
+}
+
+impl Reader for Tape {
+    fn look(&mut self) -> Scene {
+        self.scene(Traffic::Hidden)
+    }
+
+    fn catch_up(&mut self) -> Scene {
+        while self.work().unwrap() {}
+        self.look()
+    }
+
+    fn finish(&mut self) -> Scene {
+        self.act("go").unwrap();
+        while self.phase() == Phase::Playing {
+            self.play().unwrap();
+        }
+        self.look()
+    }
+
+    fn wait(&mut self, millis: u64) -> Scene {
+        let end = self.world().now().0 + 1_000 * millis;
+        while self.world().now().0 < end && self.play().unwrap() {}
+        self.look()
+    }
+
+    fn give(&mut self, commands: &str, millis: u64) -> Scene {
+        for command in commands.split("; ") {
+            self.act(command).unwrap_or_else(|error| panic!("{command}: {error}"));
+            self.wait(millis);
+        }
+        self.look()
+    }
+
+    fn story(&self) -> String {
+        self.overview().marks.iter().map(|mark| format!("{}\n", mark.sentence)).collect()
+    }
+}
+
+fn lab(nodes: u16) -> Tape {
+    Tape::new(&lesson::lab(nodes, 1), 0).unwrap()
+}
+
+/// The names and texts of the scripts in a folder below `web`.
+fn scripts(folder: &str) -> Vec<(String, String)> {
+    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../web").join(folder));
+    let paths = files.unwrap().map(|file| file.unwrap().path()).filter(|path| path.is_file());
+    let name = |path: &Path| path.file_stem().unwrap().to_str().unwrap().to_owned();
+    let mut scripts: Vec<_> =
+        paths.map(|path| (name(&path), fs::read_to_string(path).unwrap())).collect();
+    assert!(!scripts.is_empty());
+    scripts.sort();
+    scripts
+}
+
+/// A step of one of the page's lessons, counted from 1.
+fn step(lesson: &str, step: usize) -> Tape {
+    let (_, text) =
+        scripts("lessons").into_iter().find(|(name, _)| name.ends_with(lesson)).unwrap();
+    Tape::new(&text, step - 1).unwrap()
+}
+
+/// Checks that a text has a line with this pattern, in which ` … ` stands for any text.
+#[track_caller]
+fn assert_has(text: &str, pattern: &str) {
+    let matches = |line| {
+        pattern.split(" … ").try_fold(line, |rest: &str, part| Some(rest.split_once(part)?.1))
+    };
+    assert!(text.lines().any(|line| matches(line).is_some()), "no `{pattern}` in:\n{text}");
+}
+
+/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+fn test_or_soak<T>(small: T, full: T) -> T {
+    if std::env::var_os("KV_SOAK").is_some() { full } else { small }
+}

@@ -1,0 +1,168 @@
+//! A recording shows the same frames again: after going back, on another branch, and to somebody else.
+
+use kv_core::model::time::Micros;
+use kv_core::rng::Rng;
+use kv_sim::{Action, SimConfig, World, nemesis};
+use kv_stage::details::{Details, Panel};
+use kv_stage::lesson::draft;
+use kv_stage::scene::{Phase, Scene, Tone, Traffic};
+use kv_stage::{Input, Recording, Tape};
+
+use crate::{Reader, assert_has, lab, step, test_or_soak};
+
+const STALE_READ: &str =
+    "slide read_quorum 1; slide write_quorum 1; partition n1; phone: save eggs; laptop: look";
+
+/// A scene without what depends on how far its branch has been played.
+fn moment(tape: &mut Tape) -> Scene {
+    Scene { length: 0, moving: true, ..tape.scene(Traffic::All) }
+}
+
+#[test]
+fn going_back_shows_the_same_frames_including_what_the_reader_did() {
+    let (mut tape, mut scenes) = (lab(5), Vec::new());
+    for frame in 0..1_500 {
+        if let Some(command) =
+            ["power n2", "phone: save eggs", "add", "fault n1 misread", "laptop: look"]
+                .get(frame / 200)
+                .filter(|_| frame % 200 == 50)
+        {
+            tape.act(command).unwrap();
+        }
+        scenes.push(moment(&mut tape));
+        tape.play().unwrap();
+    }
+    for frames in scenes.windows(21).rev().step_by(37) {
+        tape.seek(frames[0].frame);
+        tape.catch_up();
+        assert_eq!(moment(&mut tape), frames[0]);
+        (0..20).for_each(|_| _ = tape.play().unwrap());
+        assert_eq!(moment(&mut tape), frames[20]);
+    }
+}
+
+#[test]
+fn the_recipient_sees_what_the_sender_saw() {
+    let mut causal = lab(5);
+    causal.give("show causal note; phone: save hello; power n4", 700);
+    causal.set_twin(Some(("latency".into(), 500))).unwrap();
+    causal.catch_up();
+    let mut changed = step("overlap", 1);
+    changed.give("toggle n1 n2", 100);
+    changed.pin("write_quorum", 1).unwrap();
+    changed.catch_up();
+    let mut taken_over = step("cut-off", 2);
+    taken_over.give("take over; heal", 100);
+    for mut sender in [causal, changed, taken_over] {
+        let mut recipient = Tape::load(sender.recording()).unwrap();
+        recipient.catch_up();
+        assert_eq!(
+            (moment(&mut recipient), recipient.overview()),
+            (moment(&mut sender), sender.overview())
+        );
+        assert_eq!(World::replay(&recipient.run()).unwrap().hash(), sender.world().hash());
+    }
+}
+
+#[test]
+fn a_slider_replays_a_demo_with_the_same_moves() {
+    let mut sender = lab(3);
+    assert_eq!(
+        sender.give(STALE_READ, 500).picture.clients[1].told.as_ref().unwrap().tone,
+        Tone::Old
+    );
+    let mut demo = Tape::load(sender.recording()).unwrap();
+    demo.pin("write_quorum", 2).unwrap();
+    let told: Vec<_> =
+        demo.catch_up().picture.clients.into_iter().map(|it| it.told.unwrap()).collect();
+    assert_eq!((told[0].text.as_str(), told[1].text.as_str()), ("not sure", "milk"));
+    assert_ne!(told[1].tone, Tone::Old, "the read must still come after the answer to the write");
+    demo.pin("write_quorum", 1).unwrap();
+    assert_eq!(demo.catch_up().picture.clients[1].told.as_ref().unwrap().tone, Tone::Old);
+}
+
+#[test]
+fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
+    let is_broken = |tape: &mut Tape| matches!(tape.details(Panel::Checks), Details::Checks(it) if it[0].result == "broken");
+    let mut tape = lab(3);
+    let end = tape.give(STALE_READ, 500);
+    assert!(is_broken(&mut tape));
+    tape.seek(0);
+    tape.catch_up();
+    assert!(
+        !is_broken(&mut tape) && tape.story().contains("newer value"),
+        "the timeline keeps what comes later"
+    );
+    tape.give("slide read_quorum 2; power n3", 20_000);
+    assert_eq!((tape.overview().branch, tape.story().contains("newer value")), (1, false));
+    tape.switch(0);
+    assert_eq!(tape.catch_up(), end);
+}
+
+#[test]
+fn a_twin_gets_the_same_commands_and_leaves_the_original_as_it_was() {
+    let mut tape = lab(3);
+    let alone = tape.give("power n2; power n3; phone: look", 1_000);
+    tape.set_twin(Some(("read_quorum".into(), 1))).unwrap();
+    let scene = tape.catch_up();
+    assert_eq!((&scene.picture, &scene.hash), (&alone.picture, &alone.hash));
+    assert_eq!(scene.sentence, "R = 2: the phone got “error”. R = 1: the phone got “milk”.");
+    assert_eq!(tape.overview().twin_samples.len(), tape.overview().samples.len());
+}
+
+#[test]
+fn a_lesson_made_of_a_run_repeats_it_exactly_and_follows_its_keys() {
+    let mut world =
+        World::new(SimConfig::default().with_pairs(&[("per_second", "5")]).unwrap()).unwrap();
+    for command in [
+        "put n1 cart \"oat milk\" as=1000",
+        "crash n2",
+        "strong_put n3 a b as=1002",
+        "get n2 cart as=1000",
+    ] {
+        world.run_until(world.now() + Micros(1_234_567), u64::MAX);
+        world.act(Action::parse(&world, command).unwrap()).unwrap();
+    }
+    world.run_until(world.now() + Micros(500_000), u64::MAX);
+    let text = draft(&world.run()).unwrap();
+    assert_eq!(text.lines().filter(|line| line.starts_with("show")).count(), 3);
+    for world in [world, nemesis::run(1, 20).unwrap(), nemesis::run(2, 20).unwrap()] {
+        let mut tape = Tape::new(&draft(&world.run()).unwrap(), 0).unwrap();
+        tape.finish();
+        assert_eq!(tape.world().hash(), world.hash());
+    }
+}
+
+#[test]
+fn hostile_commands_are_refused_or_harmless() {
+    let list = |text: &'static str| text.split(',').collect::<Vec<_>>();
+    let words = list(
+        "power,toggle,slide,load,fault,provoke,inject,repair,dismiss,reshard,show,twin,compare,view,reread,\
+         phone:,until,add,take over,set all,clients,begin,hurry until,name,check",
+    );
+    let arguments = list(
+        "n1,n2,n0,n9,n65536,0,3,99999999999999999999,18446744073709551615,latency,replicas,flip,misread,\
+         full,\",é,,save,look,holds,leads,any,storage,strong,a@n2,stay,waiting,twin",
+    );
+    for seed in 0..test_or_soak(6, 200) {
+        let mut rng = Rng::new(seed);
+        let mut pick = |from: &[&'static str]| from[rng.below(from.len() as u64) as usize];
+        let command = |frame| {
+            let parts = [pick(&words), pick(&arguments), pick(&arguments), pick(&["", "", "n1"])];
+            Input { frame, command: parts.join(" ").trim().into(), waited: false }
+        };
+        let recording = Recording {
+            inputs: (0..150).map(command).collect(),
+            length: 150,
+            ..lab(3).recording()
+        };
+        let mut tape = Tape::load(recording).unwrap();
+        assert_eq!(tape.catch_up().text.phase, Phase::Free);
+        assert!(!tape.overview().sliders.is_empty());
+    }
+    let backwards = Recording {
+        inputs: vec![Input { frame: 9, command: "go".into(), waited: false }],
+        ..lab(1).recording()
+    };
+    assert_has(&Tape::load(backwards).unwrap_err().to_string(), "not in order");
+}

@@ -1,0 +1,158 @@
+//! Every slider answers: it offers only what is accepted, says what it has done, and has a run in which it matters.
+
+use kv_core::model::settings::TABLE;
+use kv_core::rng::Rng;
+use kv_stage::Tape;
+use kv_stage::scene::Slider;
+
+use crate::lessons::play;
+use crate::{Reader, assert_has, lab, scripts, test_or_soak};
+
+fn slider(tape: &Tape, name: &str) -> Slider {
+    tape.overview().sliders.into_iter().find(|slider| slider.name == name).unwrap()
+}
+
+fn value(slider: &Slider) -> u64 {
+    slider.values[slider.position].0
+}
+
+#[test]
+fn every_setting_has_a_run_in_which_it_makes_the_difference() {
+    let (sliders, runs) = (lab(3).overview().sliders, scripts("lessons/settings"));
+    assert!(TABLE.iter().all(|spec| sliders.iter().any(|slider| slider.name == spec.name)));
+    let mut failures = Vec::new();
+    for name in
+        sliders.iter().filter(|slider| slider.topic != "Other clients").map(|slider| slider.name)
+    {
+        let (_, text) =
+            runs.iter().find(|(run, _)| run == name).unwrap_or_else(|| panic!("{name} has no run"));
+        match play(text) {
+            Ok(transcript) => println!(
+                "{name}\n{}",
+                transcript
+                    .lines()
+                    .filter(|it| it.contains("=>") || it.contains("step"))
+                    .collect::<String>()
+            ),
+            Err(error) => failures.push(format!("{name}: {error}")),
+        }
+        // With the original's value in the twin, the conclusion must fail.
+        let line = text.lines().find(|line| line.starts_with(&format!("twin {name} "))).unwrap();
+        let usual = value(&slider(&Tape::new(text, 0).unwrap(), name));
+        if play(&text.replace(line, &format!("twin {name} {usual}"))).is_ok() {
+            failures.push(format!("{name}: something else makes the difference"));
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
+    for (name, text) in scripts("lessons") {
+        let mut tape = Tape::new(&text, 0).unwrap();
+        for step in 0..tape.look().text.steps {
+            tape.open(step).unwrap();
+            let usual = tape.finish();
+            for exposed in &usual.text.sliders {
+                let matters = slider(&tape, exposed).values.iter().any(|(value, _)| {
+                    tape.open(step).unwrap();
+                    tape.pin(exposed, *value).unwrap();
+                    tape.catch_up().picture.clients != usual.picture.clients
+                });
+                assert!(matters, "{exposed} does nothing in step {} of {name}", step + 1);
+            }
+        }
+    }
+}
+
+#[test]
+fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
+    for seed in 0..test_or_soak(3, 30) {
+        let (mut tape, mut rng) = (lab(5), Rng::new(seed));
+        tape.act("slide requests 0").unwrap();
+        for _ in 0..40 {
+            if rng.below(5) == 0 {
+                tape.act(&format!("power n{}", rng.between(1, 5))).unwrap();
+            }
+            let mut sliders = tape.overview().sliders;
+            sliders.retain(|it| !["Network", "Other clients"].contains(&it.topic));
+            sliders.retain(|it| it.obstacle.is_empty());
+            if sliders.is_empty() {
+                continue;
+            }
+            let chosen = &sliders
+                [if rng.below(3) == 0 { 0 } else { rng.below(sliders.len() as u64) as usize }];
+            let wanted = chosen.values[rng.below(chosen.values.len() as u64) as usize].0;
+            tape.give(&format!("slide {} {wanted}", chosen.name), 300);
+            assert_eq!(
+                value(&slider(&tape, chosen.name)),
+                wanted,
+                "seed {seed}: {}\n{}",
+                chosen.name,
+                tape.story()
+            );
+        }
+    }
+}
+
+#[test]
+fn quorums_end_at_the_number_of_copies_and_follow_it_down() {
+    let mut tape = lab(5);
+    assert_eq!(slider(&tape, "read_quorum").values.len(), 3);
+    tape.give("slide replicas 1", 10_000);
+    let quorum = slider(&tape, "write_quorum");
+    assert_eq!(
+        (value(&quorum), quorum.values.len(), slider(&tape, "replicas").values.len()),
+        (1, 1, 5)
+    );
+}
+
+#[test]
+fn a_slider_that_is_locked_keeps_its_place_and_says_for_whom_it_waits() {
+    let mut tape = lab(5);
+    tape.give("power n4; slide replicas 5", 5_000);
+    let copies = slider(&tape, "replicas");
+    assert_eq!((copies.position, copies.values.len()), (4, 5));
+    assert_has(&copies.obstacle, "Bring n4 back");
+}
+
+#[test]
+fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() {
+    let mut tape = lab(3);
+    let scene = tape.give("dismiss n3; dismiss n2", 30_000);
+    assert_eq!(["replicas", "read_quorum"].map(|name| value(&slider(&tape, name))), [1, 1]);
+    assert!(scene.picture.clients.iter().all(|client| client.node == 0));
+}
+
+#[test]
+fn a_change_in_the_lab_states_its_effect_at_once() {
+    for (command, effect) in [
+        ("slide write_quorum 3", "W 2 → 3: writes take … longer"),
+        ("slide read_quorum 1", "R 2 → 1: … reads take … less time"),
+        ("slide latency 500", "Latency 100 ms → 500 ms: … % of requests fail"),
+        ("slide loss 60", "Loss 0 % → 60 %: … requests fail"),
+        ("slide gossip_interval_ms 100", "the nodes send … messages"),
+        ("slide hints_max 10", "nothing changes noticeably"),
+    ] {
+        let scene = lab(5).give(command, 0);
+        assert_has(&scene.sentence, effect);
+        assert_eq!(scene.slider.as_deref(), command.split(' ').nth(1));
+    }
+    let scene = lab(5).give("show strong cart; slide read_quorum 3", 0);
+    assert_has(&scene.sentence, "for other clients, … applies only to eventual keys");
+}
+
+#[test]
+fn the_charts_and_the_sentence_show_failing_requests() {
+    let mut tape = lab(5);
+    tape.wait(3_000);
+    assert!(
+        tape.overview()
+            .samples
+            .iter()
+            .all(|it| it.answered > 0 && it.failed == 0 && it.messages > 0)
+    );
+    assert_has(&tape.give("slide loss 60", 30_000).sentence, "requests in the last 5 s, … failed");
+    assert!(tape.overview().samples.last().unwrap().failed > 0);
+    assert_has(&tape.give("slide loss 0", 30_000).sentence, "have “milk”");
+}

@@ -1,0 +1,267 @@
+//! Plays every lesson with random clicks and slider moves, and compares what the page claims with the run.
+//!
+//! The claims are checked against the simulated world itself, without the conditions that the lessons state.
+
+use kv_core::model::error::RequestError;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::rng::Rng;
+use kv_sim::{Action, OperationRecord, World};
+use kv_stage::Tape;
+use kv_stage::scene::{Phase, Scene, State, Subject, Tone};
+
+use crate::{Reader, assert_has, scripts, step, test_or_soak};
+
+#[test]
+fn whatever_is_clicked_the_page_claims_only_what_has_happened() {
+    let (mut held, mut refuted) = (0, 0);
+    for (name, text) in scripts("lessons") {
+        let mut tape = Tape::new(&text, 0).unwrap();
+        for (step, seed) in (0..tape.look().text.steps)
+            .flat_map(|step| (0..test_or_soak(4, 40)).map(move |it| (step, it)))
+        {
+            tape.open(step).unwrap();
+            let scene = meddle(&mut tape, &mut Rng::new(seed * 100 + step as u64));
+            let context = format!(
+                "{name}, step {}: {:?}\n{scene:#?}",
+                step + 1,
+                (tape.recording().pins, tape.recording().inputs)
+            );
+            check_picture(&tape, &scene, &context);
+            check_reasons(&tape, &context);
+            assert_ne!(
+                scene.text.takeaway.is_empty(),
+                scene.text.difference.is_empty(),
+                "{context}"
+            );
+            if scene.text.difference.is_empty() {
+                assert!(is_conclusion_true(&name, step + 1, tape.world()), "{context}");
+                held += 1;
+            } else {
+                assert!(scene.text.explanation.is_empty(), "{context}");
+                refuted += 1;
+            }
+        }
+    }
+    assert!(held > 20 && refuted > 20, "{held} held, and {refuted} did not");
+}
+
+#[test]
+fn the_phone_of_the_first_lesson_tries_another_server() {
+    let mut tape = step("plug", 1);
+    let entry = tape.look().picture.clients[0].node;
+    tape.act(&format!("power n{}", entry + 1)).unwrap();
+    let scene = tape.finish();
+    assert_ne!(scene.picture.clients[0].node, entry);
+    assert_has(&scene.text.takeaway, "nobody notices");
+}
+
+#[test]
+fn a_stale_read_with_overlapping_quorums_is_traced_to_an_unfinished_write() {
+    let mut tape = step("attack", 3);
+    let question = tape.finish().questions.pop().unwrap();
+    assert_has(
+        &tape.why(question.subject).unwrap().sentence,
+        "an unfinished write that … had shown to a reader",
+    );
+}
+
+#[test]
+fn only_the_changes_that_made_the_difference_are_named() {
+    let mut tape = step("overlap", 1);
+    tape.pin("latency", 50).unwrap();
+    tape.pin("read_quorum", 1).unwrap();
+    let scene = tape.catch_up();
+    assert_eq!((scene.text.happened, scene.text.takeaway.as_str()), (Some(1), ""));
+    assert!(scene.text.difference.ends_with("because you set R = 1."), "{}", scene.text.difference);
+
+    let mut tape = step("plug", 1);
+    let servers = tape.look().picture.servers;
+    let target = usize::from(tape.look().text.target.unwrap());
+    let other = |has_copy: bool| {
+        servers
+            .iter()
+            .enumerate()
+            .rfind(|(node, it)| *node != target && it.chips.is_empty() != has_copy)
+    };
+    let (owner, bystander) = (&other(true).unwrap().1.name, &other(false).unwrap().1.name);
+    tape.give(&format!("power {bystander}; power {owner}"), 0);
+    assert!(tape.finish().text.difference.ends_with(&format!("because {owner} lost power.")));
+}
+
+/// Clicks on the stage before and after pressing the button, and may move a slider. Returns the end of the step.
+fn meddle(tape: &mut Tape, rng: &mut Rng) -> Scene {
+    let (scene, clicks) = (tape.look(), rng.between(1, 4));
+    let nodes = scene.picture.servers.len() as u64;
+    let pressed_after = rng.below(clicks + 1);
+    for click in 0..clicks {
+        if click == pressed_after {
+            tape.act("go").unwrap();
+        }
+        (0..rng.below(120)).for_each(|_| _ = tape.phase() == Phase::Done || tape.play().unwrap());
+        let (a, clients) = (rng.below(nodes), &scene.picture.clients);
+        let command = match rng.below(5) {
+            0 | 1 => format!("power n{}", a + 1),
+            4 if !clients.is_empty() => {
+                format!("{}: look", clients[rng.below(clients.len() as u64) as usize].name)
+            }
+            _ => format!("toggle n{} n{}", a + 1, (a + 1 + rng.below(nodes - 1)) % nodes + 1),
+        };
+        if tape.phase() != Phase::Done {
+            tape.act(&command).unwrap();
+        }
+    }
+    let mut scene = tape.finish();
+    if let Some(name) = scene.text.sliders.get(rng.below(6) as usize) {
+        let slider = tape.overview().sliders.into_iter().find(|it| it.name == name).unwrap();
+        tape.pin(name, slider.values[rng.below(slider.values.len() as u64) as usize].0).unwrap();
+        tape.catch_up();
+        // The claims are about the moment at which the step ended.
+        let recording = tape.recording();
+        *tape = Tape::load(recording).unwrap();
+        while tape.phase() != Phase::Done && tape.work().unwrap() {}
+        scene = tape.look();
+    }
+    scene
+}
+
+fn check_picture(tape: &Tape, scene: &Scene, context: &str) {
+    let world = tape.world();
+    for (node, server) in (0..).zip(&scene.picture.servers) {
+        assert_eq!(server.state == State::Down, !world.is_up(node), "{context}");
+    }
+    for (index, client) in scene.picture.clients.iter().enumerate() {
+        let Some(told) = client.told.as_ref().filter(|_| client.note != "asking again…") else {
+            continue;
+        };
+        let own = |it: &&OperationRecord| {
+            it.client == Some(1_000 + 2 * index as u16) || (index, it.client) == (0, Some(1))
+        };
+        let record = world.operations().filter(own).last().unwrap();
+        assert_eq!(told.text, answer(record), "{context}");
+        let is_newer = |it: &OperationRecord| {
+            it.number < record.number && it.operation.key() == record.operation.key()
+        };
+        assert!(told.tone != Tone::Old || world.operations().any(is_newer), "{context}");
+    }
+}
+
+/// Each fault that an explanation names must have happened at the time that it states.
+fn check_reasons(tape: &Tape, context: &str) {
+    for mark in tape.overview().marks {
+        let sentence = tape.why(Subject::Mark(mark.number)).unwrap().sentence;
+        for (end, _) in sentence.match_indices(" lost power at ") {
+            let node = u16::from(sentence.as_bytes()[end - 1] - b'1');
+            let crashes =
+                tape.world().actions().iter().filter(|it| it.action == Action::Crash { node });
+            let times = crashes.map(|it| it.at.0 / 1_000).flat_map(|ms| {
+                [format!("{ms} ms"), format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)]
+            });
+            assert!(
+                times.into_iter().any(|time| sentence[end..].contains(&time)),
+                "{sentence}\n{context}"
+            );
+        }
+    }
+}
+
+/// What a step's conclusion says about its run, restated in terms of the world.
+fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
+    let last = |client: u16| {
+        world
+            .operations()
+            .filter(|it| it.client == Some(1_000 + 2 * client))
+            .last()
+            .map(answer)
+            .unwrap_or_default()
+    };
+    let down = (0..world.nodes()).filter(|node| !world.is_up(*node)).count();
+    let holds = |node, key: &str| {
+        let object = world.object(node, key.as_bytes());
+        let mut values: Vec<_> = object
+            .iter()
+            .flat_map(|it| it.siblings())
+            .filter_map(|(_, it)| it.value.clone())
+            .collect();
+        values.sort();
+        String::from_utf8(values.join(&b" + "[..])).unwrap()
+    };
+    let copies = || (0..world.nodes()).map(|node| holds(node, "cart"));
+    let groups = || {
+        (0..world.nodes())
+            .filter_map(|node| world.view(node)?.groups.into_iter().find(|it| it.group.0 > 0))
+    };
+    let leaders = groups().filter(|it| it.role == kv_core::raft::RaftRole::Leader).count();
+    let suspects = |node| {
+        world.view(node).is_some_and(|view| {
+            view.peers.iter().any(|it| !it.alive && it.node == world.node_id(2))
+        })
+    };
+    let causal = |key: &str| world.causal_value(2, key.as_bytes()).is_some();
+    match (&lesson[3..], step) {
+        ("plug", _) => down > 0 && last(0) == "milk",
+        ("quorum", 1) => down > 1 && last(0) == "error",
+        ("quorum", _) => down > 1 && last(0) == "milk",
+        ("stale", 1) => last(0) == "saved" && copies().any(|it| it == "milk"),
+        ("stale", _) => last(1) == "milk",
+        ("overlap", 1) | ("timeout", 2) => last(1) == "eggs",
+        ("overlap", 2) => last(1) == "tea",
+        ("overlap", 3) | ("ticket", 1) => {
+            last(1) == "saved" && world.operations().filter(|it| answer(it) == "saved").count() > 1
+        }
+        ("overlap" | "ticket", _) => last(1) == "too late",
+        ("repair", _) | ("hint", 2) => holds(2, "cart") == "eggs",
+        ("siblings", 1) => holds(1, "cart") == "eggs + tea",
+        ("siblings", _) => holds(2, "cart") == "cake",
+        ("power", _) => last(0) == "eggs",
+        ("timeout", _) => last(0) == "not sure",
+        ("silence", _) => !suspects(0) && !suspects(1),
+        ("election" | "tie", 1) => leaders == 0,
+        ("election" | "tie", _) => leaders > 0,
+        ("cut-off", 1) => last(0) != "saved" && last(1) == "saved",
+        ("cut-off", _) => (0..3).all(|node| {
+            world.strong_value(node, b"cart").is_none_or(|(_, value)| value != b"eggs")
+        }),
+        ("attack", 1 | 3) => {
+            world.operations().any(|it| it.operation.value().is_some_and(|value| value != "milk"))
+        }
+        ("attack", _) => {
+            world.operations().all(|it| it.operation.value().is_none_or(|value| value == "milk"))
+        }
+        ("hint", _) => last(0) == "saved" && down > 0,
+        ("merkle", _) => holds(1, "cart") == "eggs",
+        ("causality", 1) => holds(2, "reply") == "Yes!" && holds(2, "question").is_empty(),
+        ("causality", 2) => world.causal_held(2) > 0 && !causal("reply"),
+        ("causality", _) => causal("question") && causal("reply"),
+        _ => panic!("say here what step {step} of {lesson} claims"),
+    }
+}
+
+/// The word for an outcome; empty while there is none.
+fn answer(record: &OperationRecord) -> String {
+    let is_read = record.operation.value().is_none();
+    let mut values: Vec<&[u8]> = match record.outcome.as_ref().map(|(_, outcome)| outcome) {
+        None => return String::new(),
+        Some(Err(RequestError::Unknown(_))) if !is_read => return "not sure".into(),
+        Some(Err(_)) => return "error".into(),
+        Some(Ok(Reply::Strong(StrongReply::Unmet { .. }))) => return "too late".into(),
+        Some(Ok(Reply::Eventual(EventualReply::Read { values, .. }))) => {
+            values.iter().map(|it| &it.value[..]).collect()
+        }
+        Some(Ok(Reply::Strong(StrongReply::Value { record, .. }))) => {
+            record.iter().map(|it| &it.value[..]).collect()
+        }
+        Some(Ok(Reply::Causal(CausalReply::Key(reply)))) if is_read => {
+            reply.value().iter().map(|it| &it[..]).collect()
+        }
+        Some(Ok(_)) => return "saved".into(),
+    };
+    values.sort_unstable();
+    if values.is_empty() {
+        "nothing".into()
+    } else {
+        String::from_utf8(values.join(&b" + "[..])).unwrap()
+    }
+}

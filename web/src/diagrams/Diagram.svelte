@@ -1,0 +1,144 @@
+<script lang="ts">
+  // The diagram beside the stage. In the Lab, it has the controls that set its mechanism in motion.
+  import type { Diagram, Focus, Scene } from 'kv-wasm';
+  import { VIEWS } from '../state/demo';
+  import { quoted } from '../state/format';
+  import type { Page } from '../state/page.svelte';
+  import Gossip from './Gossip.svelte';
+  import Merkle from './Merkle.svelte';
+  import RaftLog from './RaftLog.svelte';
+  import Ring from './Ring.svelte';
+  import SpaceTime from './SpaceTime.svelte';
+  import Storage from './Storage.svelte';
+  import Versions from './Versions.svelte';
+
+  const { page, scene, diagram }: { page: Page; scene: Scene; diagram: Diagram } = $props();
+  const run = $derived(page.run);
+
+  // These change with every frame, but their texts do not.
+  const serverNames = $derived(scene.picture.servers.map(({ name }) => name).join('\n'));
+  const clientNames = $derived(scene.picture.clients.map(({ name }) => name).join('\n'));
+  const names = $derived(serverNames.split('\n'));
+  const key = $derived(run.overview?.key ?? '');
+  const keyspace = $derived(run.overview?.keyspace ?? 'eventual');
+  const isOfOneNode = $derived(
+    ['storage', 'merkle'].includes(diagram.kind) || (diagram.kind === 'gossip' && names.length > 9),
+  );
+
+  function focus(part: Omit<Focus, 'view'>) {
+    run.part = part;
+    run.refresh();
+  }
+
+  /** Divides the causal keyspace into one more shard or, if there are too few nodes for that, into one. */
+  function reshard(shards: number, members: number) {
+    const wanted = keyspace !== 'causal' ? 2 : 2 * (shards + 1) <= members ? shards + 1 : 1;
+    page.press(...(keyspace === 'causal' ? [] : [`show causal ${quoted(key)}`]), `reshard ${wanted}`);
+  }
+</script>
+
+{#snippet button(label: string, command: string)}
+  <button class="plain-button" onclick={() => page.press(command)}>{label}</button>
+{/snippet}
+
+{#snippet chooser(label: string, nodes: number[], chosen: number, choose: (node: number) => void)}
+  <select aria-label={label} value={chosen} onchange={({ currentTarget }) => choose(Number(currentTarget.value))}>
+    {#each nodes as node (node)}<option value={node}>{names[node]}</option>{/each}
+  </select>
+{/snippet}
+
+<section aria-label={VIEWS[diagram.kind]}>
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+  <div class="drawing" tabindex="0" role="group" aria-label="Diagram">
+    {#if diagram.kind === 'log'}
+      <RaftLog log={diagram.data} {names} {keyspace} />
+    {:else if diagram.kind === 'space_time'}
+      <SpaceTime
+        diagram={diagram.data}
+        {names}
+        clients={clientNames ? clientNames.split('\n') : []}
+        lit={run.reason}
+        title={page.title} />
+    {:else if diagram.kind === 'versions'}
+      <Versions versions={diagram.data} />
+    {:else if diagram.kind === 'storage'}
+      <Storage storage={diagram.data} name={names[diagram.data.node] ?? ''} {key} />
+    {:else if diagram.kind === 'ring'}
+      <Ring ring={diagram.data} {names} {key} {keyspace} />
+    {:else if diagram.kind === 'merkle'}
+      <Merkle
+        trees={diagram.data}
+        {names}
+        open={(part) => focus({ node: run.part.node, peer: diagram.data.nodes[1], ...part })} />
+    {:else}
+      <Gossip gossip={diagram.data} {names} />
+    {/if}
+  </div>
+  <div class="controls">
+    {#if isOfOneNode}{@render chooser('Node', [...names.keys()], run.part.node, (node) => focus({ node }))}{/if}
+    {#if diagram.kind === 'merkle' && diagram.data.peers.length > 1}
+      {@render chooser('Compared with', diagram.data.peers, diagram.data.nodes[1], (peer) =>
+        focus({ node: run.part.node, peer }),
+      )}
+    {/if}
+    {#if page.isLab && diagram.kind === 'log' && keyspace !== 'strong'}
+      {@render button('Show a strong key', `show strong ${quoted(key)}`)}
+    {:else if page.isLab && diagram.kind === 'storage'}
+      {@render button('Write 250 keys', `load ${names[diagram.data.node]} 250`)}
+    {:else if page.isLab && diagram.kind === 'ring'}
+      {@const { members, arcs } = diagram.data}
+      {@render button('Add node', 'add')}
+      {#if members.length > 1}{@render button('Remove node', `dismiss ${names[members.at(-1)!]}`)}{/if}
+      {#if members.length > 3}<button class="plain-button" onclick={() => reshard(arcs.length, members.length)}>
+          Reshard
+        </button>{/if}
+      {@render button('Write 250 keys', 'load any 250')}
+    {/if}
+  </div>
+</section>
+
+<style>
+  section {
+    display: flex;
+    flex-direction: column;
+    justify-content: center;
+    gap: 6px;
+    min-height: 0;
+    padding-top: 4px;
+    font-size: var(--small);
+  }
+  :global(.present) section {
+    font-size: 0.6em;
+  }
+  .drawing {
+    display: flex;
+    flex: 1;
+    flex-direction: column;
+    justify-content: safe center;
+    gap: 0.7em;
+    min-height: 0;
+    overflow: auto;
+    outline-offset: -3px;
+  }
+  .drawing :global(p) {
+    color: var(--soft);
+    text-align: center;
+    text-wrap: balance;
+  }
+  .controls {
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: center;
+    gap: 4px 6px;
+  }
+  @container (max-width: 620px) {
+    section {
+      gap: 2px;
+      font-size: 12px;
+      line-height: 1.25;
+    }
+    .drawing {
+      gap: 0.3em;
+    }
+  }
+</style>

@@ -1,0 +1,152 @@
+<script lang="ts">
+  // A space-time diagram: requests are bars, messages are arrows, and faults are bands. "Why?" highlights its chain.
+  import type { Reason, SpaceTime } from 'kv-wasm';
+  import { download, standaloneSvg } from '../state/download';
+  import { layOut, WIDTH, type Line } from './space-time';
+
+  interface Props {
+    diagram: SpaceTime;
+    names: string[];
+    clients: string[];
+    lit: Reason | null;
+    title: string;
+  }
+  const { diagram, names, clients, lit, title }: Props = $props();
+
+  /** The height of the names above the lanes. */
+  const HEAD = 24;
+
+  let svg: SVGSVGElement | undefined = $state();
+  let scroller: HTMLElement | undefined = $state();
+  const layout = $derived(layOut(diagram, clients.length));
+  const height = $derived(layout.height);
+  const labels = $derived([...clients, ...diagram.nodes.map((node) => names[node])]);
+  const start = $derived(layout.times[0]?.at ?? 0);
+
+  $effect(() => void (height && scroller?.scrollTo(0, scroller.scrollHeight)));
+
+  function isDim({ at, nodes }: Line): boolean {
+    return (
+      lit !== null
+      && (at < lit.period_us[0] || at > lit.period_us[1] || !nodes.every((node) => lit.nodes.includes(node)))
+    );
+  }
+
+  const angle = ({ x1, y1, x2, y2 }: Line) => (Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI;
+  /** Messages that set out together in one direction with the same words share the label of the first. */
+  function hasLabel(line: Line): boolean {
+    const key = ({ x1, y1, x2, word }: Line) => `${x1} ${y1} ${x2 < x1} ${word.text}`;
+    return layout.lines.find((other) => key(other) === key(line)) === line;
+  }
+
+  /** A label stands near the end of its arrow, where arrows from one node have parted. */
+  function labelOf({ x1, y1, x2, y2, lost }: Line) {
+    const share = lost ? 0.5 : Math.max(0.5, 1 - 42 / Math.abs(x2 - x1));
+    return { x: x1 + (x2 - x1) * share, y: y1 + (y2 - y1) * share - 9 };
+  }
+
+  function save() {
+    svg?.setAttribute('viewBox', `0 ${-HEAD} ${WIDTH} ${height + HEAD}`);
+    if (svg) download(title, 'svg', standaloneSvg(svg));
+    svg?.setAttribute('viewBox', `0 0 ${WIDTH} ${height}`);
+  }
+</script>
+
+{#snippet heads()}
+  {#each labels as label, lane (lane)}<text class="name" x={layout.lanes[lane]} y={-HEAD / 2}>{label}</text>{/each}
+{/snippet}
+
+{#if layout.lines.length === 0}
+  <p>Requests and their messages will appear here, from top to bottom.</p>
+{:else}
+  <svg class="heads" viewBox="0 {-HEAD} {WIDTH} {HEAD}" aria-hidden="true">{@render heads()}</svg>
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+  <div tabindex="0" role="group" aria-label="Requests and messages" bind:this={scroller}>
+    <svg
+      viewBox="0 0 {WIDTH} {height}"
+      role="img"
+      aria-label={layout.lines.map(({ word }) => word.text).join(', ')}
+      bind:this={svg}>
+      <rect class="ground" y={-HEAD} width={WIDTH} height={height + HEAD} />
+      {@render heads()}
+      {#each layout.bands as { x1, x2, y1, y2, label }, index (index)}
+        {@const half = x1 === x2 ? 13 : 0}
+        <rect class="band" x={x1 - half} y={y1} width={x2 - x1 + 2 * half} height={y2 - y1} />
+        <text class="failed" x={x1 === x2 ? x1 : x2 - 22} y={y2 - 9}>{label}</text>
+      {/each}
+      {#each layout.lanes as x, lane (lane)}<path class="lane" d="M{x} 0V{height}" />{/each}
+      {#each layout.times as { at, y } (at)}<text class="time" x="54" {y}>
+          {Math.round((at - start) / 1_000).toLocaleString('en')} ms
+        </text>{/each}
+      {#each layout.bars as { x, y1, y2, word }, index (index)}
+        <rect class="bar {word?.tone ?? 'plain'}" x={x - 4} y={y1} width="8" height={y2 - y1} rx="3" />
+      {/each}
+      {#each layout.lines as line, index (index)}
+        <g class={line.lost ? 'failed' : line.word.tone} opacity={isDim(line) ? 0.2 : 1}>
+          <path d="M{line.x1} {line.y1}L{line.x2} {line.y2}" />
+          <path
+            d={line.lost ? 'M-5-5L5 5M-5 5L5-5' : 'M-8-4L0 0-8 4'}
+            transform="translate({line.x2} {line.y2}) rotate({angle(line)})" />
+          {#if hasLabel(line)}<text {...labelOf(line)}>{line.word.text}</text>{/if}
+        </g>
+      {/each}
+    </svg>
+  </div>
+  <p><button class="link" onclick={save}>Save as SVG</button></p>
+{/if}
+
+<style>
+  div {
+    min-height: 0;
+    margin-top: -0.7em;
+    overflow-y: auto;
+    scrollbar-width: none;
+  }
+  svg {
+    display: block;
+    flex: none;
+    width: 100%;
+    max-width: 600px;
+    margin: 0 auto;
+    font-size: 13px;
+    font-weight: 560;
+    text-anchor: middle;
+  }
+  text {
+    fill: var(--tone);
+    stroke: var(--ground);
+    stroke-width: 3;
+    paint-order: stroke;
+    dominant-baseline: central;
+  }
+  path {
+    fill: none;
+    stroke: var(--tone);
+    stroke-width: 1.5;
+  }
+  .ground {
+    fill: var(--ground);
+  }
+  .name {
+    fill: var(--ink);
+    font-size: 15px;
+    font-weight: 680;
+  }
+  .time {
+    fill: var(--muted);
+    font-size: 11px;
+    font-weight: 450;
+    text-anchor: end;
+  }
+  .lane {
+    stroke: var(--wire);
+    stroke-width: 1;
+  }
+  .bar {
+    fill: var(--tone);
+  }
+  .band {
+    fill: var(--old);
+    opacity: 0.1;
+  }
+</style>

@@ -1,0 +1,15 @@
+/** Tests the comparison of version vectors. */
+import { expect, test } from 'vitest';
+import { compare, mostTelling } from './vectors';
+
+const vectors = (text: string) => text.split(' ').map((digits) => [...digits].map(Number));
+
+test('vectors are equal, ordered or concurrent', () => {
+  const orders = vectors('11 21 10 20').map((other) => compare([1, 1], other));
+  expect(orders).toEqual(['equal', 'before', 'after', 'concurrent']);
+});
+
+test('concurrent vectors are compared first, and then different ones', () => {
+  expect(mostTelling(vectors('11 21 12'))).toEqual([1, 2]);
+  expect(mostTelling(vectors('11 11 12'))).toEqual([0, 2]);
+});

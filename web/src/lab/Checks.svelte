@@ -1,0 +1,111 @@
+<script lang="ts">
+  // The verdicts of the checkers on this run, and two ways to look for a run that breaks a guarantee.
+  import { onDestroy } from 'svelte';
+  import { Simulated } from '../source/simulated';
+  import { count, messageOf } from '../state/format';
+  import type { Page } from '../state/page.svelte';
+  import { PROPERTIES, violationTitle } from './properties';
+  import { Search, type Progress } from './search';
+
+  const { page, nodes }: { page: Page; nodes: number } = $props();
+  const run = $derived(page.run);
+
+  const RESULTS = { holds: '✓', broken: '✕ broken:', undecided: '? undecided:' };
+  /** How many times faults are injected or repaired in each run of a search, and the most nodes that it has. */
+  const [ROUNDS, NODES_MAX] = [20, 9];
+
+  let search: Search | null = null;
+  let progress = $state.raw<Progress | null>(null);
+  const checks = $derived(run.details?.kind === 'checks' ? run.details.data : []);
+  const isSearching = $derived(progress?.phase === 'trying' || progress?.phase === 'shrinking');
+  onDestroy(() => search?.stop());
+
+  function attack(...commands: string[]) {
+    run.resume();
+    page.press(...commands, 'attack runs=40');
+  }
+
+  function startSearch() {
+    const own = (run.overview?.sliders ?? []).filter(({ topic }) => !['Network', 'Other clients'].includes(topic));
+    const settings = own.map(({ name, values, position }): [string, number] => [name, values[position]![0]]);
+    const wanted = {
+      nodes: Math.min(nodes, NODES_MAX),
+      settings,
+      properties: [...Object.keys(PROPERTIES), 'recovers'],
+      rounds: ROUNDS,
+    };
+    // A repeated search continues with new seeds.
+    const tried = JSON.stringify(wanted) === JSON.stringify(search?.attack) ? progress?.runs : 0;
+    run.isPaused = true;
+    search = new Search(
+      wanted,
+      () => new Simulated(),
+      (navigator.hardwareConcurrency || 2) - 1,
+      (next) => (progress = next),
+      tried,
+    );
+    progress = search.progress;
+  }
+</script>
+
+<ul>
+  {#each checks as { property, guaranteed, result, violation, description, checked } (property)}
+    <li>
+      <b class={result}>{RESULTS[result]} {PROPERTIES[property]}</b>
+      <p class="hint">
+        {#if violation}{violationTitle(violation[0])}, first at {violation[1]}.
+        {:else}{description ? messageOf(description) : `Checked in ${count(checked, 'request')}.`}{/if}
+        {guaranteed ? '' : 'These settings do not promise it.'}
+      </p>
+      {#if violation}<details class="hint"><summary>The checker’s evidence</summary>{description}</details>{/if}
+    </li>
+  {/each}
+</ul>
+<h3>Break it for me</h3>
+<p class="hint">A program pulls plugs and cuts cables until a read is stale, and shows you the shortest way.</p>
+<div class="buttons">
+  <button class="plain-button" onclick={() => attack()}>With these settings</button>
+  <button class="plain-button" onclick={() => attack('slide read_quorum 1', 'slide write_quorum 1')}>
+    With R = 1, W = 1
+  </button>
+</div>
+<h3>Search thoroughly</h3>
+<p class="hint" role="status">
+  {#if progress === null}Attacks a thousand other clusters with these settings and all kinds of faults.
+  {:else if progress.phase === 'trying'}{progress.runs} of {progress.limit} runs survived…
+  {:else if progress.phase === 'shrinking'}Run {progress.runs} failed. Making it smaller…
+  {:else if progress.phase === 'nothing'}The store survived {count(progress.runs, 'run')} without a wrong answer.
+  {:else if progress.phase === 'failed'}The search failed: {progress.error}
+  {:else if progress.found}{violationTitle(progress.found.guarantee)}, after {count(
+      progress.found.actions.length,
+      'action',
+    )}.{/if}
+</p>
+<div class="buttons">
+  <button class="plain-button" onclick={() => (isSearching ? search?.stop() : startSearch())}>
+    {isSearching ? 'Stop' : 'Search'}
+  </button>
+  {#if progress?.phase === 'found' && progress.found}
+    <a class="plain-button" href="#run={progress.found.link}">Watch it</a>
+    {#if progress.script}
+      <a
+        class="plain-button"
+        download="found.script"
+        href="data:text/plain;charset=utf-8,{encodeURIComponent(progress.script)}">
+        Save as a test
+      </a>
+    {/if}
+  {/if}
+</div>
+
+<style>
+  li + li {
+    margin-top: 6px;
+  }
+  b {
+    font-weight: 600;
+  }
+  .broken {
+    color: var(--old);
+  }
+</style>

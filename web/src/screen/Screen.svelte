@@ -1,0 +1,183 @@
+<script lang="ts">
+  // What there is to watch: the stage with its twin or a diagram, the sentence, and the sliders.
+  import type { Scene, View } from 'kv-wasm';
+  import Diagram from '../diagrams/Diagram.svelte';
+  import Stage, { type Gestures } from '../stage/Stage.svelte';
+  import { VIEWS } from '../state/demo';
+  import type { Page } from '../state/page.svelte';
+  import Sentence from './Sentence.svelte';
+  import Slider from './Slider.svelte';
+
+  const { page, scene }: { page: Page; scene: Scene } = $props();
+  const run = $derived(page.run);
+
+  /** Whether the reader has turned to the diagram, or away from it, in this step. */
+  let choice = $state.raw<{ step: string; isDiagram: boolean } | null>(null);
+  const step = $derived(`${scene.text.title} ${scene.text.step}`);
+  /** A narrow screen shows either the stage or the diagram. In a lesson, the diagram follows the action. */
+  const isTurned = $derived(
+    page.isLab || (choice?.step === step ? choice.isDiagram : ['done', 'free'].includes(scene.text.phase)),
+  );
+  /** Only in the Lab can the reader do something about a log that does not exist. */
+  const isEmpty = $derived(!page.isLab && run.diagram?.kind === 'log' && run.diagram.data.rows.length === 0);
+  const diagram = $derived(run.diagram?.kind === run.view && !isEmpty ? run.diagram : null);
+  const twin = $derived(diagram || run.reason ? undefined : scene.twin);
+  const zoom = $derived(page.mode === 'present' ? 1.3 : 1);
+  const sliders = $derived(page.sliders.flatMap((name) => run.overview?.sliders.find((it) => it.name === name) ?? []));
+  const name = (node: number) => scene.picture.servers[node]?.name;
+
+  /** An explanation shows the past, which a click cannot change. It returns to the present instead. */
+  function press(command: string) {
+    if (run.reason) run.reason = null;
+    else page.press(command);
+  }
+
+  const gestures: Gestures = {
+    server: (node) => (node === scene.text.target && !run.reason ? page.proceed() : press(`power ${name(node)}`)),
+    cable: (a, b) => press(`toggle ${name(a)} ${name(b)}`),
+    client: (client) => press(`${client}: look`),
+    split: (side) => press(`partition ${side.map(name).join('-')}`),
+  };
+
+  function choose(view: View | null) {
+    run.view = view;
+    // Gossip consists of heartbeats, which are hidden otherwise.
+    run.traffic = view === 'gossip' ? 'all' : 'data';
+    run.refresh();
+    page.save();
+  }
+</script>
+
+<div class="screen">
+  {#if page.isLab}
+    <div class="views" role="group" aria-label="View">
+      <button aria-pressed={run.view === null} onclick={() => choose(null)}>Cluster</button>
+      {#each Object.entries(VIEWS) as [view, label] (view)}
+        <button aria-pressed={run.view === view} onclick={() => choose(view as View)}>{label}</button>
+      {/each}
+    </div>
+  {/if}
+  <!-- The sentence stands below the stage, but the keyboard reaches its "Why?" first. -->
+  <Sentence {page} {scene} />
+  <div class="pictures" class:pair={twin} class:split={diagram} class:turned={diagram && isTurned}>
+    <figure class="stage">
+      {#if twin}<figcaption><b>{twin.settings[0]}</b> {twin.results[0]}</figcaption>{/if}
+      <Stage picture={(run.reason ?? scene).picture} lit={run.reason} target={scene.text.target} {zoom} {gestures} />
+    </figure>
+    {#if twin}
+      <figure>
+        <figcaption><b>{twin.settings[1]}</b> {twin.results[1]}</figcaption>
+        <Stage picture={twin.picture} label="The twin" {zoom} />
+      </figure>
+    {:else if diagram}
+      <Diagram {page} {scene} {diagram} />
+      {#if !page.isLab}
+        <button class="link turn" onclick={() => (choice = { step, isDiagram: !isTurned })}>
+          {isTurned ? 'Servers' : VIEWS[diagram.kind]}
+        </button>
+      {/if}
+    {/if}
+  </div>
+  {#if sliders.length > 0}
+    <div class="sliders">
+      {#each sliders as slider (slider.name)}<Slider {page} {slider} />{/each}
+    </div>
+  {/if}
+</div>
+
+<style>
+  .screen {
+    display: flex;
+    flex-direction: column;
+    min-height: 0;
+    padding: 0 calc(var(--edge) - 6px) 0 10px;
+    container-type: inline-size;
+  }
+  .views {
+    display: flex;
+    flex: none;
+    justify-content: safe center;
+    order: -2;
+    overflow-x: auto;
+    color: var(--soft);
+    font-size: var(--small);
+    font-weight: 550;
+    white-space: nowrap;
+    scrollbar-width: none;
+  }
+  .views button {
+    flex: none;
+    margin: 3px 0;
+    padding: 4px 11px;
+    border-radius: 1em;
+    outline-offset: -1px;
+  }
+  .views [aria-pressed='true'] {
+    background: var(--new-soft);
+    color: var(--new);
+  }
+  .pictures {
+    position: relative;
+    display: grid;
+    flex: 1;
+    grid-template: minmax(0, 1fr) / minmax(0, 1fr);
+    gap: 16px;
+    order: -1;
+    min-height: 0;
+  }
+  .pair {
+    grid-template-columns: repeat(2, minmax(0, 1fr));
+  }
+  .split {
+    grid-template-columns: minmax(0, 47fr) minmax(0, 53fr);
+  }
+  figure {
+    display: flex;
+    flex-direction: column;
+    justify-content: center;
+  }
+  /* Each caption stays close to its cluster. */
+  .pair :global(.frame) {
+    max-height: max(36cqw, 170px);
+  }
+  figcaption {
+    color: var(--soft);
+    font-size: var(--small);
+    text-align: center;
+  }
+  b {
+    display: block;
+    color: var(--ink);
+  }
+  .turn {
+    position: absolute;
+    right: 0;
+    bottom: 0;
+    display: none;
+    padding: 2px 4px;
+    background: var(--ground);
+    font-size: 13px;
+  }
+  .sliders {
+    display: flex;
+    flex: none;
+    justify-content: center;
+    gap: min(30px, 2.5cqw);
+  }
+  @container (max-width: 620px) {
+    .split {
+      grid-template-columns: minmax(0, 1fr);
+    }
+    .turned > .stage,
+    .split:not(.turned) > :global(section) {
+      display: none;
+    }
+    .turn {
+      display: block;
+    }
+    .views button {
+      padding: 3px 0.9cqw;
+      font-size: 12px;
+    }
+  }
+</style>

@@ -1,0 +1,99 @@
+<script lang="ts">
+  // A slider with the values that would be accepted now. In a lesson it acts while it is dragged, and in the Lab when
+  // it is let go.
+  import type { Slider } from 'kv-wasm';
+  import type { Page } from '../state/page.svelte';
+
+  const { page, slider, isListed = false }: { page: Page; slider: Slider; isListed?: boolean } = $props();
+
+  const MEANINGS: Record<string, string> = { replicas: 'copies', read_quorum: 'to read', write_quorum: 'to write' };
+
+  /** The value under the reader's finger, until the run has it. */
+  let wanted = $state<number | null>(null);
+  let isDragged = $state(false);
+  const found = $derived(slider.values.findIndex(([value]) => value === wanted));
+  const position = $derived(found < 0 ? slider.position : found);
+  const text = $derived(slider.values[position]?.[1]);
+  const meaning = $derived(slider.name === 'replicas' && text === '1' ? 'copy' : MEANINGS[slider.name]);
+
+  $effect(() => {
+    if (slider && !isDragged && !page.run.isWorking && !page.source?.isBusy) wanted = null;
+  });
+
+  function move({ currentTarget }: { currentTarget: HTMLInputElement }, isFinal: boolean) {
+    if (slider.obstacle) {
+      currentTarget.valueAsNumber = slider.position;
+      return page.run.refuse(slider.obstacle);
+    }
+    [wanted, isDragged] = [slider.values[currentTarget.valueAsNumber]?.[0] ?? null, !isFinal];
+    if (wanted !== null && isFinal === page.isLab) page.slide(slider.name, wanted);
+  }
+</script>
+
+<label class:listed={isListed} title={slider.obstacle || undefined}>
+  <span>
+    {#if isListed}{slider.label} <b>{text}</b>
+    {:else if meaning}<b>{slider.label} = {text}</b> <span class="meaning">{meaning}</span>
+    {:else}<b>{text}</b> <span class="name">{slider.label.toLowerCase()}</span>{/if}
+  </span>
+  <input
+    type="range"
+    name={slider.name}
+    max={slider.values.length - 1}
+    value={position}
+    aria-label={meaning ? `${slider.label}, ${meaning}` : slider.label}
+    aria-valuetext={slider.obstacle ? `${text}. ${slider.obstacle}` : text}
+    aria-disabled={slider.obstacle !== '' || slider.values.length < 2}
+    oninput={(event) => move(event, false)}
+    onchange={(event) => move(event, true)} />
+</label>
+
+<style>
+  label {
+    display: grid;
+    flex: 0 1 10.7em;
+    grid-template-columns: minmax(0, 1fr);
+    min-width: 0;
+    color: var(--muted);
+    font-size: var(--small);
+    white-space: nowrap;
+  }
+  label > span {
+    overflow: hidden;
+  }
+  .listed {
+    color: var(--ink);
+  }
+  .listed > span {
+    display: flex;
+    justify-content: space-between;
+  }
+  b {
+    color: var(--ink);
+    font-weight: 620;
+  }
+  input {
+    width: 100%;
+    background: linear-gradient(var(--wire) 0 0) center / 100% 2px no-repeat;
+  }
+  [aria-disabled='true'] {
+    opacity: 0.35;
+    cursor: default;
+  }
+  @container (max-width: 620px) {
+    label {
+      font-size: 12px;
+    }
+    :global(:has(> label:nth-child(4))) > label .meaning {
+      display: none;
+    }
+    :global(:has(> label:nth-child(4))) > label:has(.name) {
+      flex-basis: 19em;
+    }
+  }
+  @container (max-width: 330px) {
+    :global(:has(> label:nth-child(4))) > label {
+      font-size: 10px;
+    }
+  }
+</style>

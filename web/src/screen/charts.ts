@@ -1,0 +1,50 @@
+/** What the charts show of each sample, and their lines. */
+import type { Sample } from 'kv-wasm';
+
+export interface Chart {
+  name: string;
+  /** Whether a value above zero is bad. */
+  warns?: boolean;
+  /** The value of each line; null where nothing is known. */
+  lines: ((sample: Sample) => number | null)[];
+  /** The least value at the top of the chart. */
+  top: number;
+  text: (sample: Sample) => string;
+}
+
+const success = ({ answered, failed }: Sample) =>
+  answered + failed === 0 ? null : (100 * answered) / (answered + failed);
+
+export const CHARTS: readonly Chart[] = [
+  {
+    name: 'Success',
+    lines: [success],
+    top: 100,
+    text: (it) => (success(it) === null ? '–' : `${Math.floor(success(it)!)} %`),
+  },
+  {
+    name: 'Latency',
+    lines: [(it) => (it.answered ? it.median_ms : null), (it) => (it.answered ? it.p99_ms : null)],
+    top: 10,
+    text: (it) => (it.answered ? `${it.median_ms} ms, p99 ${it.p99_ms}` : '–'),
+  },
+  { name: 'Stale reads', warns: true, lines: [(it) => it.stale], top: 2, text: (it) => String(it.stale) },
+  {
+    name: 'Messages',
+    lines: [(it) => it.messages],
+    top: 10,
+    text: (it) => `${it.messages.toLocaleString('en')} per s`,
+  },
+];
+
+/** The path of a line in a box of 1 by 1. Each sample holds from the end of the previous one. */
+export function pathOf(samples: Sample[], line: Chart['lines'][number], lastFrame: number, top: number): string {
+  let [path, start, isDrawing] = ['', 0, false];
+  for (const sample of samples) {
+    const [value, end] = [line(sample), sample.frame / lastFrame];
+    if (value !== null)
+      path += `${isDrawing ? 'V' : `M${start.toFixed(4)} `}${(1 - value / top).toFixed(3)}H${end.toFixed(4)}`;
+    [start, isDrawing] = [end, value !== null];
+  }
+  return path;
+}

@@ -1,0 +1,39 @@
+/** Loads the core: from the network or, in a page that was saved as one file, from the page itself. */
+import url from '../../../kv-wasm/pkg/kv_wasm_bg.wasm?url';
+import { fromBase64, toBase64 } from '../state/packing';
+
+/** The id of the element in which a saved page has the core, compressed and in base64. */
+export const CORE_ID = 'kv-core';
+
+let compiled: Promise<WebAssembly.Module> | undefined;
+
+export function loadCore(): Promise<WebAssembly.Module> {
+  compiled ??= download()
+    .then((body) =>
+      WebAssembly.compileStreaming(new Response(body, { headers: { 'content-type': 'application/wasm' } })),
+    )
+    .catch(() => {
+      compiled = undefined;
+      const isSaved = document.getElementById(CORE_ID) !== null;
+      throw new Error(
+        isSaved
+          ? 'this file is damaged or incomplete; ask its sender for another copy'
+          : 'the simulator could not be loaded; check your connection, and reload the page',
+      );
+    });
+  return compiled;
+}
+
+/** The core as a saved page contains it. */
+export async function packedCore(): Promise<string> {
+  const compressed = (await download()).pipeThrough(new CompressionStream('gzip'));
+  return toBase64(new Uint8Array(await new Response(compressed).arrayBuffer()));
+}
+
+async function download(): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
+  const saved = document.getElementById(CORE_ID)?.textContent;
+  if (saved !== undefined) return new Blob([fromBase64(saved)]).stream().pipeThrough(new DecompressionStream('gzip'));
+  const { ok, body } = await fetch(url);
+  if (!ok || body === null) throw new Error('the core is missing');
+  return body;
+}

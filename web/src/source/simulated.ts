@@ -1,0 +1,67 @@
+/** A simulated cluster in a worker of its own. */
+import type { Subject } from 'kv-wasm';
+import { loadCore } from './core';
+import { Crashed, type Source, type Tape, type Wanted } from './source';
+import type { Answer, Calls } from './worker';
+// Inline, so that the page also works as a single file.
+import CoreWorker from './worker.ts?worker&inline';
+
+export class Simulated implements Source {
+  readonly tape: Tape = {
+    open: (step) => this.call('open', step),
+    play: (frames) => this.call('play', frames),
+    seek: (frame) => this.call('seek', frame),
+    switchTo: (branch) => this.call('switchTo', branch),
+    pin: (slider, value) => this.call('pin', slider, value),
+    setTwin: (slider, value) => this.call('setTwin', slider, value),
+  };
+
+  private readonly worker = new CoreWorker();
+  private readonly pending: ((answer: Answer) => void)[] = [];
+  private readonly started = loadCore().then(
+    (module) => this.worker.postMessage(module),
+    ({ message }: Error) => this.fail(message),
+  );
+  private failure: Answer | null = null;
+
+  constructor() {
+    this.worker.onmessage = ({ data }: MessageEvent<Answer>) => {
+      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
+      else this.pending.shift()?.(data);
+    };
+    this.worker.onerror = () => this.fail('the simulator could not be started; reload the page');
+  }
+
+  get isBusy(): boolean {
+    return this.pending.length > 0;
+  }
+
+  look(wanted: Wanted) {
+    return this.call('look', wanted);
+  }
+
+  act(command: string) {
+    return this.call('act', command);
+  }
+
+  why(subject: Subject) {
+    return this.call('why', subject);
+  }
+
+  async call<Name extends keyof Calls>(name: Name, ...parameters: Parameters<Calls[Name]>) {
+    void this.started.then(() => this.failure ?? this.worker.postMessage([name, parameters]));
+    const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
+    if ('error' in answer) throw new (answer.crashed ? Crashed : Error)(answer.error, { cause: answer.cause });
+    return answer.value as ReturnType<Calls[Name]>;
+  }
+
+  close(): void {
+    this.worker.terminate();
+  }
+
+  private fail(error: string): void {
+    this.failure ??= { error, crashed: true };
+    for (const settle of this.pending.splice(0)) settle(this.failure);
+    this.close();
+  }
+}

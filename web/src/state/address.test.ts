@@ -1,0 +1,33 @@
+/** Tests the addresses of the page. */
+import { expect, test } from 'vitest';
+import { embedSnippet, isLocal, parseAddress } from './address';
+import { pack, unpack } from './packing';
+
+test.each([
+  ['', { kind: 'learn', name: '', step: 0 }],
+  ['#learn/cut-off/2', { kind: 'learn', name: 'cut-off', step: 1 }],
+  ['#own=a-_b/3', { kind: 'own', packed: 'a-_b', step: 2 }],
+  ['#lab', { kind: 'lab', nodes: 5, seed: '' }],
+  ['#lab/1000/5eed', { kind: 'lab', nodes: 100, seed: '5eed' }],
+  ['#lab=eJw', { kind: 'saved', packed: 'eJw' }],
+  ['#run=AQ', { kind: 'run', run: 'AQ', build: '', packed: '' }],
+  ['#run=AQ&show=12-34.eJw', { kind: 'run', run: 'AQ', build: '12-34', packed: 'eJw' }],
+])('the fragment "%s" is understood', (fragment, address) => {
+  expect(parseAddress(fragment)).toEqual(address);
+});
+
+test('a packed text comes back unchanged, or not at all', async () => {
+  const packed = await pack('title “Grüße”\n');
+  expect(await unpack(packed)).toBe('title “Grüße”\n');
+  await expect(unpack(packed.slice(0, -4))).rejects.toThrow('damaged');
+  await expect(unpack(await pack('x'.repeat(20_000_000)))).rejects.toThrow('too long');
+});
+
+test('a title cannot add HTML to the snippet', () => {
+  expect(embedSnippet('/', '"><script>')).toContain('title="&#34;&#62;&#60;script&#62;"');
+});
+
+test('only files and loopback addresses are local', () => {
+  const urls = ['file:///a.html', 'http://127.0.0.1:7700', 'http://[::1]', 'http://localhost.example'];
+  expect(urls.map((url) => isLocal(new URL(url)))).toEqual([true, true, true, false]);
+});

@@ -1,0 +1,41 @@
+/** Tests that only a valid demo comes out of a link. */
+import { expect, test } from 'vitest';
+import { captionAt, packDemo, unpackDemo, type Demo } from './demo';
+
+const demo = {
+  recording: { source: 'title Lab', length: 100 },
+  title: 'A stale read',
+  from: 10,
+  view: 'log',
+  node: 0,
+  traffic: 'data',
+  sliders: ['read_quorum'],
+  captions: [
+    [20, 'first'],
+    [50, 'second'],
+  ],
+} as Demo;
+
+test('a demo comes back unchanged', async () => {
+  expect(await unpackDemo(await packDemo(demo))).toEqual(demo);
+});
+
+test.each([
+  { recording: null },
+  { recording: { source: '', length: 1e12 } },
+  { title: 'x'.repeat(101) },
+  { title: { length: 1 } },
+  { from: 101 },
+  { view: 'constructor' },
+  { node: -1 },
+  { sliders: 'loss' },
+  { sliders: ['loss', 'loss'] },
+  { captions: [[101, 'too late']] },
+  { captions: [null] },
+])('a demo with %j is refused', async (change) => {
+  await expect(unpackDemo(await packDemo({ ...demo, ...change } as Demo))).rejects.toThrow('valid demo');
+});
+
+test('a caption stays until the next one', () => {
+  expect([19, 20, 49, 100].map((frame) => captionAt(demo, frame))).toEqual(['', 'first', 'first', 'second']);
+});

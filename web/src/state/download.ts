@@ -1,0 +1,56 @@
+/** Saves files: the page itself with a demo inside, and drawings. */
+import { CORE_ID, packedCore } from '../source/core';
+import { ADDRESS_ID, escapeHtml } from './address';
+import { toBase64 } from './packing';
+
+/** The properties that give a drawing its look. */
+const STYLES =
+  'fill stroke stroke-width stroke-dasharray opacity font-family font-size font-weight text-anchor dominant-baseline paint-order';
+
+/** Lets the browser save a text under a name that is made of a title. */
+export function download(title: string, extension: 'html' | 'svg', text: string): void {
+  const link = document.createElement('a');
+  link.download = `${title.replace(/[^\p{L}\p{N}]+/gu, ' ').trim() || 'kv'}.${extension}`;
+  link.href = URL.createObjectURL(new Blob([text], { type: extension === 'svg' ? 'image/svg+xml' : 'text/html' }));
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}
+
+/** This page as one file that needs no network, and that opens at a fragment. */
+export async function wholePage(title: string, fragment: string): Promise<string> {
+  const script = document.querySelector<HTMLScriptElement>('script[type=module]')!;
+  const sheet = document.querySelector<HTMLLinkElement>('link[rel=stylesheet]');
+  const code = script.src ? await (await fetch(script.src)).text() : script.text;
+  const styles = sheet ? await withFonts(sheet.href) : document.querySelector('style')!.textContent;
+  return `<!doctype html>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark"><title>${escapeHtml(title)}</title></head>
+<body><div id="app"><p>If this text stays, the file is incomplete, or JavaScript is switched off.</p></div>
+<style>${styles}</style>
+<script type="text/plain" id="${ADDRESS_ID}">${fragment.replaceAll('<', '')}</script>
+<script type="text/plain" id="${CORE_ID}">${await packedCore()}</script>
+<script type="module">${code.replace(/<(?=!--|\/script)/gi, '\\x3C')}</script>
+</body></html>
+`;
+}
+
+/** A drawing of the page as a file that looks the same without the page's styles. */
+export function standaloneSvg(svg: SVGSVGElement): string {
+  const copy = svg.cloneNode(true) as SVGSVGElement;
+  const originals = svg.querySelectorAll('*');
+  for (const [index, element] of copy.querySelectorAll('*').entries()) {
+    const style = getComputedStyle(originals[index]!);
+    element.removeAttribute('class');
+    for (const name of STYLES.split(' ')) element.setAttribute(name, style.getPropertyValue(name));
+  }
+  return new XMLSerializer().serializeToString(copy);
+}
+
+async function withFonts(address: string): Promise<string> {
+  let styles = await (await fetch(address)).text();
+  for (const [match, path] of styles.matchAll(/url\(([^)]+\.woff2)\)/g)) {
+    const font = new Uint8Array(await (await fetch(new URL(path!, address))).arrayBuffer());
+    styles = styles.replace(match, `url(data:font/woff2;base64,${toBase64(font)})`);
+  }
+  return styles;
+}

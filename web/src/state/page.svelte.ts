@@ -1,0 +1,314 @@
+/** The state of the page: what its address names, and how the reader gets from there to the next thing. */
+import type { Scene } from 'kv-wasm';
+import firstScene from 'virtual:first-scene';
+import { Simulated } from '../source/simulated';
+import { currentFragment, handOver, parseAddress, parseMode, type Address } from './address';
+import { LESSONS, loadFinished, saveFinished, SETTINGS } from './catalog';
+import { captionAt, packDemo, type Demo } from './demo';
+import { messageOf } from './format';
+import { open, verdictOnLink, type Opened, type Origin } from './opening';
+import { unpack } from './packing';
+import { Playback } from './playback.svelte';
+
+export const LAB_SLIDERS = ['replicas', 'read_quorum', 'write_quorum', 'latency', 'loss'];
+/** How long after a change the Lab saves its run in the address. Browsers limit how often that may change. */
+const SAVE_MS = 400;
+
+export class Page {
+  readonly mode = parseMode(location.search);
+  readonly run: Playback = new Playback((scene) => this.follow(scene));
+
+  /** The text of the script that is being played, or edited. */
+  script = $state('');
+  isEditing = $state(false);
+  demo = $state.raw<Demo | null>(null);
+  /** Whether a slider has changed the demo, so that its captions may be false. */
+  isDemoChanged = $state(false);
+  /** Why a link was not opened, or not reproduced. */
+  notice = $state('');
+  /** That a link was reproduced. */
+  proof = $state('');
+  /** How much of a link has been replayed, from 0 to 1; null unless one is being opened. */
+  progress = $state<number | null>(null);
+  guess = $state<number | null>(null);
+  finished = $state.raw(loadFinished());
+
+  source: Simulated | null = null;
+  /** The source in which a link is being opened. */
+  private candidate: Simulated | null = null;
+  /** The fragment of the lesson, without a step. */
+  private base = $state('');
+  /** The fragment of what is on the screen, and that of the latest run of the Lab. */
+  private fragments = { shown: '', lab: '#lab' };
+  /** The link whose hash is to be compared when its run has ended. */
+  private origin: Origin | null = null;
+  private caption = '';
+  private saving: number | undefined;
+
+  /** The position of the lesson among those of the page; -1 for any other script. */
+  readonly index = $derived(LESSONS.findIndex(({ source }) => source === this.script));
+  readonly isFree = $derived(this.run.scene?.text.phase === 'free');
+  readonly isLab = $derived(this.isFree && this.demo === null);
+  readonly title = $derived(this.demo?.title || (this.isLab ? 'Lab' : (this.run.scene?.text.title ?? 'Lessons')));
+  readonly sliders = $derived(this.demo?.sliders ?? (this.isLab ? LAB_SLIDERS : (this.run.scene?.text.sliders ?? [])));
+
+  /** The address of the current step, or of the demo. */
+  get fragment(): string {
+    return this.isFree || !this.base ? currentFragment() : `${this.base}/${(this.run.scene?.text.step ?? 0) + 1}`;
+  }
+
+  /** The address of the previous step, if there is one. */
+  get previous(): string | null {
+    const [step, lesson] = [this.run.scene?.text.step ?? 0, LESSONS[this.index - 1]];
+    if (step > 0 && this.base) return `${this.base}/${step}`;
+    return lesson && this.mode !== 'embed' ? `#learn/${lesson.name}/${lesson.steps}` : null;
+  }
+
+  /** What follows this step, if anything does. */
+  get following(): { fragment: string; label: string } | null {
+    const { step = 0, steps = 0 } = this.run.scene?.text ?? {};
+    if (step + 1 < steps && this.base) return { fragment: `${this.base}/${step + 2}`, label: 'Continue' };
+    if (this.mode === 'embed') return null;
+    if (SETTINGS.some(({ source }) => source === this.script))
+      return { fragment: this.fragments.lab, label: 'Back to the Lab' };
+    if (this.index < 0) return null;
+    const lesson = LESSONS[this.index + 1];
+    if (lesson === undefined) return { fragment: '#lab', label: 'Try your own ideas in the Lab' };
+    return {
+      fragment: `#learn/${lesson.name}/1`,
+      label: this.mode === 'page' ? `Next: ${lesson.title}` : 'Next lesson',
+    };
+  }
+
+  /** Opens what the address bar names. If that fails, the current run stays as it is. */
+  async enter(): Promise<void> {
+    const fragment = currentFragment();
+    const address = parseAddress(fragment);
+    this.stopOpening();
+    clearTimeout(this.saving);
+    this.notice = '';
+    const source = address.kind === 'learn' || address.kind === 'write' ? null : new Simulated();
+    const isWanted = () => source === this.candidate && fragment === currentFragment();
+    [this.candidate, this.progress] = [source, source && 0];
+    try {
+      if (address.kind === 'learn') this.learn(address);
+      else if (address.kind === 'write') await this.edit(address.packed, isWanted);
+      else if (source && !(address.kind === 'run' && (await handOver(address, fragment)))) {
+        const opened = await open(address, source, (share) => isWanted() && (this.progress = share));
+        if (!isWanted()) return;
+        [this.candidate, this.progress] = [null, null];
+        await this.show(address, source, opened);
+      }
+      this.fragments.shown = currentFragment();
+    } catch (error) {
+      if (isWanted()) this.cancel(`This link cannot be opened. ${messageOf(error)}`);
+    }
+  }
+
+  /** Gives up opening a link, and returns to the address of what is on the screen. */
+  cancel(notice = ''): void {
+    this.stopOpening();
+    if (this.source === null) this.learn({ kind: 'learn', name: '', step: 0 });
+    else history.replaceState(null, '', this.fragments.shown || '#learn');
+    this.notice = notice;
+  }
+
+  /** Does what the main button says: starts the step, skips to its result, or goes on. */
+  proceed(): void {
+    const { run } = this;
+    const phase = run.scene?.text.phase;
+    // Until the next step has opened, the scene is that of the last one. Going on from it would skip a lesson.
+    if (!run.isLive && phase !== 'asking') return;
+    if (phase === 'free') this.playDemo();
+    else if (phase === 'asking') this.press('go');
+    else if (phase === 'playing') run.skip();
+    else if (this.following) this.navigate(this.following.fragment);
+    else if (this.base) this.goTo(0);
+    else this.replay();
+  }
+
+  /** Undoes {@link proceed}: returns to the question or the previous caption, or from there to the previous step. */
+  retreat(): void {
+    const { demo, run } = this;
+    const frame = run.scene?.frame ?? 0;
+    if (demo && this.isFree) run.seek(demo.captions.findLast(([at]) => at < frame)?.[0] ?? demo.from);
+    else if (run.scene?.text.phase === 'asking') this.navigate(this.previous);
+    else this.reset();
+  }
+
+  /** Plays the step again as it is written. If it has not begun, only undoes the reader's changes. */
+  replay(): void {
+    const hasBegun = this.run.scene?.text.phase !== 'asking';
+    if (this.isFree) return void this.enter();
+    this.reset();
+    if (hasBegun) this.press('go');
+  }
+
+  /** Plays from the beginning, with the reader's changes. */
+  rewind(): void {
+    this.run.seek(this.demo?.from ?? 0);
+    this.run.isPaused = false;
+  }
+
+  /** Carries out commands of the reader. In the demo of a free run, the reader takes over by that. */
+  press(...commands: string[]): void {
+    if (this.isFree && this.demo) this.takeOver();
+    if (!this.isLab) this.run.resume();
+    [this.notice, this.proof] = ['', ''];
+    if (commands[0] !== 'go') this.origin = null;
+    void this.run.act(...commands).then(() => this.save());
+  }
+
+  /** Moves a slider: in the Lab from now on, and elsewhere from the beginning of the step. */
+  slide(slider: string, value: number): void {
+    if (this.isLab) return this.press(`slide ${slider} ${value}`);
+    [this.isDemoChanged, this.origin, this.proof, this.notice] = [true, null, '', ''];
+    this.run.isPaused = this.isFree;
+    this.run.travel((tape) => tape.pin(slider, value));
+  }
+
+  /** Continues from the current frame in the Lab. */
+  takeOver(): void {
+    [this.demo, this.origin, this.proof, this.run.stopAt, this.run.traffic] = [null, null, '', null, 'data'];
+    this.run.resume();
+    if (this.mode === 'page') history.pushState(null, '', '#lab');
+    void this.run.act('take over').then(() => this.save());
+  }
+
+  /** Keeps the run of the Lab in the address, so that neither a reload nor Back loses it. */
+  save(): void {
+    clearTimeout(this.saving);
+    this.saving = window.setTimeout(async () => {
+      const [before, scene] = [location.href, this.run.scene];
+      // A recording ends at the frame shown, so in the past it would lose what came later.
+      if (
+        !this.isLab
+        || this.isEditing
+        || this.candidate
+        || this.mode !== 'page'
+        || !scene
+        || scene.frame < scene.length
+      )
+        return;
+      const demo = await this.describe().catch(() => null);
+      const fragment = demo && `#lab=${await packDemo(demo)}`;
+      if (fragment === null || before !== location.href) return;
+      history.replaceState(null, '', (this.fragments.shown = this.fragments.lab = fragment));
+    }, SAVE_MS);
+  }
+
+  /** What is on the screen, as a demo that ends with the current frame. */
+  async describe(): Promise<Demo> {
+    const { view, part, traffic } = this.run;
+    if (this.source === null) throw new Error('nothing has been played yet');
+    const recording = await this.source.call('recording');
+    return { recording, title: '', from: 0, view, node: part.node, traffic, sliders: [...this.sliders], captions: [] };
+  }
+
+  goTo(step: number): void {
+    if (this.base) this.navigate(`${this.base}/${step + 1}`);
+  }
+
+  navigate(fragment: string | null | undefined): void {
+    if (!fragment) return;
+    if (fragment === location.hash) void this.enter();
+    // An embedded lesson must not fill the history of the page around it.
+    else if (this.mode === 'embed') location.replace(fragment);
+    else location.hash = fragment;
+  }
+
+  private learn({ name, step }: Extract<Address, { kind: 'learn' }>): void {
+    const lesson = [...LESSONS, ...SETTINGS].find((entry) => entry.name === name || name === '');
+    if (lesson === undefined) throw new Error(`there is no lesson named “${name.slice(0, 40)}”`);
+    if (step >= lesson.steps) throw new Error(`this lesson ends with step ${lesson.steps}`);
+    const isOpen = this.source !== null && this.script === lesson.source && !this.run.failure && !this.isEditing;
+    const source = isOpen ? this.source! : new Simulated();
+    if (this.run.scene === null && lesson === LESSONS[0]) this.run.show(firstScene);
+    this.turnTo(source, { script: lesson.source }, `#learn/${lesson.name}`);
+    void this.run.attach(source, isOpen ? source.tape.open(step) : source.call('start', lesson.source, step));
+  }
+
+  private async edit(packed: string, isWanted: () => boolean): Promise<void> {
+    const script = packed && (await unpack(packed));
+    if (isWanted()) [this.script, this.isEditing, this.demo, this.run.isPaused] = [script, true, null, true];
+  }
+
+  private async show(address: Address, source: Simulated, opened: Opened): Promise<void> {
+    const { run } = this;
+    const { demo, origin } = opened;
+    const lesson = [...LESSONS, ...SETTINGS].find(({ source }) => source === opened.script);
+    const base = address.kind === 'own' ? `#own=${address.packed}` : lesson ? `#learn/${lesson.name}` : '';
+    this.turnTo(source, address.kind === 'saved' ? { script: opened.script } : opened, base);
+    if (demo) [run.view, run.part, run.traffic] = [demo.view, { node: demo.node }, demo.traffic];
+    else if (address.kind === 'lab') run.traffic = 'data';
+    const attached = run.attach(source, Promise.resolve());
+    run.isPaused = demo !== undefined && address.kind === 'run';
+    await attached;
+    if (source !== this.source) return;
+    if (origin && demo) this.compareWith(origin);
+    if (this.demo) run.seek(this.demo.from);
+    if (this.demo && this.mode === 'page') run.isPaused = false;
+    this.save();
+  }
+
+  private turnTo(source: Simulated, { script, demo, origin }: Opened, base: string): void {
+    [this.source, this.script, this.demo, this.base] = [source, script, demo ?? null, base];
+    [this.origin, this.guess, this.proof, this.caption] = [demo ? null : (origin ?? null), null, '', ''];
+    this.isEditing = this.isDemoChanged = false;
+    [this.run.view, this.run.part, this.run.panel, this.run.traffic] = [null, { node: 0 }, null, 'hidden'];
+  }
+
+  /** Returns to the beginning of the step, as it is written. */
+  private reset(): void {
+    const { source, run } = this;
+    this.demo = null;
+    if (source) void run.attach(source, source.tape.open(run.scene?.text.step ?? 0));
+  }
+
+  /** Plays a demo on, or again if it has ended. */
+  private playDemo(): void {
+    const { demo, run } = this;
+    if (demo === null || run.scene === null) return;
+    if (run.scene.frame >= run.scene.length) this.rewind();
+    else if (run.isRunning && this.mode !== 'present') run.isPaused = true;
+    else run.resume();
+  }
+
+  private stopOpening(): void {
+    this.candidate?.close();
+    [this.candidate, this.progress] = [null, null];
+  }
+
+  private compareWith(origin: Origin): void {
+    const { isSame, text } = verdictOnLink(origin, this.run.scene?.hash ?? '');
+    this[isSame ? 'proof' : 'notice'] = text;
+    this.origin = null;
+  }
+
+  /** Reacts to a new scene. */
+  private follow({ text, frame, length }: Scene): void {
+    const { run, demo } = this;
+    const [view = null, node = 0] = text.view ?? [];
+    if (text.phase !== 'free' && demo === null && run.view !== view) {
+      [run.view, run.part] = [view, { node }];
+      run.refresh();
+    }
+    if (demo) this.followDemo(demo, frame, text.phase === 'free' ? length : null);
+    if (this.origin && text.phase === 'done') this.compareWith(this.origin);
+    const name = LESSONS[this.index]?.name;
+    if (text.phase === 'done' && text.step + 1 === text.steps && name && !this.finished.includes(name)) {
+      this.finished = [...this.finished, name];
+      saveFinished(this.finished);
+    }
+  }
+
+  /** A demo rests at each caption, and slides wait there. That of a free run stops at its end. */
+  private followDemo(demo: Demo, frame: number, end: number | null): void {
+    const caption = this.isDemoChanged ? '' : captionAt(demo, frame);
+    if (caption && caption !== this.caption) this.run.restUntilMs = performance.now() + 800 + 35 * caption.length;
+    this.caption = caption;
+    const next =
+      this.mode === 'present' && !this.isDemoChanged ? demo.captions.find(([at]) => at > frame)?.[0] : undefined;
+    if (this.run.stopAt === null || frame < this.run.stopAt) this.run.stopAt = next ?? end;
+  }
+}
