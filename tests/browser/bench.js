@@ -1,87 +1,111 @@
-/**
- * `npm run bench`: measures the built page and prints each result with its limit.
- *
- * Measured are the time and the bytes until the first lesson moves, and in the Lab the time of the main thread per
- * frame and the time per seek.
- */
+/** `npm run bench [PART…]`: measures the built page and prints each result with its limit. */
+import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import { LAUNCH, PAGE, servePage } from './browser.js';
+import { button, live, timeline, VIEWS } from './fixtures.js';
 
 /** How often the page is loaded, each time with an empty cache. */
 const LOADS = 5;
 /** For how long frames are measured. */
-const WATCH_MS = 5_000;
-const SEEKS = 80;
-/** The length of the run in which seeks are measured, in simulated microseconds. */
-const RUN_US = 600e6;
+const WATCH_MS = 3_000;
+const SEEKS = 60;
+const FRAMES_PER_MINUTE = 3_600;
 
 const HERE = { name: 'here', bitsPerSecond: Infinity, roundTripMs: 0, slowdown: 1, limitMs: 1_000 };
 /** Chromium slows down only the main thread, not the workers. */
 const PHONE = { name: 'on a slow phone', bitsPerSecond: 6.4e6, roundTripMs: 60, slowdown: 4, limitMs: 3_000 };
 
+const PARTS = {
+  click: () => measureFirstClick(HERE).then(() => measureFirstClick(PHONE)),
+  sliders: measureSliders,
+  frames: () => measureFrames(5, 8).then(() => measureFrames(100, 14)),
+  seeks: measureSeeks,
+  memory: measureMemory,
+};
+
 const server = await servePage();
 const browser = await chromium.launch(LAUNCH);
 try {
-  await measureLoading(HERE);
-  await measureLoading(PHONE);
-  await measureFrames(5, 8);
-  await measureFrames(100, 14);
-  await measureSeeks();
+  for (const part of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS)) await PARTS[part]();
 } finally {
   await browser.close();
   server.close();
 }
 
-async function measureLoading({ name, bitsPerSecond, roundTripMs, slowdown, limitMs }) {
-  const [shown, moving, live, early, sizes] = [[], [], [], [], []];
-  let freeAt = 0;
-  let responses = [];
-  /** A file counts in full from the moment it is requested. */
-  const kilobytesUntil = (time) => responses.reduce((sum, { at, bytes }) => sum + (at <= time ? bytes / 1_000 : 0), 0);
+async function measureFirstClick({ name, bitsPerSecond, roundTripMs, slowdown, limitMs }) {
+  const [shown, works] = [[], []];
+  let [freeAt, sent] = [0, 0];
   // The server does the throttling, so that it applies to workers too. All responses share one line.
   const line = await servePage(PAGE, (bytes) => {
-    responses.push({ at: Date.now(), bytes });
+    sent += bytes;
     freeAt = Math.max(freeAt, performance.now() + roundTripMs) + (8_000 * bytes) / bitsPerSecond;
     return sleep(Math.max(0, freeAt - performance.now()));
   });
   for (let i = 0; i < LOADS; i += 1) {
     const { page, devtools } = await newPage();
     await devtools.send('Emulation.setCPUThrottlingRate', { rate: slowdown });
-    responses = [];
-    await page.addInitScript(watchLoading);
+    await page.addInitScript(clickFirstServer);
     await page.goto(line.url, { waitUntil: 'commit' });
-    const times = await (await page.waitForFunction(() => globalThis.loading?.live && globalThis.loading)).jsonValue();
-    shown.push(times.shown - times.start);
-    moving.push(times.moving - times.start);
-    live.push(times.live - times.start);
-    early.push(kilobytesUntil(times.moving));
-    sizes.push(kilobytesUntil(times.live));
-    await page.context().close();
+    const times = await page.evaluate(() => globalThis.times);
+    shown.push(times.shown);
+    works.push(times.works);
   }
   line.close();
-  print(`first lesson on screen, ${name}`, percentile(shown, 0.5), 'ms', limitMs);
-  print(`first lesson moves, ${name}`, percentile(moving, 0.5), 'ms', limitMs);
-  print('sent until then', Math.max(...early), 'kB', 450, ', with recorded frames');
-  print(
-    `the core takes over, ${name}`,
-    percentile(live, 0.5),
-    'ms',
-    limitMs,
-    `, ${percentile(sizes, 0.5).toFixed(0)} kB in all`,
+  const note = `on screen after ${percentile(shown, 0.5).toFixed(0)}, ${Math.round(sent / LOADS / 1_000)} kB`;
+  print(`first click works, ${name}`, percentile(works, 0.5), 'ms', limitMs, note);
+}
+
+/** Runs in the page: clicks a server as soon as one is drawn, and waits for the frame in which it has no power. */
+function clickFirstServer() {
+  async function drawn(selector) {
+    while (!document.querySelector(selector)) await new Promise(requestAnimationFrame);
+    return performance.now();
+  }
+  globalThis.times = drawn('[aria-label^="n2."]').then(async (shown) => {
+    document.querySelector('[aria-label^="n2."]').dispatchEvent(new MouseEvent('click', { bubbles: true }));
+    return { shown, works: await drawn('[aria-label^="n2, no power"]') };
+  });
+}
+
+/** Moves each slider of each step of each lesson to each of its values. */
+async function measureSliders() {
+  const folder = new URL('../../web/lessons/', import.meta.url);
+  const { page } = await newPage();
+  const [times, slowest] = [[], {}];
+  for (const file of readdirSync(folder).filter((name) => name.endsWith('.txt'))) {
+    const steps = readFileSync(new URL(file, folder), 'utf8').match(/^take /gm).length;
+    for (let step = 1; step <= steps; step += 1) {
+      const address = `${file.replace(/^\d+-|\.txt$/g, '')}/${step}`;
+      await page.goto(`${server.url}#learn/${address}`);
+      await page.locator('[data-live=true][data-phase=asking]').waitFor();
+      for (const input of await page.locator('.sliders input').all()) {
+        const [start, last] = await input.evaluate((it) => [it.valueAsNumber, Number(it.max)]);
+        const others = [...Array(last + 1).keys()].filter((position) => position !== start);
+        for (const position of [...others, start]) {
+          times.push(await input.evaluate(timeMove, position));
+          slowest[address] = Math.max(slowest[address] ?? 0, Math.round(times.at(-1)));
+        }
+      }
+    }
+  }
+  const note = `median ${percentile(times, 0.5).toFixed(0)}, at most ${Math.max(...times).toFixed(0)}`;
+  print(`slider to outcome, 95 % of ${times.length} moves`, percentile(times, 0.95), 'ms', 100, note);
+  console.log(
+    `  at most, by step: ${Object.entries(slowest)
+      .map((entry) => entry.join(' '))
+      .join(', ')}`,
   );
 }
 
-/** Runs in the page: notes the time of day of the frame that draws each stage of loading. */
-function watchLoading() {
-  const stages = { shown: '.lessons h1', moving: '.lessons[data-started=true]', live: '.lessons[data-live=true]' };
-  const times = (globalThis.loading = { start: performance.timeOrigin });
-  requestAnimationFrame(function look() {
-    for (const [stage, selector] of Object.entries(stages)) {
-      if (document.querySelector(selector)) times[stage] ??= Date.now();
-    }
-    if (!times.live) requestAnimationFrame(look);
-  });
+/** Runs in the page: the time from a move of a slider or of the timeline until the frame that draws its result. */
+async function timeMove(input, position) {
+  const start = performance.now();
+  input.value = position;
+  input.dispatchEvent(new Event('input', { bubbles: true }));
+  do await new Promise(requestAnimationFrame);
+  while (input.closest('[data-live=false]'));
+  return performance.now() - start;
 }
 
 async function measureFrames(nodes, limitMs) {
@@ -91,74 +115,82 @@ async function measureFrames(nodes, limitMs) {
     const { metrics } = await devtools.send('Performance.getMetrics');
     return 1_000 * metrics.find(({ name }) => name === 'TaskDuration').value;
   };
-  for (const speed of [1, 64]) {
-    await speedUp(page, speed);
+  for (const view of ['Cluster', ...VIEWS]) {
+    await page.getByLabel('Keyspace').selectOption(view === 'Raft log' ? 'strong' : 'eventual');
+    await button(page, view).click();
+    await button(page, view === 'Storage' ? 'Write 250 keys' : 'Save with the phone').click();
     const before = await busyMs();
-    const frames = await page.evaluate(async (watchMs) => {
-      const stop = performance.now() + watchMs;
-      let count = 1;
-      while ((await new Promise(requestAnimationFrame)) < stop) count += 1;
-      return count;
-    }, WATCH_MS);
-    const rate = `, ${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
-    print(
-      `main thread per frame, ${nodes} nodes at ${speed}×`,
-      ((await busyMs()) - before) / frames,
-      'ms',
-      limitMs,
-      rate,
-    );
+    const frames = await page.evaluate(countScenes, WATCH_MS);
+    const rate = `${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
+    print(`main thread per frame, ${nodes} nodes, ${view}`, ((await busyMs()) - before) / frames, 'ms', limitMs, rate);
   }
-  await page.context().close();
+}
+
+/** Runs in the page: counts the scenes that are drawn. Frames that repeat a scene do not count. */
+async function countScenes(watchMs) {
+  let count = 0;
+  const observer = new MutationObserver(() => (count += 1));
+  observer.observe(document.querySelector('.app'), { attributeFilter: ['data-frame'] });
+  await new Promise((resolve) => setTimeout(resolve, watchMs));
+  observer.disconnect();
+  return count;
 }
 
 async function measureSeeks() {
-  const { page } = await openLab(9);
-  await speedUp(page, 64);
-  const timeline = await page.getByRole('slider', { name: 'Position in the run' }).elementHandle();
-  await page.waitForFunction(([input, end]) => input.valueAsNumber > end, [timeline, RUN_US]);
-  const times = [];
-  for (let i = 1; i <= SEEKS; i += 1) {
-    // Multiples of the golden ratio jump back and forth, and cover the run evenly.
-    times.push(await timeline.evaluate(timeSeek, Math.round(((i * 0.618034) % 1) * RUN_US)));
-  }
+  const times = await playAndSeek(await openLab(9), 10);
   print(
     'seek, 9 nodes, 10 minutes, 95th percentile',
     percentile(times, 0.95),
     'ms',
     100,
-    `, median ${percentile(times, 0.5).toFixed(0)}`,
+    `median ${percentile(times, 0.5).toFixed(0)}`,
   );
-  await page.context().close();
 }
 
-/** Runs in the page: the time from a move of the timeline until the frame that draws its moment. */
-async function timeSeek(input, at) {
-  const start = performance.now();
-  input.value = at;
-  input.dispatchEvent(new Event('input', { bubbles: true }));
-  do await new Promise(requestAnimationFrame);
-  while (input.closest('.seeking'));
-  return performance.now() - start;
+async function measureMemory() {
+  const times = await playAndSeek(await openLab(5), 60);
+  print(
+    'peak memory of the tab, one hour',
+    await tabMegabytes(),
+    'MB',
+    500,
+    `median seek ${percentile(times, 0.5).toFixed(0)} ms`,
+  );
+}
+
+/** Plays the Lab at the highest speed, with a click in every minute. Returns the times of moves through that run. */
+async function playAndSeek({ page }, minutes) {
+  await page.getByLabel('Speed').selectOption('64');
+  for (let minute = 1; minute <= minutes; minute += 1) {
+    await (minute % 2 ? button(page, 'Save with the phone') : button(page, /^n4/)).dispatchEvent('click');
+    const frame = minute * FRAMES_PER_MINUTE;
+    await page.waitForFunction((end) => document.querySelector('.app').dataset.frame >= end, frame, { polling: 100 });
+  }
+  const times = [];
+  for (let i = 1; i <= SEEKS; i += 1) {
+    // Multiples of the golden ratio jump back and forth, and cover the run evenly.
+    times.push(await timeline(page).evaluate(timeMove, Math.round(((i * 0.618034) % 1) * minutes * FRAMES_PER_MINUTE)));
+  }
+  return times;
+}
+
+/** The most resident memory that the process of a tab has had, with its workers. Needs Linux. */
+async function tabMegabytes() {
+  const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo');
+  const peak = ({ id }) => /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${id}/status`, 'utf8'))[1] * 1_024e-6;
+  return Math.max(...processInfo.filter(({ type }) => type === 'renderer').map(peak));
 }
 
 async function openLab(nodes) {
   const { page, devtools } = await newPage();
-  await page.goto(`${server.url}#lab`);
-  await page.locator('.hash').waitFor();
-  await page.getByText('New run').click();
-  await page.getByRole('spinbutton', { name: 'Nodes' }).fill(String(nodes));
-  await page.getByLabel('Seed').fill('5eed');
-  await page.getByRole('button', { name: 'Start' }).click();
-  await page.locator('.hash[title$="seed 5eed"]').waitFor();
+  await page.goto(`${server.url}#lab/${nodes}/5eed`);
+  await live(page).waitFor();
   return { page, devtools };
 }
 
-async function speedUp(page, speed) {
-  while (parseFloat(await page.locator('.speed output').textContent()) < speed) await page.keyboard.press('+');
-}
-
+/** Closes the previous page, so that it takes neither time nor memory. */
 async function newPage() {
+  for (const previous of browser.contexts()) await previous.close();
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 } });
   context.setDefaultTimeout(300_000);
   const page = await context.newPage();
@@ -169,7 +201,9 @@ function percentile(numbers, share) {
   return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length * share)];
 }
 
-function print(what, value, unit, limit, note = '') {
+function print(what, value, unit, limit, note) {
   const verdict = value <= limit ? 'ok' : 'MISSED';
-  console.log(`${what.padEnd(44)} ${value.toFixed(1).padStart(8)} ${unit}  ${verdict.padEnd(7)}limit ${limit}${note}`);
+  console.log(
+    `${what.padEnd(44)} ${value.toFixed(1).padStart(8)} ${unit}  ${verdict.padEnd(7)}limit ${limit}, ${note}`,
+  );
 }

@@ -1,134 +1,152 @@
-/** The Lab: values and devices on the stage, "Why?", the twin, and runs that survive Back and a reload. */
-import { expect, seriousFindings, startSmallRun, test, weakenQuorums } from './playground.js';
+/** The Lab: requests, faults, sliders, time and checks. */
+import {
+  button,
+  expect,
+  figure,
+  finish,
+  LAB,
+  live,
+  pause,
+  reaches,
+  screenOf,
+  sentence,
+  shows,
+  slider,
+  test,
+  timeline,
+} from './fixtures.js';
 
-/** The chip of a node. */
-const value = (playground, node) => playground.node(node).locator('.value');
+test.beforeEach(({ open }) => open(LAB));
 
-async function isolateN3(playground) {
-  for (const other of ['n1', 'n2']) {
-    await playground.link(other, 'n3').press('Enter');
-    await expect(playground.link(other, 'n3')).toHaveAttribute('data-cut', 'both');
-  }
+const chart = (page, name) => page.getByRole('group', { name: 'Charts' }).getByLabel(name, { exact: true });
+
+for (const keyspace of ['eventual', 'causal', 'strong']) {
+  test(`a value is saved at one node and read at another: ${keyspace}`, async ({ page }) => {
+    await page.getByLabel('Keyspace').selectOption(keyspace);
+    await page.getByLabel('Value').fill('a "b"');
+    await button(page, 'Save with the phone').click();
+    await expect(button(page, /has a "b"/).nth(1)).toBeVisible();
+    await page.getByLabel('Node of the laptop').selectOption('at n5');
+    await button(page, 'Read with the laptop').click();
+    await shows(page, 'laptop', 'at n5, was told a "b"');
+  });
 }
 
-test('the Lab opens with a wide stage, a value on its owners, and no failed request', async ({ playground }) => {
-  const { page } = playground;
-  await expect(page.locator('.node.replica .value')).toHaveText(['milk', 'milk', 'milk']);
-  await expect(page.locator('[data-device=phone] .told')).toHaveText('“saved”');
-  await playground.seek(5_000_000);
-  await expect(page.getByText('No answers to check yet.')).toBeVisible();
-  for (const width of [1440, 1024, 800]) {
-    await page.setViewportSize({ width, height: 720 });
-    expect((await page.locator('.stage').boundingBox()).width).toBeGreaterThanOrEqual(0.55 * width);
-  }
-  await page.getByRole('button', { name: 'Skip to the nodes' }).press('Enter');
-  await expect(playground.disc('n1')).toBeFocused();
-  await page.keyboard.press('Enter');
-  await expect(playground.panel('Inspector').getByRole('button', { name: /^Restart/ })).toBeEnabled();
+test('a node that was down gets what it missed', async ({ page }) => {
+  await figure(page, 'n4').click();
+  await shows(page, 'n4', 'no power');
+  await button(page, 'Save with the phone').click();
+  await shows(page, 'n2', 'hints? for n4');
+  await figure(page, 'n4').click();
+  await shows(page, 'n4', 'has eggs');
 });
 
-test('an old answer shows on the stage, and "Why?" traces it to the cut', async ({ playground }) => {
-  const { page } = playground;
-  await startSmallRun(playground);
-  await weakenQuorums(playground);
-  await isolateN3(playground);
-  await playground.ask('n1', 'Put', 'cart', 'eggs');
-  await page.getByRole('button', { name: 'Use the laptop' }).click();
-  await expect(await playground.ask('n3', 'Get', 'cart')).toHaveAttribute('data-outcome', 'old');
-  const sentence =
-    /^The laptop got milk: n3 was cut off from n1 at [\d.]+ s, and n3 answered without knowing about eggs/;
-  await expect(playground.story()).toHaveText(sentence);
-  await expect(value(playground, 'n1')).toHaveText('eggs');
-  await expect(playground.node('n3').locator('.value.stale')).toHaveText('milk');
-  const laptop = page.locator('[data-device=laptop]');
-  await expect(laptop.locator('.told')).toHaveText('“milk” ✕');
-
-  await laptop.getByRole('button', { name: 'Why?' }).click();
-  await expect(playground.link('n1', 'n3')).toHaveClass(/lit/);
-  await expect(playground.link('n2', 'n3')).not.toHaveClass(/lit/);
-  expect(await seriousFindings(page)).toEqual([]);
-  await playground.panel('Why').getByRole('button', { name: 'n3 was cut off from n1' }).click();
-  await expect(value(playground, 'n1')).toHaveText('milk');
-  await page.keyboard.press('Escape');
-  await expect(value(playground, 'n1')).toHaveText('eggs');
-  await expect(page.getByRole('button', { name: 'Pause' })).toBeVisible();
+test('"Why?" names the faults that together were too many', async ({ page }) => {
+  for (const name of ['n1', 'n3', 'n4']) await figure(page, name).click();
+  await button(page, 'Read with the phone').click();
+  await button(page, /^Why\? phone: error/).click();
+  await expect(sentence(page)).toContainText(/n3.*n4/);
+  await expect(sentence(page)).not.toContainText('n1');
 });
 
-test('the marks of a crash and of the next election explain each other', async ({ playground }) => {
-  const { page } = playground;
-  await page.getByRole('button', { name: 'Kill the leader' }).click();
-  await expect(playground.story()).toContainText('leads in term', { timeout: 60_000 });
-  await page.getByRole('button', { name: /^Why\? crash/ }).press('Enter');
-  await expect(playground.story()).toHaveText(/lost power at .*; then .*became the leader/);
-  await page
-    .getByRole('button', { name: /^Why\? n\d wins/ })
-    .last()
-    .press('Enter');
-  await expect(playground.story()).toHaveText(/became the leader of the metadata group in term \d+: n\d lost power/);
+test('a line across the stage splits the cluster', async ({ page }) => {
+  const { x, y, width, height } = await figure(page, 'n1').boundingBox();
+  await page.mouse.move(x - 2 * width, y + height + 4);
+  await page.mouse.down();
+  await page.mouse.move(x + 3 * width, y + height + 4);
+  await page.mouse.up();
+  await expect(button(page, /^Repair the cable between n1/)).toHaveCount(4);
+  await button(page, 'Repair everything').click();
+  await expect(button(page, /^Repair the cable/)).toHaveCount(0);
 });
 
-test('a twin with a smaller read quorum answers where the run refuses', async ({ playground }) => {
-  const { page } = playground;
-  await startSmallRun(playground);
-  await isolateN3(playground);
-  await playground.ask('n3', 'Get', 'cart');
-  await expect(playground.story()).toContainText('cart needs a quorum among n1, n2 and n3, but n3 was cut off');
-  const panel = await playground.show('Twin');
-  const compare = async (quorum) => {
-    await panel.getByLabel('Value in the twin').fill(quorum);
-    await panel.getByRole('button', { name: 'Compare' }).click();
-  };
-  await compare('5');
-  await expect(panel.getByRole('alert')).toContainText('cannot exceed replicas');
-  await compare('1');
-  await panel.getByRole('button', { name: /get cart refused here, milk in the twin/ }).click();
-  const told = page.locator('[data-device=phone] .told');
-  await expect(told).toHaveText(['refused ✕', '“milk”']);
-  await expect(page.getByRole('button', { name: /^First difference/ })).toBeVisible();
-  expect(await seriousFindings(page)).toEqual([]);
-  // Both stages follow the timeline, also into a new branch.
-  await playground.seek(8_900_000);
-  await expect(page.locator('.link.cut')).toHaveCount(0);
-  await playground.disc('n2').first().click();
-  await expect(page.locator('.node.down')).toHaveCount(2);
-  await panel.getByRole('button', { name: 'End the twin' }).click();
-  await expect(page.locator('.stage')).toHaveCount(1);
+test('a slider offers only what is accepted, marks the timeline and states its effect', async ({ page }) => {
+  await slider(page, 'write_quorum').press('End');
+  await expect(page.locator('.screen .sliders')).toContainText('W = 3');
+  await expect(button(page, 'Why? W = 3')).toBeVisible();
+  await expect(sentence(page)).toContainText(/W.*2.*3.*writes/);
+  await slider(page, 'loss').press('End');
+  await expect(chart(page, 'Success')).not.toHaveText('100 %');
 });
 
-test('neither a reload nor Back loses a run or its story', async ({ playground }) => {
-  const { page } = playground;
-  await page.getByRole('button', { name: 'Kill the leader' }).click();
-  await expect(page).toHaveURL(/#run=/);
+test('"Show me" plays two runs that differ in one setting, and leads back', async ({ page }) => {
+  await figure(page, 'n5').click();
+  await pause(page);
+  await button(page, 'Settings').click();
+  await page.getByRole('link', { name: 'Show me: R', exact: true }).click();
+  await reaches(page, 'asking');
+  await finish(page);
+  await expect(page.locator('figcaption')).toHaveText([/^R = \d/, /^R = \d/]);
+  await button(page, 'Back to the Lab').click();
+  await shows(page, 'n5', 'no power');
+});
+
+test('a fault of a disk shows at once, and can be provoked and repaired', async ({ page }) => {
+  await button(page, 'Node').click();
+  await button(page, /full/).click();
+  await shows(page, 'n1', 'full');
+  await expect(page.locator('.main')).toContainText('n1');
+  await button(page, 'Repair').click();
+  await expect(figure(page, 'n1')).not.toHaveAccessibleName(/full/);
+});
+
+test('a command that is refused says why, until the next one', async ({ page }) => {
+  await button(page, 'Network').click();
+  await page.getByLabel('Cut these off').fill('n9');
+  await button(page, 'Split').click();
+  await expect(page.locator('.refused')).toContainText('n9');
+  await page.getByLabel('Cut these off').fill('n1 n2');
+  await button(page, 'Split').click();
+  await expect(button(page, /^Repair the cable/)).toHaveCount(6);
+  await expect(page.locator('.refused')).toHaveCount(0);
+});
+
+test('a click in the past starts a branch, and the old one can be seen again', async ({ page }) => {
+  await expect(live(page)).toHaveAttribute('data-frame', /\d\d/);
+  await figure(page, 'n1').click();
+  const frame = await pause(page);
+  const before = await screenOf(page);
+  await timeline(page).fill('2');
+  await shows(page, 'n1', 'Pull the plug');
+  await figure(page, 'n5').click();
+  await shows(page, 'n5', 'no power');
+  await page.getByLabel('Branch').selectOption('Branch 1');
+  await shows(page, 'n5', 'Pull the plug');
+  await timeline(page).fill(String(frame));
+  await expect.poll(() => screenOf(page)).toEqual(before);
+});
+
+test('a reload keeps the run', async ({ page }) => {
+  await button(page, 'Cut the cable between n1 and n2').press('Enter');
+  await pause(page);
   await page.reload();
-  await expect(playground.story()).toContainText('led the metadata group');
-  const hash = await playground.hash().textContent();
-  await startSmallRun(playground);
-  await page.goBack();
-  await expect(playground.hash()).toHaveText(hash);
+  await expect(button(page, 'Repair the cable between n1 and n2')).toBeAttached();
 });
 
-test('a device that has seen a causal write is never shown the value before it', async ({ playground }) => {
-  const { page } = playground;
-  await startSmallRun(playground);
-  await page.getByRole('combobox', { name: 'Keyspace' }).selectOption('causal');
-  // The first request starts the keyspace, which may take longer than the request waits.
-  await expect.poll(async () => (await playground.ask('n1', 'Put', 'cart', 'milk')).textContent()).toContain('written');
-  await expect(value(playground, 'n3')).toHaveText('milk');
-  await isolateN3(playground);
-  await playground.ask('n1', 'Put', 'cart', 'eggs');
-  await expect(page.locator('[data-device=phone]')).toContainText('has seen eggs');
-  await expect(playground.node('n3').locator('.value.stale')).toHaveText('milk');
-  await expect(await playground.ask('n3', 'Get', 'cart')).toHaveAttribute('data-outcome', 'failed');
-  await expect(playground.story()).toContainText('all that the client has seen, but n3 was cut off');
-  await page.getByRole('button', { name: 'Use the laptop' }).click();
-  await playground.ask('n3', 'Get', 'cart');
-  await expect(page.locator('[data-device=laptop] .told')).toHaveText('“milk”');
-  await expect(playground.panel('Clients')).toContainText('The laptop has seen milk.');
+test('"Break it for me" ends with a stale read after a fault, which a checker confirms', async ({ page }) => {
+  await button(page, 'Checks').click();
+  await button(page, 'With R = 1, W = 1').click();
+  await expect(page.locator('.told.old')).toBeVisible();
+  await expect(page.locator('b.broken')).toContainText('latest write');
+});
 
-  // The same key in the strong keyspace has a value of its own.
-  await page.getByRole('button', { name: 'Heal the network' }).click();
-  await page.getByRole('combobox', { name: 'Keyspace' }).selectOption('strong');
-  await expect(value(playground, 'n1')).toHaveText('nothing');
-  await playground.ask('n1', 'Put', 'cart', 'tea');
-  await expect(page.locator('.node .value:not(.stale)')).toHaveText(['tea', 'tea', 'tea']);
+test('a thorough search finds a failing run, and plays it', async ({ page }) => {
+  for (const name of ['read_quorum', 'write_quorum']) await slider(page, name).press('Home');
+  await expect(button(page, 'Why? W = 1')).toBeVisible();
+  await button(page, 'Checks').click();
+  await button(page, 'Search').click();
+  await page.getByRole('link', { name: 'Watch it' }).click({ timeout: 80_000 });
+  await reaches(page, 'playing');
+  await button(page, 'Skip to the result').click();
+  await expect(page.getByText('Reproduced exactly')).toBeVisible();
+});
+
+test('a cluster of a hundred nodes answers, and each can be crashed', async ({ page }) => {
+  await button(page, 'New run').click();
+  await page.getByLabel('Nodes').fill('100');
+  await button(page, 'Start').click();
+  await figure(page, 'n100').click({ timeout: 80_000 });
+  await shows(page, 'n100', 'no power');
+  await button(page, 'Save with the phone').click();
+  await expect(button(page, /has eggs/).first()).toBeVisible();
 });

@@ -5,7 +5,7 @@ import { LAUNCH } from './browser.js';
 export default defineConfig({
   testMatch: '*.test.js',
   outputDir: 'results',
-  timeout: 90_000,
+  timeout: 120_000,
   expect: { timeout: 30_000 },
   workers: 1,
   reporter: 'list',

@@ -1,0 +1,81 @@
+/** `npm run animation`: makes the demo of a stale read, and records it frame by frame for the README. */
+import { writeFileSync } from 'node:fs';
+import { chromium } from '@playwright/test';
+import gifenc from 'gifenc';
+import { PNG } from 'pngjs';
+import { LAUNCH, servePage } from './browser.js';
+import { LAB, live, timeline } from './fixtures.js';
+import { makeStaleRead } from './stale-read.js';
+
+const FILE = new URL('../../docs/images/stale-read.gif', import.meta.url);
+const SIZE = { width: 880, height: 460 };
+/** Every fifth frame of the run is kept. A picture stays longer if it has a new sentence, and longest at the end. */
+const [STRIDE, PICTURE_MS, SENTENCE_MS, END_MS] = [5, 80, 1_100, 4_000];
+/** The index in the palette of pixels that have not changed. */
+const UNCHANGED = 127;
+
+const server = await servePage();
+const browser = await chromium.launch(LAUNCH);
+try {
+  const page = await browser.newPage({ permissions: ['clipboard-write'] });
+  const link = await makeDemo(page);
+  await page.setViewportSize(SIZE);
+  await page.goto(link.replace('#', '?embed#'));
+  writeFileSync(FILE, encode(await record(page)));
+} finally {
+  await browser.close();
+  server.close();
+}
+
+async function makeDemo(page) {
+  await page.goto(server.url + LAB);
+  await live(page).waitFor();
+  await makeStaleRead(page);
+  const texts = {
+    Title: 'Can a read be wrong?',
+    'W = 1': 'One copy is enough to read or to write.',
+    'phone: saved': 'n2 is cut off from the other copies, but saves eggs.',
+  };
+  for (const [name, text] of Object.entries(texts)) await page.getByRole('textbox', { name }).fill(text);
+  await page.getByRole('button', { name: 'Copy link' }).click();
+  return page.getByLabel('Link').inputValue();
+}
+
+/** Returns the pictures of the demo, each with its duration. */
+async function record(page) {
+  await live(page).waitFor();
+  const [first, last] = await timeline(page).evaluate(({ min, max }) => [Number(min), Number(max)]);
+  const pictures = [];
+  let sentence = '';
+  for (let frame = first + ((last - first) % STRIDE); frame <= last; frame += STRIDE) {
+    await timeline(page).fill(String(frame));
+    await page.locator(`[data-live=true][data-frame="${frame}"]`).waitFor();
+    await timeline(page).blur();
+    const { data } = PNG.sync.read(await page.screenshot({ animations: 'disabled' }));
+    const previous = sentence;
+    sentence = await page.locator('.sentence').textContent();
+    pictures.push({ data, delay: frame === last ? END_MS : sentence === previous ? PICTURE_MS : SENTENCE_MS });
+  }
+  return pictures;
+}
+
+function encode(pictures) {
+  const gif = gifenc.GIFEncoder();
+  const colours = gifenc.quantize(new Uint8Array(pictures.at(-1).data), UNCHANGED);
+  const palette = Array.from({ length: UNCHANGED + 1 }, (_, index) => colours[index] ?? [0, 0, 0]);
+  let previous = [];
+  for (const { data, delay } of pictures) {
+    const indices = gifenc.applyPalette(new Uint8Array(data), colours);
+    const changes = indices.map((index, pixel) => (index === previous[pixel] ? UNCHANGED : index));
+    gif.writeFrame(changes, SIZE.width, SIZE.height, {
+      palette,
+      delay,
+      transparent: true,
+      transparentIndex: UNCHANGED,
+      dispose: 1,
+    });
+    previous = indices;
+  }
+  gif.finish();
+  return gif.bytes();
+}

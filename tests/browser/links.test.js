@@ -1,0 +1,87 @@
+/** Damaged, huge and hostile links: each gives a clear message, runs no script, and leaves the current run intact. */
+import { writeFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+import { inflateSync } from 'node:zlib';
+import { button, expect, figure, LAB, linkOf, pack, shows, test, watchToEnd } from './fixtures.js';
+
+const SCRIPT = '<img src=x onerror="globalThis.attacked=true">';
+
+/** The fragment of a link to the current run, with a changed demo. */
+async function forger(page) {
+  const [, start, packed] = /(#.*\.)(.*)/.exec(await linkOf(page));
+  await button(page, 'Close').click();
+  const demo = JSON.parse(inflateSync(Buffer.from(packed, 'base64url')));
+  return (change, recording) =>
+    start + pack(JSON.stringify({ ...demo, ...change, recording: { ...demo.recording, ...recording } }));
+}
+
+const visit = (page, fragment) => page.evaluate((it) => void (location.hash = it), fragment);
+
+test('a link that cannot be opened says why, and the run goes on', async ({ page, open }) => {
+  await open(LAB);
+  await figure(page, 'n1').click();
+  const forge = await forger(page);
+  for (const [fragment, message] of [
+    [forge().slice(0, -12), 'damaged or incomplete'],
+    ['#run=AAAA', /damaged|cannot be read/],
+    [`#lab=${pack(' '.repeat(50_000_000))}`, 'too long'],
+    [`#lab=${pack('null')}`, 'valid demo'],
+    [forge({ captions: [[0, 'x'.repeat(5_000)]] }), 'valid demo'],
+    [forge({}, { inputs: 7 }), 'recording is damaged'],
+    [forge({}, { source: 'title x\ncluster nodes=60000\nlab' }), /line 2/i],
+    [`#own=${pack('title x\ncluster nodes=3\nshout\nlab')}`, 'Line 3: shout is not a command'],
+    ['#lab/5/xyz', 'hexadecimal'],
+    ['#learn/nothing/1', 'no lesson named “nothing”'],
+    ['#learn/stale/9', 'ends with step 2'],
+  ]) {
+    await visit(page, fragment);
+    await expect(page.getByRole('alert')).toContainText(message);
+    await shows(page, 'n1', 'no power');
+    await page.getByRole('alert').getByRole('button').click();
+  }
+  await visit(page, '#run=');
+  await expect(page.getByRole('alert')).toBeVisible();
+  await figure(page, 'n1').click();
+  await expect(page.getByRole('alert')).toHaveCount(0);
+  await shows(page, 'n1', 'Pull the plug');
+});
+
+test('a link that would take hours to open can be cancelled', async ({ page, open }) => {
+  await open(LAB);
+  await figure(page, 'n1').click();
+  await visit(page, (await forger(page))({}, { length: 5_000_000 }));
+  await expect(page.getByRole('progressbar')).toBeVisible();
+  await button(page, 'Cancel').click();
+  await figure(page, 'n1').click();
+  await shows(page, 'n1', 'Pull the plug');
+});
+
+test('markup in a title, a caption or a value stays text', async ({ page, open }) => {
+  await open(LAB);
+  await page.getByLabel('Value').fill('<b>x</b>');
+  await button(page, 'Save with the phone').click();
+  await shows(page, 'n2', '<b>x</b>');
+  await open((await forger(page))({ title: SCRIPT, captions: [[0, SCRIPT]] }));
+  await watchToEnd(page);
+  for (const role of ['heading', 'log']) await expect(page.getByRole(role)).toHaveText(SCRIPT);
+  expect(await page.evaluate(() => [globalThis.attacked, document.images.length])).toEqual([undefined, 0]);
+});
+
+test('a link whose moves were changed does not claim to be the run that was shared', async ({ page, open }) => {
+  await open(LAB);
+  await figure(page, 'n1').click();
+  await open((await forger(page))({}, { inputs: [] }));
+  await expect(page.getByRole('alert')).toContainText('This is not the run that was shared');
+  await expect(page.getByText('Reproduced exactly')).toHaveCount(0);
+});
+
+test('a file with a damaged core says so', async ({ page, open }) => {
+  await open(LAB);
+  await linkOf(page);
+  const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Download as one HTML file').click()]);
+  const text = Buffer.concat(await (await file.createReadStream()).toArray()).toString();
+  const path = test.info().outputPath('damaged.html');
+  writeFileSync(path, text.replace(/(id="kv-core">.{1000}).{1000}/, '$1'));
+  await page.goto(pathToFileURL(path).href);
+  await expect(page.getByRole('alert').first()).toContainText('This file is damaged or incomplete');
+});

@@ -1,0 +1,78 @@
+/** The diagrams: each shows its mechanism at work. */
+import { readFile } from 'node:fs/promises';
+import { button, expect, figure, finish, LAB, shows, test } from './fixtures.js';
+
+const diagram = (page) => page.getByRole('group', { name: 'Diagram' });
+
+test('the Raft log is that of the key, and an eventual key has none', async ({ page, open }) => {
+  await open(LAB);
+  await button(page, 'Raft log').click();
+  await expect(diagram(page)).toContainText('no leader');
+  await button(page, 'Show a strong key').click();
+  await button(page, 'Save with the phone').click();
+  await expect(diagram(page).getByTitle('committed', { exact: true }).filter({ hasText: 'eggs' })).toHaveCount(3);
+});
+
+test('an entry that another leader replaces is struck out', async ({ page, open }) => {
+  await open('#learn/cut-off/2');
+  await expect(diagram(page).getByTitle('not committed')).toContainText('eggs');
+  await finish(page);
+  await expect(diagram(page).getByRole('deletion')).toHaveText('eggs');
+});
+
+test('the space-time diagram is saved as an SVG file that stands alone', async ({ page, open }) => {
+  await open('#learn/timeout/1');
+  await finish(page);
+  const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Save as SVG').click()]);
+  const svg = await readFile(await file.path(), 'utf8');
+  expect(svg).toMatch(/^<svg [^>]*xmlns=/);
+  for (const text of ['phone', 'save eggs', 'not sure', 'cut']) expect(svg).toContain(text);
+  expect(svg).not.toContain('var(');
+});
+
+test('any two version vectors can be compared', async ({ page, open }) => {
+  await open('#learn/siblings/1');
+  await finish(page);
+  await expect(diagram(page)).toContainText('phone and laptop are concurrent');
+  for (const name of ['n1', 'phone']) await button(diagram(page), name).click();
+  await expect(diagram(page)).toContainText('phone is before n1');
+});
+
+test('a memtable becomes a table with a Bloom filter, and only memory is lost with the power', async ({
+  page,
+  open,
+}) => {
+  await open(LAB);
+  await button(page, 'Storage').click();
+  await expect(diagram(page)).toContainText('None yet');
+  await button(page, 'Write 250 keys').click();
+  await expect(diagram(page).getByRole('img', { name: /Bloom filter/ })).toBeVisible();
+  await figure(page, 'n1').click();
+  await expect(diagram(page)).toContainText(/Erased.*table 1/);
+});
+
+test('nodes join and leave the ring, and the causal keyspace is resharded', async ({ page, open }) => {
+  await open(LAB);
+  await page.getByLabel('Speed').selectOption('16 ×');
+  await button(page, 'Ring').click();
+  await button(page, 'Add node').click();
+  await expect(diagram(page)).toContainText(/n6.*got other owners/);
+  await button(page, 'Remove node').click();
+  await shows(page, 'n6', 'removed');
+  await button(page, 'Reshard').click();
+  await expect(diagram(page)).toContainText('2 shards');
+});
+
+test('Merkle trees lead to the key that differs', async ({ page, open }) => {
+  await open('#learn/merkle/1');
+  await expect(diagram(page)).toContainText(/cart: eggs.*cart: milk.*1 of 8 partitions/);
+  await finish(page);
+  await expect(diagram(page)).toContainText('none of 8 partitions');
+});
+
+test('the gossip table shows a silent node becoming suspected', async ({ page, open }) => {
+  await open(LAB);
+  await button(page, 'Gossip').click();
+  await figure(page, 'n5').click();
+  await expect(diagram(page).getByTitle('suspected')).toHaveCount(4);
+});
