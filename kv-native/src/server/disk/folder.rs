@@ -36,8 +36,8 @@ pub(super) struct Folder {
     creations: AtomicU64,
     /// How many of these creations are durable, or why the folder could not be synced.
     durable: Mutex<Result<u64, DiskError>>,
-    /// Never read; the lock ends with the process. `None` in a copy that has no lock file.
-    _lock: Option<File>,
+    /// The lock ends with the folder, or with the process. `None` in a copy that has no lock file.
+    lock: Option<File>,
 }
 
 impl Folder {
@@ -87,7 +87,7 @@ impl Folder {
             files: RwLock::new(files),
             creations: AtomicU64::new(EXISTING),
             durable: Mutex::new(Ok(0)),
-            _lock: lock,
+            lock,
         })
     }
 
@@ -155,6 +155,13 @@ impl Folder {
 
 /// The creation number of all files that existed when the folder was opened.
 const EXISTING: u64 = 1;
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process shares the file until it has started its program.
+        drop(self.lock.as_ref().map(File::unlock));
+    }
+}
 
 fn check_lock(path: &Path, attempt: Result<(), TryLockError>) -> Result<(), FolderError> {
     attempt.map_err(|error| match error {
