@@ -2,8 +2,8 @@
 
 use kv_core::model::settings::TABLE;
 use kv_core::rng::Rng;
-use kv_stage::Tape;
 use kv_stage::scene::Slider;
+use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
 use crate::{Reader, assert_has, lab, scripts, test_or_soak};
@@ -140,6 +140,15 @@ fn a_change_in_the_lab_states_its_effect_at_once() {
     }
     let scene = lab(5).give("show strong cart; slide read_quorum 3", 0);
     assert_has(&scene.sentence, "for other clients, … applies only to eventual keys");
+}
+
+#[test]
+fn a_small_effect_is_stated_whenever_the_slider_is_moved() {
+    let mut tape = Tape::new(&lesson::lab(5, 0x5eed), 0).unwrap();
+    for _ in 0..test_or_soak(30, 300) {
+        assert_has(&tape.give("slide write_quorum 3", 0).sentence, "writes take … longer");
+        assert_has(&tape.give("slide write_quorum 2", 300).sentence, "writes take … less time");
+    }
 }
 
 #[test]

@@ -2,10 +2,9 @@
 //! message.
 
 use js_sys::{JSON, Reflect};
-use kv_stage::scene::Traffic;
 use kv_wasm::search::{Attack, Search};
 use kv_wasm::{Simulation, lab_script, read_link};
-use tsify::Tsify;
+use tsify::{Ts, Tsify};
 use wasm_bindgen::JsValue;
 use wasm_bindgen_test::wasm_bindgen_test;
 
@@ -17,7 +16,7 @@ fn a_recording_passes_through_json_and_shows_the_same_scene() {
         first.play(60, f64::INFINITY).unwrap();
     }
     let sent = JSON::parse(&json(&first.recording().unwrap().js_value())).unwrap();
-    let mut second = Simulation::load(tsify::Ts::new_unchecked(sent)).unwrap();
+    let mut second = Simulation::load(Ts::new_unchecked(sent)).unwrap();
     assert!(!second.work(f64::INFINITY).unwrap());
     assert_eq!(json(&scene(&mut second)), json(&scene(&mut first)));
 
@@ -68,7 +67,7 @@ fn lab() -> Simulation {
 }
 
 fn scene(simulation: &mut Simulation) -> JsValue {
-    simulation.scene(Traffic::All.into_ts().unwrap()).unwrap().js_value()
+    simulation.scene(Ts::new_unchecked("all".into())).unwrap().js_value()
 }
 
 fn field(object: &JsValue, name: &str) -> JsValue {

@@ -17,9 +17,9 @@ const SAMPLES_MAX: usize = 7_200;
 /// How many of the latest samples describe the present.
 const RECENT: usize = 5;
 /// By how many percent a number must change to count as an effect. Less may be chance.
-const NOTICEABLE: u64 = 7;
+const NOTICEABLE: u64 = 5;
 /// How many requests the clients send in a forecast, at least.
-const FORECAST_PER_SECOND: u32 = 50;
+const FORECAST_PER_SECOND: u32 = 100;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Meter {
