@@ -17,7 +17,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::http::call_within;
+use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
 use tempfile::TempDir;
 
 const MIB: usize = 1 << 20;
@@ -74,7 +75,9 @@ fn read_head(stream: &mut TcpStream) -> String {
 
 /// The value of a metric.
 fn metric(node: &NodeProcess, name: &str) -> usize {
-    let text = node.get("/metrics").is(200).unwrap().text();
+    // A test build on a busy machine can take many seconds to work off an attack.
+    let text =
+        call_within(TIMEOUT, "GET", &node.url("/metrics"), &[], None).is(200).unwrap().text();
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("{name} in {text}"))
 }
