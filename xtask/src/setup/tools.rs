@@ -42,16 +42,20 @@ fn from_crates(package: &str, version: &str, why: &str) -> Result<PathBuf> {
     cache::ensure(&format!("{package}-{version}"), |folder| {
         let what = format!("compile {package} {version}");
         shell::step(&what, &format!("{why} (in the background, once)"), || {
-            let mut cargo = cargo_install(folder);
             // The tools have many dependencies in common, which one build folder compiles once.
-            cargo.arg("--target-dir").arg(workspace::target_folder()?.join("tools"));
-            shell::run(&mut shell::in_background(cargo.args([package, "--version", version])))
+            let target = workspace::target_folder()?.join("tools");
+            let install = |options: &[&str]| {
+                let mut cargo = cargo_install(folder);
+                cargo.arg("--target-dir").arg(&target).args(options);
+                shell::run(&mut shell::in_background(cargo.args([package, "--version", version])))
+            };
+            // The latest dependencies may need a newer Rust, and a mirror may lack those in the lock file.
+            install(&["--locked"]).or_else(|_| install(&[]))
         })
     })
 }
 
-/// `cargo install` without `--locked`, because a mirror may lack a version that the package's lock file
-/// names. The tools run for seconds but take minutes to optimize, so they are built without optimization.
+/// The tools run for seconds but take minutes to optimize, so they are built without optimization.
 fn cargo_install(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
     command
