@@ -34,21 +34,21 @@ pub(in super::super) fn pick(
         return pick_everything(root);
     }
     let [upper, ..] = &root.levels[..] else { return None };
-    if options.level_0_tables <= upper.len() as u64 {
+    // By how much a level exceeds its target, in thousandths. Level 0 must not always come first: under a steady load,
+    // level 1 would grow without limit, and each compaction of level 0 would rewrite all of it.
+    let excess = |level: usize| {
+        let (size, target) = match level {
+            0 => (upper.len() as u64, options.level_0_tables),
+            _ => (bytes(&root.levels[level]), level_target(level, options)),
+        };
+        let is_due = target < size || level == 0 && target == size;
+        is_due.then(|| ((size - target) * 1_000 / target.max(1), core::cmp::Reverse(level)))
+    };
+    let (_, core::cmp::Reverse(level)) = (0..LEVELS - 1).filter_map(excess).max()?;
+    if level == 0 {
         let runs = upper.iter().map(|table| alloc::vec![table.clone()]).collect();
         return Some(with_next_level(root, runs, 1));
     }
-    let excess = |level: usize| {
-        let bytes = bytes(&root.levels[level]);
-        let target = level_target(level, options);
-        // By how much the level exceeds its target, in thousandths.
-        let excess = (bytes > target).then(|| (bytes - target) * 1_000 / target.max(1));
-        excess.map(|excess| (excess, level))
-    };
-    let deepest = LEVELS - 1;
-    let (_, level) = (1..deepest)
-        .filter_map(excess)
-        .max_by_key(|(excess, level)| (*excess, core::cmp::Reverse(*level)))?;
     let table = cheapest(root, level)?.clone();
     // A table with removals must be merged, because only a merge can drop them.
     let removes = table.properties.removals > 0 || table.properties.ranges > 0;
@@ -187,6 +187,17 @@ mod tests {
             (merged, 2, true),
             "the merge drops its removal"
         );
+    }
+
+    #[test]
+    fn level_0_waits_while_level_1_is_further_above_its_target() {
+        let mut root = Root::empty();
+        root.levels[0] = (1..=8).map(|number| table(number, "a", "z", 10)).collect();
+        root.levels[1] = alloc::vec![table(9, "a", "z", 200)];
+        assert_eq!(files(pick(&root, &options(), false)).1, 1);
+        root.levels[1][0].bytes = 210;
+        let moved = Pick::Move { table: root.levels[1][0].clone(), level: 2 };
+        assert_eq!(pick(&root, &options(), false), Some(moved));
     }
 
     #[test]
