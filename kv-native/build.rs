@@ -16,7 +16,8 @@ const JSON: &str = "#[derive(serde::Serialize, serde::Deserialize, utoipa::ToSch
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     println!("cargo::rustc-env=KV_PAGE_FOLDER={}", page_folder(&out)?.display());
-    compile_services(&out)
+    compile_services(&out)?;
+    compile_etcd_messages(&out)
 }
 
 /// The folder that `KV_EMBED_PAGE` names, or the page of a packaged crate, or else an empty folder.
@@ -67,5 +68,13 @@ fn compile_services(out: &Path) -> Result<(), Box<dyn Error>> {
         .field_attribute("key", BASE64)
         .field_attribute("value", BASE64)
         .compile_fds(files)?;
+    Ok(())
+}
+
+/// Compiles the messages of etcd's API to Rust, and to the descriptors that give them their JSON form.
+fn compile_etcd_messages(out: &Path) -> Result<(), Box<dyn Error>> {
+    let files = protox::compile(["etcd/v3/etcd.proto"], ["proto"])?;
+    fs::write(out.join("etcdserverpb.bin"), files.encode_to_vec())?;
+    tonic_prost_build::Config::new().bytes(["."]).enable_type_names().compile_fds(files)?;
     Ok(())
 }

@@ -80,7 +80,7 @@ pub fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError>
 }
 
 /// The version of everything that travels between nodes. It is the first byte of each frame.
-pub const WIRE_VERSION: u8 = 7;
+pub const WIRE_VERSION: u8 = 8;
 
 /// Why bytes could not be decoded. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

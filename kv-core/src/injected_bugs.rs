@@ -141,8 +141,14 @@ pub enum Bug {
     HungDiskIgnored,
     /// A node stops without handing over its work.
     StopWithoutHandOver,
-    /// Deleting a key that has expired but is still stored produces no change for watches.
-    ExpiredDeleteUnreported,
+    /// A key that expires produces no change for watches that are waiting.
+    ExpiryUnreported,
+    /// A nested compare sees the writes of its own transaction.
+    CompareSeesOwnWrites,
+    /// A lease expires at the time that it had before it was renewed.
+    RenewedLeaseExpires,
+    /// Compacting the history leaves the old values on disk.
+    OldValuesKept,
     /// Shards and voters are placed without regard to zones.
     ZonesIgnored,
     /// A causal shard gets no other replica for one that leaves.
@@ -255,11 +261,14 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 20] = [
+    pub const PROMISES: [Self; 23] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
-        Self::ExpiredDeleteUnreported,
+        Self::ExpiryUnreported,
+        Self::CompareSeesOwnWrites,
+        Self::RenewedLeaseExpires,
+        Self::OldValuesKept,
         Self::ZonesIgnored,
         Self::CausalReplicaNotReplaced,
         Self::UnconfirmedCopyForgotten,

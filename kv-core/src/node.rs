@@ -384,6 +384,7 @@ impl Node {
                 strong.mark_lost_changes(env.store);
                 strong.balance_leaders(env);
                 strong.note_commits(env);
+                strong.review_history(env);
                 strong.compact_logs(env);
             });
             self.transfer_to_first_listed(now);

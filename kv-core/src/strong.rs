@@ -12,6 +12,7 @@
 //!
 //! - [`shard`] passes writes and reads to the groups, and applies what they have committed.
 //! - [`placement`] creates and removes the shards of this node, and changes who votes in their groups.
+//! - [`ticks`] appends the entries that delete what has expired, and that remove history.
 //! - [`leaders`] spreads the leaderships over the members.
 //! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
 //! - [`compaction`] shortens their logs.
@@ -24,7 +25,7 @@
 //! Each request ends in one of three ways: it was carried out, it changed nothing, or its outcome is
 //! unknown.
 //!
-//! Left out: moving keys between shards, writes across shards, and leases.
+//! Left out: moving keys between shards, and writes across shards.
 
 mod clock;
 mod command;
@@ -44,6 +45,7 @@ mod shard_sets;
 mod snapshot;
 mod state;
 mod store_key;
+mod ticks;
 mod watching;
 
 use alloc::boxed::Box;
@@ -57,7 +59,7 @@ use self::shard_sets::ShardSets;
 pub use self::store_key::{data as data_key, describe_key, value_of};
 use crate::collections::{Map, Set};
 use crate::model::id::{
-    BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
+    BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, Revision, ShardId,
 };
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongMessage;
@@ -125,7 +127,7 @@ pub struct Strong {
     promises: Map<ShardId, Promises>,
     /// Whether the leaders of shards must review who votes in their groups.
     review_due: bool,
-    /// When the next entry that only moves a clock is due.
+    /// When the next tick is due.
     tick_at: Option<Mono>,
     /// The time of the last input.
     now: Mono,
@@ -187,6 +189,12 @@ impl Strong {
         self.replicas.get(&shard).map(|replica| replica.state.applied())
     }
 
+    /// How many revisions of a shard can be read here. `None` if this node does not hold the shard.
+    #[must_use]
+    pub fn revisions_kept(&self, shard: ShardId) -> Option<u64> {
+        self.replicas.get(&shard).map(|replica| replica.state.revisions_kept())
+    }
+
     /// The shards whose state is damaged, until a snapshot replaces it.
     #[must_use]
     pub fn damaged(&self) -> &Set<ShardId> {
@@ -234,7 +242,7 @@ impl Strong {
         key: &[u8],
         store: &Store,
         disk: &impl Disk,
-    ) -> Option<(Index, Vec<u8>)> {
+    ) -> Option<(Revision, Vec<u8>)> {
         let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
         store_key::Stored::decode(&bytes)
             .ok()
@@ -295,9 +303,9 @@ impl Strong {
     pub fn cancel(&mut self, id: RequestId) {
         let Some(correlation) = self.operations.detach(id) else { return };
         let Some(operation) = self.operations.get(&correlation) else { return };
-        if let StrongRequest::Watch { shard, prefix, .. } = &operation.request {
+        if let StrongRequest::Watch { shard, keys, .. } = &operation.request {
             if let Some(replica) = self.replicas.get_mut(shard) {
-                replica.watches.remove(prefix, correlation);
+                replica.watches.remove(&keys.prefix(), correlation);
             }
             self.forget(correlation);
         }

@@ -62,7 +62,7 @@ impl<const N: usize> TimerTable<N> {
 
 /// The earlier of two deadlines, or the only one.
 #[must_use]
-pub(crate) fn earliest(one: Option<Mono>, other: Option<Mono>) -> Option<Mono> {
+pub(crate) fn earliest<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.min(other)),
         (deadline, None) | (None, deadline) => deadline,

@@ -26,9 +26,9 @@ use crate::server::connections::{Handler, Peer};
 use crate::server::link::LINK;
 use compat::dkv;
 use dialect::Dialect;
-use dkv::is_grpc;
 use http::app::App;
 use http::error::Failure;
+use http::grpc::is_grpc;
 use http::guard::Guarded;
 use http::{guard, headers};
 
@@ -38,6 +38,7 @@ pub(crate) fn handler(app: App) -> Handler {
     let shared = Arc::new(app);
     let router = document::router()
         .merge(dkv::grpc_services())
+        .merge(compat::etcd::routes())
         .route(LINK, get(accept_link))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path);

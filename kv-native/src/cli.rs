@@ -31,6 +31,7 @@ use crate::cli::client::args::{
 };
 use crate::server::config::NodeArgs;
 use crate::server::secure;
+use client::{HistoryCommand, LeaseCommand};
 use mgmt::MgmtArgs;
 use proxy::ProxyArgs;
 use simulate::SimArgs;
@@ -62,6 +63,9 @@ enum Command {
         /// Read from any replica, which may return a stale value (strong only)
         #[arg(long)]
         stale: bool,
+        /// Print the value that the key had at this revision (strong only)
+        #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+        revision: Option<u64>,
     },
     /// Store a value under a key
     Put {
@@ -87,6 +91,35 @@ enum Command {
     Scan(ScanArgs),
     /// Print changes to keys as they happen, one JSON object per line
     Watch(WatchArgs),
+    /// Carry out a transaction in the strong keyspace, and print its results as JSON
+    ///
+    /// Example: {"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}],
+    /// "else": [{"get": {"key": "a"}}]}. The exit code is 0 for both branches; "succeeded" in the
+    /// output says which one was carried out.
+    Txn {
+        #[command(flatten)]
+        at: AtArgs,
+        /// File with the transaction in JSON; `-` for standard input
+        #[arg(default_value = "-")]
+        file: PathBuf,
+    },
+    /// Grant, renew and revoke leases: lifetimes that keys of the strong keyspace share
+    Lease {
+        #[command(flatten)]
+        at: AtArgs,
+        #[command(subcommand)]
+        command: LeaseCommand,
+    },
+    /// Print the revision of the strong keyspace, raise it, or discard earlier revisions
+    History {
+        #[command(flatten)]
+        at: AtArgs,
+        /// Shard, counted from 0; needed if there are several
+        #[arg(long, value_name = "NUMBER", global = true)]
+        shard: Option<u32>,
+        #[command(subcommand)]
+        command: Option<HistoryCommand>,
+    },
     /// Save all keys and values of the cluster in a folder
     ///
     /// The backup reflects every write and delete that was acknowledged before it began, so it needs all members.
@@ -261,11 +294,14 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Play(args) => play::run(&args, page),
         Command::Node(args) => serve::run(&args),
         Command::Proxy(args) => proxy::run(&args),
-        Command::Get { key, stale } => client::get(&key, stale),
+        Command::Get { key, stale, revision } => client::get(&key, stale, revision),
         Command::Put { key, value, options } => client::put(&key, value.as_deref(), &options),
         Command::Delete { key, if_match } => client::delete(&key, if_match),
         Command::Scan(args) => client::scan(&args),
         Command::Watch(args) => client::watch(&args),
+        Command::Txn { at, file } => client::txn(&at, &file),
+        Command::Lease { at, command } => client::lease(&at, &command),
+        Command::History { at, shard, command } => client::history(&at, shard, command.as_ref()),
         Command::Backup { at, stale, dir } => client::backup(&at, &dir, stale),
         Command::Compact(at) => client::compact(&at),
         Command::Restore { at, dir } => client::restore(&at, &dir),

@@ -2,7 +2,7 @@
 //!
 //! | part | calls |
 //! | --- | --- |
-//! | [`strong`] | reads, conditional writes, sessions, scans and watches across all shards |
+//! | [`strong`] | reads, transactions, leases, sessions, scans and watches across all shards |
 //! | [`eventual`] | reads, writes, batches, scans, watches across all members |
 //! | [`causal`] | reads and writes with signed contexts, scans, changes of the shards |
 //! | [`cluster`] | settings, members, readiness |
@@ -60,6 +60,8 @@ pub(crate) struct Shared {
     pub(crate) first_shards: Option<ShardingChange>,
     /// Becomes true when the node stops, which ends all watches.
     pub(crate) stopping: Receiver<bool>,
+    /// The numbers of keys that paged reads of `strong` have left.
+    pub(crate) counts: strong::Counts,
 }
 
 /// How far a change of the cluster has come when its call returns.
@@ -94,7 +96,7 @@ impl Service {
 
     /// The same service for a step of a longer call. The memory of its results is given back when it is dropped. The
     /// caller has reserved `included` bytes for them.
-    fn for_step(&self, included: u64) -> Self {
+    pub(crate) fn for_step(&self, included: u64) -> Self {
         self.clone().reserving(self.reservation().part(included))
     }
 
@@ -169,7 +171,7 @@ impl Service {
     }
 
     /// Completes when the node begins to stop.
-    async fn stopping(&self) {
+    pub(crate) async fn stopping(&self) {
         // An error means that the sender is gone, because the node has ended.
         let _ = self.shared.stopping.clone().wait_for(|stopping| *stopping).await;
     }

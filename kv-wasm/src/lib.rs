@@ -49,13 +49,13 @@ impl Simulation {
     }
 
     /// Holds a slider at a value from the beginning of the step. [`Self::work`] then plays to the outcome.
-    pub fn pin(&mut self, slider: &str, value: u32) -> Result<(), JsError> {
-        self.0.pin(slider, value.into()).map_err(refusal)
+    pub fn pin(&mut self, slider: &str, value: f64) -> Result<(), JsError> {
+        self.0.pin(slider, value as u64).map_err(refusal)
     }
 
     /// Gives the run a twin in which a slider has this value. Without a slider, ends the twin.
-    pub fn set_twin(&mut self, slider: Option<String>, value: u32) -> Result<(), JsError> {
-        self.0.set_twin(slider.map(|slider| (slider, value.into()))).map_err(refusal)
+    pub fn set_twin(&mut self, slider: Option<String>, value: f64) -> Result<(), JsError> {
+        self.0.set_twin(slider.map(|slider| (slider, value as u64))).map_err(refusal)
     }
 
     /// Turns to another branch.

@@ -25,7 +25,8 @@ succeeded = set()
 
 def main():
     forbid_unlisted_fields(document["components"]["schemas"])
-    for step in [add_members, use_keys, use_conflicts, use_watches, use_causal_api, use_rest, use_auth]:
+    steps = [add_members, use_keys, use_conflicts, use_leases, use_history, use_watches, use_causal_api, use_rest]
+    for step in [*steps, use_auth]:
         step()
     assert succeeded == set(operations), f"never succeeded: {set(operations) - succeeded}"
 
@@ -44,7 +45,7 @@ def validate(value, schema):
     Draft202012Validator({**schema, "components": document["components"]}).validate(value)
 
 
-def call(operation_id, status=200, key="k", name="ann", shard=0, **request):
+def call(operation_id, status=200, key="k", name="ann", id=0, **request):
     """Sends a request, by default with the documented example, and checks the response."""
     method, path, operation = operations[operation_id]
     body = operation.get("requestBody", {}).get("content", {})
@@ -52,7 +53,7 @@ def call(operation_id, status=200, key="k", name="ann", shard=0, **request):
         request["json"] = body[JSON]["example"]
     if JSON in body and status == 200:
         validate(request["json"], body[JSON]["schema"])
-    url = path.format(key=quote(key, safe=""), name=name, id=shard)
+    url = path.format(key=quote(key, safe=""), name=name, id=id)
     response = http.send(http.build_request(method, url, **request), stream=True)
     print(operation_id, response.status_code)
     assert status in (None, response.status_code), response.read()
@@ -136,6 +137,25 @@ def use_conflicts():
     call("strong_batch", 412)
 
 
+def use_leases():
+    lease = call("strong_grant_lease").json()["id"]
+    call("strong_put", key="leased", params={"lease": lease})
+    call("strong_get", key="leased")
+    call("strong_transaction", json={"then": [{"transaction": {"then": [{"get": {"key": "leased"}}]}}]})
+    call("strong_get_lease", id=lease, params={"keys": True})
+    call("strong_renew_lease", id=lease)
+    call("strong_list_leases")
+    call("strong_revoke_lease", id=lease)
+    call("strong_get_lease", 404, id=lease)
+
+
+def use_history():
+    call("strong_transaction")
+    call("strong_compact_history")
+    call("strong_get", 410, params={"revision": 1})
+    call("strong_scan", 409, params={"revision": 999_999})
+
+
 def use_watches():
     for keyspace, schemas in [("strong", ["StrongEvent"] * 2), ("eventual", ["EventualRecord", "DeletedKey"])]:
         stream = call(f"{keyspace}_watch", params={"prefix": "watched"})
@@ -150,7 +170,7 @@ def use_causal_api():
     for verb, status in [("put", 201), ("put", 200), ("get", 200), ("delete", 200), ("get", 404)]:
         call(f"store_{verb}", status)
     call("store_put", 400, json={})
-    call("store_list_shard_members", 404, shard=9)
+    call("store_list_shard_members", 404, id=9)
     call("store_reshard", 400)
     call("store_reshard", json={"shard-count": 1})
     call("store_add_shard_member", json={"socket-address": address(SECOND)})

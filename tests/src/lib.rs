@@ -3,6 +3,7 @@
 
 pub mod batches;
 pub mod cluster;
+pub mod etcd;
 pub mod events;
 pub mod eventual_load;
 pub mod history;

@@ -1,5 +1,7 @@
 //! Clusters with users, roles and tokens.
 
+mod etcd;
+mod leases;
 mod secrets;
 mod tokens;
 
@@ -30,10 +32,16 @@ impl SecuredCluster {
     /// in all keyspaces, and `writer` can write them. `view` has only the role `view`, and `nothing` has no
     /// role.
     fn new(nodes: usize) -> Self {
+        Self::with(nodes, &[])
+    }
+
+    /// Like [`Self::new`], with more arguments for each node.
+    fn with(nodes: usize, more: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let secret = folder.path().join("secret").display().to_string();
         assert!(command(&["secret", &secret]).output().unwrap().status.success());
-        let arguments = |_| vec!["--secret-file".to_owned(), secret.clone()];
+        let arguments =
+            |_| ["--secret-file", &secret].iter().chain(more).map(ToString::to_string).collect();
         let secured = Self { cluster: Cluster::start_each(nodes, arguments), folder };
         let (app, also) = ("strong/app/", "eventual/app/");
         for auth_arguments in [

@@ -105,6 +105,23 @@ fn every_key_is_restored_in_the_same_and_in_a_new_cluster() {
 }
 
 #[test]
+fn a_restored_key_ends_when_its_lease_would_have() {
+    let (cluster, folder) = (Cluster::start(&[0]), tempfile::tempdir().unwrap());
+    let node = &cluster.nodes[0];
+    let lease = eventually("a lease is granted", || {
+        node.post("/v1/strong/leases", br#"{"ttl_ms":600000}"#).is(200)
+    })
+    .json();
+    let id = lease["id"].as_str().unwrap();
+    node.put(&format!("{LEASE}?lease={id}"), b"mine").is(200).unwrap();
+    assert_eq!(kv(node, "backup", folder.path()).0, Some(0));
+    node.delete(&format!("/v1/strong/leases/{id}")).is(200).unwrap();
+    assert_eq!(kv(node, "restore", folder.path()).0, Some(0));
+    let left = node.get("/v1/strong/keys").json()["records"][0]["ttl_ms"].as_u64();
+    assert!(left.is_some_and(|left| (1..=600_000).contains(&left)), "{left:?}");
+}
+
+#[test]
 fn an_incomplete_backup_changes_nothing() {
     let cluster = Cluster::start_separately(1);
     let (node, folder) = (&cluster.nodes[0], cluster.folder.path().join("backup"));

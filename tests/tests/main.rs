@@ -13,6 +13,7 @@ mod containers;
 mod disks;
 mod dkv;
 mod errors;
+mod etcd;
 mod eventual;
 #[cfg(target_os = "linux")]
 mod faults;

@@ -62,6 +62,11 @@ fn deleted_data_leaves_the_disk() {
     for keyspace in ["eventual", "causal", "strong"] {
         let cluster = Cluster::start(&[0]);
         let node = &cluster.nodes[0];
+        // The history of `strong` keeps deleted values.
+        let (url, short) = (node.url("/v1/settings"), br#"{"history_ms":100}"#);
+        eventually("the history is short", || {
+            kv_tests::http::call("PATCH", &url, &[], Some(short)).is(200)
+        });
         let mut rng = Rng::new(1);
         let value: Vec<u8> = (0..1 << 19).map(|_| rng.any() as u8).collect();
         let paths = || (0..2 * mebibytes).map(|number| format!("/v1/{keyspace}/keys/k{number}"));

@@ -1,10 +1,13 @@
 //! The native HTTP API of the keyspace `strong`, on clusters of one to four nodes.
 
 mod batch;
+mod history;
 mod keys;
+mod leases;
 mod scan;
 mod sessions;
 mod tools;
+mod transaction;
 mod watch;
 
 use kv_tests::cluster::Cluster;
@@ -43,6 +46,11 @@ fn ask(
     body: Option<&[u8]>,
 ) -> Answer {
     call(method, &node.url(path), headers, body)
+}
+
+/// Sends a JSON body.
+fn post(node: &NodeProcess, path: &str, body: &Value) -> Answer {
+    node.post(path, body.to_string().as_bytes())
 }
 
 /// Stores a value, and returns its revision.

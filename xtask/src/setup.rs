@@ -11,6 +11,8 @@
 //! | Python packages | test the APIs with independent clients | PyPI |
 //! | libclang, a C++ compiler | build RocksDB, only for the benchmark against it | Debian |
 //!
+//! `tests/compat/tools.py` installs the programs for `cargo xtask compat` in the same way.
+//!
 //! Built tools are stored in a per-user cache folder under names that include their versions, so other clones
 //! of the repository find them. The user's PATH is not changed: [`Wasm::command`] sets it for each command.
 

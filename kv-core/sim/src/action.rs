@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::id::{FileId, Index};
+use kv_core::model::id::{FileId, Revision};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
@@ -304,7 +304,7 @@ pub enum StrongOperation {
         /// The new value.
         value: Bytes,
         /// The revision that the key must have; `None` if it must be absent.
-        revision: Option<Index>,
+        revision: Option<Revision>,
     },
 }
 

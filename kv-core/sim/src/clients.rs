@@ -100,6 +100,8 @@ pub(crate) struct Open {
     pub(crate) request: Box<Request>,
     /// Until when it is repeated for a busy node.
     pub(crate) patient_until: Mono,
+    /// When it was first sent.
+    pub(crate) sent: Mono,
 }
 
 /// The number of recent operations that are always kept.

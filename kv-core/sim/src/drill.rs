@@ -33,8 +33,9 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 21] = [
+pub const DRILLS: [Drill; 23] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
+    Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
         promise: "answers",
         name: "scan past tombstones",
@@ -56,6 +57,7 @@ pub const DRILLS: [Drill; 21] = [
     Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
     Drill { promise: "copies", name: "bulk load", stage: copies::bulk_load },
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
+    Drill { promise: "clean-up", name: "history", stage: cleanup::history },
     Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
     Drill {
         promise: "clean-up",

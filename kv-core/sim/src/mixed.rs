@@ -1,10 +1,11 @@
 //! The mixed clients: those that send more than single reads and writes.
 //!
 //! Each has one role, and one request open at a time. They have their own keys, and check their own answers:
-//! [`revisions`] for `strong`, [`unique_keys`] for `eventual` and `causal`, and [`feeds`] for watches of `eventual`.
+//! [`revisions`] and [`transactions`] for `strong`, [`unique_keys`] for `eventual` and `causal`, and [`feeds`] for watches of `eventual`.
 
 mod feeds;
 mod revisions;
+mod transactions;
 mod unique_keys;
 
 use alloc::boxed::Box;
@@ -23,6 +24,8 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Rng;
 use revisions::Revisions;
 pub(crate) use revisions::is_met;
+pub(crate) use transactions::TAG as TRANSACTIONS_TAG;
+use transactions::Transactions;
 use unique_keys::UniqueKeys;
 
 use crate::checker::Guarantee;
@@ -32,7 +35,7 @@ use crate::scheduled::Scheduled;
 use crate::{Action, TimedAction, World};
 
 /// The kinds of requests that the mixed clients send, as reports list them.
-const KINDS: [&str; 13] = [
+const KINDS: [&str; 21] = [
     "eventual: batch",
     "eventual: delete",
     "eventual: put",
@@ -42,14 +45,22 @@ const KINDS: [&str; 13] = [
     "causal: delete",
     "causal: put",
     "causal: scan",
+    "strong: compact",
     "strong: conditional batch",
     "strong: get",
+    "strong: grant a lease",
+    "strong: range",
+    "strong: renew a lease",
+    "strong: revoke a lease",
     "strong: scan",
+    "strong: transaction",
+    "strong: transaction that only reads",
     "strong: watch",
+    "strong: watch with previous records",
 ];
 
 /// The role of each client, and its longest pause between two requests in milliseconds.
-const CLIENTS: [(Role, u64); 8] = [
+const CLIENTS: [(Role, u64); 11] = [
     (Role::Strong, 200),
     (Role::Strong, 200),
     (Role::StrongWatcher, 60),
@@ -58,6 +69,9 @@ const CLIENTS: [(Role, u64); 8] = [
     (Role::Scanner(Keyspace::Eventual), 400),
     (Role::Scanner(Keyspace::Causal), 400),
     (Role::EventualWatcher, 100),
+    (Role::Transactor, 200),
+    (Role::Transactor, 200),
+    (Role::Historian, 200),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +81,9 @@ enum Role {
     Writer(Keyspace),
     Scanner(Keyspace),
     EventualWatcher,
+    Transactor,
+    /// Follows the changes that transactions make.
+    Historian,
 }
 
 /// A broken guarantee, and how it was broken.
@@ -80,6 +97,7 @@ pub(crate) struct MixedClients {
     /// The open request of each client: its kind, and the node that has it.
     open: Map<usize, (&'static str, u16)>,
     strong: Revisions,
+    transactions: Transactions,
     eventual: UniqueKeys,
     causal: UniqueKeys,
     pub(crate) watcher: Watcher,
@@ -133,6 +151,7 @@ impl MixedClients {
             is_on: false,
             open: Map::new(),
             strong: Revisions::default(),
+            transactions: Transactions::default(),
             eventual: UniqueKeys::new(Keyspace::Eventual),
             causal: UniqueKeys::new(Keyspace::Causal),
             watcher: Watcher::default(),
@@ -162,7 +181,10 @@ impl MixedClients {
     /// Checks all answers.
     pub(crate) fn check(&self) -> Result<(), Problem> {
         self.problem.clone().map_or(Ok(()), Err)?;
-        self.strong.check().map_err(|why| (Guarantee::Linearizability, why))?;
+        self.strong
+            .check()
+            .and_then(|()| self.transactions.check())
+            .map_err(|why| (Guarantee::Linearizability, why))?;
         if !self.has_caught_up() {
             return Err((Guarantee::AnswersInTime, "a watch neither catches up nor ends".into()));
         }
@@ -188,6 +210,8 @@ impl MixedClients {
         let (kind, request) = match role {
             Role::Strong => self.strong.draw(client, world, rng),
             Role::StrongWatcher => self.strong.watch(client, world),
+            Role::Transactor => self.transactions.draw(client, world, rng),
+            Role::Historian => self.transactions.follow(client, world),
             Role::Writer(Keyspace::Causal) => self.causal.write(world, rng),
             Role::Writer(_) => self.eventual.write(world, rng),
             Role::Scanner(Keyspace::Causal) => self.causal.scan(world, rng),
@@ -204,6 +228,7 @@ impl MixedClients {
         let now = world.now();
         match CLIENTS[client].0 {
             Role::Strong | Role::StrongWatcher => self.strong.end(client, now, outcome),
+            Role::Transactor | Role::Historian => self.transactions.end(client, now, outcome),
             Role::Writer(Keyspace::Causal) => self.causal.end_write(now, outcome),
             Role::Writer(_) => self.eventual.end_write(now, outcome),
             Role::Scanner(Keyspace::Causal) => {
@@ -217,6 +242,8 @@ impl MixedClients {
         };
         match outcome {
             Ok(_) | Err(RequestError::Conflict(Conflict::Compacted { .. })) => Ok(()),
+            // Its own checker knows which conflicts are right.
+            Err(RequestError::Conflict(_)) if CLIENTS[client].0 == Role::Transactor => Ok(()),
             Err(error @ RequestError::Invalid(_)) => {
                 failure(Guarantee::ValidRequestsAreAccepted, error)
             }

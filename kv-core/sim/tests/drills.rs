@@ -84,7 +84,9 @@ fn every_bug_that_breaks_a_promise_is_found() {
 
 fn drill_for(bug: Bug) -> &'static str {
     match bug {
-        Bug::ExpiredDeleteUnreported => "strong model",
+        Bug::ExpiryUnreported => "strong model",
+        Bug::CompareSeesOwnWrites | Bug::RenewedLeaseExpires => "transactions",
+        Bug::OldValuesKept => "history",
         Bug::LateAnswerIgnored => "lost zone",
         Bug::HungDiskIgnored => "hung disk",
         Bug::StopWithoutHandOver => "rolling restart",

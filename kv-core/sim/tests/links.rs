@@ -32,6 +32,8 @@ fn runs_that_once_failed_have_no_violation() {
 #[test]
 fn long_runs_that_once_failed_have_no_violation() {
     for (seed, moves, fault) in [
+        (1_444, false, "a read that was repeated with more room got its whole timeout again"),
+        (1_923, false, "the checker objected to a revision that a restarted watch saw again"),
         (7_464, false, "the checker took the reply to a batch for that to an older write"),
         (7_696, false, "the checker objected to a vote request that a slow sync had delayed"),
         (8_211, false, "a node with a new disk used the correlation ids of its predecessor"),

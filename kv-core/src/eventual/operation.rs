@@ -411,7 +411,8 @@ impl Operation {
     pub(super) fn timeout_error(&self) -> RequestError {
         match &self.phase {
             Phase::Read => Unavailable::ReadTimeout {
-                answered: self.answers.len() as u32,
+                answered: self.stand_ins.count(&self.readers, |node| self.answers.contains(*node))
+                    as u32,
                 needed: self.readers_needed as u32,
             }
             .into(),

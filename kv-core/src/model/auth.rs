@@ -144,6 +144,18 @@ impl Rights<'_> {
         }
     }
 
+    /// Whether reading or writing at least one key is allowed.
+    #[must_use]
+    pub fn uses(&self, keyspace: Keyspace) -> bool {
+        self.ranges(|grant| grant.keyspace == keyspace).is_none_or(|ranges| !ranges.is_empty())
+    }
+
+    /// The ranges of some grants. `None` if everything is allowed.
+    pub fn ranges(&self, counts: impl Fn(&Grant) -> bool) -> Option<Vec<KeyRange>> {
+        let Self::Some { grants, .. } = self else { return None };
+        Some(grants.iter().filter(|grant| counts(grant)).map(|grant| grant.keys.clone()).collect())
+    }
+
     fn covers(&self, keys: &KeyRange, counts: impl Fn(&Grant) -> bool) -> bool {
         let Self::Some { grants, .. } = self else { return true };
         let ranges = grants.iter().filter(|grant| counts(grant)).map(|grant| &grant.keys);

@@ -74,6 +74,8 @@ pub enum Operation {
     Leader,
     Reshard,
     Compact,
+    Transact,
+    Lease,
 }
 
 /// Why a message was dropped.

@@ -51,6 +51,10 @@ identifiers! {
     Term(u64);
     /// The position of an entry in a Raft log, counted from 1. Zero stands before the first entry.
     Index(u64);
+    /// Counts the changes of a shard of the strong keyspace. An empty shard has revision 1.
+    Revision(u64);
+    /// A lease of the strong keyspace. Its remainder after division by the number of shards is its shard.
+    LeaseId(u64);
     /// The version of the sharding of the causal keyspace. Zero stands for the time before its first use.
     Generation(u64);
 }
@@ -76,6 +80,23 @@ impl Index {
     }
 
     /// The previous position. That of zero is zero.
+    #[must_use]
+    pub const fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
+}
+
+impl Revision {
+    /// The revision of an empty shard.
+    pub const FIRST: Self = Self(1);
+
+    /// The next revision.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+
+    /// The previous revision. That of zero is zero.
     #[must_use]
     pub const fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))

@@ -64,6 +64,33 @@ pub enum Reply {
     InProgress,
 }
 
+impl Request {
+    /// Its own timeout, if its kind can have one.
+    pub fn timeout_mut(&mut self) -> Option<&mut Option<Micros>> {
+        match self {
+            Self::Eventual(
+                EventualRequest::Get { options, .. }
+                | EventualRequest::Put { options, .. }
+                | EventualRequest::Batch { options, .. }
+                | EventualRequest::Delete { options, .. },
+            ) => Some(&mut options.timeout),
+            Self::Eventual(EventualRequest::Scan(scan)) => Some(&mut scan.timeout),
+            Self::Strong { timeout, .. } | Self::Causal { timeout, .. } => Some(timeout),
+            Self::Eventual(EventualRequest::Watch(_)) | Self::Admin(_) => None,
+        }
+    }
+
+    /// Shortens its timeout, or else the `usual` one, by the time of an attempt that had too little [`Room`]. Enough
+    /// remains for another attempt.
+    pub fn deduct(&mut self, spent: Micros, usual: Micros) {
+        const LEAST: Micros = Micros::from_millis(200);
+        if let Some(timeout) = self.timeout_mut() {
+            let whole = timeout.unwrap_or(usual);
+            *timeout = Some(Micros(whole.0.saturating_sub(spent.0)).max(LEAST).min(whole));
+        }
+    }
+}
+
 impl From<EventualRequest> for Request {
     fn from(request: EventualRequest) -> Self {
         Self::Eventual(request)

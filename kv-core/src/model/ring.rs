@@ -114,7 +114,8 @@ fn position_of(key: &[u8]) -> u64 {
 }
 
 /// The tag at the start of a key. It contains no quotes, so that a key in JSON does not have one by accident.
-fn tag(key: &[u8]) -> Option<&[u8]> {
+#[must_use]
+pub fn tag(key: &[u8]) -> Option<&[u8]> {
     let rest = key.strip_prefix(b"{")?;
     let tag = &rest[..rest.iter().position(|byte| *byte == b'}')?];
     (!tag.is_empty() && !tag.contains(&b'"')).then_some(tag)

@@ -70,6 +70,10 @@ pub enum Setting {
     SiblingsMax,
     /// How many new tables a node collects before it merges them.
     CompactionTables,
+    /// For how long a shard of the strong keyspace keeps its history, in milliseconds.
+    HistoryMs,
+    /// How many bytes of history it keeps at most.
+    HistoryBytes,
 }
 
 /// The values that a setting accepts.
@@ -113,7 +117,7 @@ pub struct Spec {
 }
 
 /// All settings, each at the index of its discriminant.
-pub const TABLE: [Spec; 21] = [
+pub const TABLE: [Spec; 23] = [
     Spec {
         setting: Setting::Replicas,
         name: "replicas",
@@ -331,6 +335,26 @@ pub const TABLE: [Spec; 21] = [
         meaning: "How many new tables a node collects before it merges them.",
         trade_off: "With more tables, data is rewritten less often. With fewer, a read has fewer \
              tables to search.",
+    },
+    Spec {
+        setting: Setting::HistoryMs,
+        name: "history_ms",
+        kind: Kind::Number { min: 100, max: 30 * 24 * 3_600_000 },
+        default: 900_000,
+        unit: "ms",
+        meaning: "For how long earlier revisions of strong keys can be read and watched.",
+        trade_off: "With a longer history, watchers may be away for longer. With a shorter one, \
+             the space of replaced and deleted values returns sooner.",
+    },
+    Spec {
+        setting: Setting::HistoryBytes,
+        name: "history_bytes",
+        kind: Kind::Number { min: 1 << 10, max: 1 << 40 },
+        default: 4 << 30,
+        unit: "bytes",
+        meaning: "The most history that a node keeps for all strong shards together.",
+        trade_off: "A higher limit keeps the history for its full time under more writes, but \
+             needs more disk space.",
     },
 ];
 

@@ -229,10 +229,13 @@ pub(super) fn operation_of(request: &Request) -> Operation {
         Request::Strong { request, .. } => match request {
             StrongRequest::Get { .. } => Operation::Get,
             StrongRequest::Write { .. } => Operation::Write,
-            StrongRequest::Scan { .. } => Operation::Scan,
+            StrongRequest::Scan { .. } | StrongRequest::Range { .. } => Operation::Scan,
             StrongRequest::Watch { .. } => Operation::Watch,
             StrongRequest::OpenSession { .. } => Operation::OpenSession,
-            StrongRequest::Leader { .. } => Operation::Leader,
+            StrongRequest::Leader { .. } | StrongRequest::MoveLeader { .. } => Operation::Leader,
+            StrongRequest::Transact { .. } => Operation::Transact,
+            StrongRequest::Lease { .. } | StrongRequest::Leases { .. } => Operation::Lease,
+            StrongRequest::Compact { .. } | StrongRequest::Advance { .. } => Operation::Compact,
         },
     }
 }

@@ -7,7 +7,7 @@ use crate::collections::Set;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::gossip::HeartbeatView;
 use crate::model::Keyspace;
-use crate::model::id::{GroupId, Index, NodeId, PartitionId, ShardId};
+use crate::model::id::{GroupId, Index, NodeId, PartitionId, Revision, ShardId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
@@ -27,9 +27,15 @@ impl Node {
         Eventual::peek(&self.store, disk, partition, key)
     }
 
+    /// How many revisions this node can read in the strong shard of a key. `None` if it does not hold that shard.
+    #[must_use]
+    pub fn revisions_kept(&self, key: &[u8]) -> Option<u64> {
+        self.strong.revisions_kept(self.cluster.layout()?.shard_of(key)?)
+    }
+
     /// The revision and the value that this node itself has applied under a key of the strong keyspace.
     #[must_use]
-    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Index, Vec<u8>)> {
+    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Revision, Vec<u8>)> {
         Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
     }
 

@@ -101,7 +101,7 @@ pub(super) struct Flushed {
 pub(super) const LEVELS: usize = 7;
 
 /// The version of the format that this release writes, and the only one that it reads.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 const MAGIC: &[u8; 8] = b"kv root\n";
 

@@ -1,33 +1,30 @@
-//! The latest changes of a shard, for watches.
-//!
-//! Every replica keeps the changes that it has applied last, up to a limit. A watch names the revision
-//! after which it wants changes. If these are no longer kept, the client must read the whole range again.
+//! The latest changes of a shard, in memory. Watches that are up to date read them here instead of in the history.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::Strong;
-use crate::model::error::{Conflict, RequestError};
-use crate::model::id::{Index, ShardId};
+use crate::model::auth::KeyRange;
+use crate::model::id::{Revision, ShardId};
 use crate::model::memory;
 use crate::model::request::strong::KeyChange;
 use crate::model::settings::Settings;
 
 /// The approximate memory of a change without its key and value.
-const CHANGE_BYTES: u64 = 96;
+const CHANGE_BYTES: u64 = 144;
 
 /// The latest changes, oldest first.
 #[derive(Clone, Debug)]
 pub(super) struct Feed {
     /// Changes up to this revision are no longer kept.
-    floor: Index,
+    floor: Revision,
     changes: VecDeque<KeyChange>,
     bytes: u64,
 }
 
 impl Feed {
     /// An empty feed that begins after a revision.
-    pub(super) fn starting_after(floor: Index) -> Self {
+    pub(super) fn starting_after(floor: Revision) -> Self {
         Self { floor, changes: VecDeque::new(), bytes: 0 }
     }
 
@@ -43,7 +40,7 @@ impl Feed {
     }
 
     /// Removes the oldest revisions until at most `bytes_max` bytes are left, or only the revision `keep`.
-    fn trim(&mut self, bytes_max: u64, keep: Option<Index>) {
+    fn trim(&mut self, bytes_max: u64, keep: Option<Revision>) {
         while bytes_max < self.bytes
             && let Some(oldest) = self.changes.front().map(|change| change.revision)
             && Some(oldest) != keep
@@ -55,30 +52,31 @@ impl Feed {
         }
     }
 
-    /// Returns the changes after a revision whose keys have a prefix, and whether more may follow. Stops
-    /// after about `limit` changes or `bytes_max` bytes, but never splits a revision.
+    /// Returns the changes of some keys after a revision and, if more may follow, the revision up to which they are
+    /// complete. Stops after about `limit` changes or `bytes_max` bytes, but never splits a revision. `None` if the
+    /// feed begins later.
     pub(super) fn since(
         &self,
-        after: Index,
-        prefix: &[u8],
+        after: Revision,
+        keys: &KeyRange,
         (limit, bytes_max): (u32, u64),
-    ) -> Result<(Vec<KeyChange>, bool), RequestError> {
+    ) -> Option<(Vec<KeyChange>, Option<Revision>)> {
         if after < self.floor {
-            return Err(Conflict::Compacted { after, oldest: self.floor }.into());
+            return None;
         }
         let first = self.changes.partition_point(|change| change.revision <= after);
         let (mut found, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);
         for change in self.changes.range(first..) {
             let is_new_revision = found.last().is_none_or(|last| last.revision < change.revision);
             if is_new_revision && (limit as usize <= found.len() || bytes_max <= bytes) {
-                return Ok((found, true));
+                return Some((found, Some(change.revision.previous())));
             }
-            if change.key.starts_with(prefix) {
+            if keys.contains(&change.key) {
                 bytes += bytes_of(change);
                 found.push(change.clone());
             }
         }
-        Ok((found, false))
+        Some((found, None))
     }
 }
 
@@ -118,21 +116,35 @@ mod tests {
     use crate::model::request::strong::Record;
 
     fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
-        let revision = Index(revision);
-        let record = Record { revision, value: alloc::vec![0; bytes].into(), ttl: None };
-        KeyChange { revision, key: Bytes::copy_from_slice(key.as_bytes()), record: Some(record) }
+        let revision = Revision(revision);
+        let record = Record {
+            revision,
+            created: revision,
+            version: 1,
+            lease: None,
+            value: alloc::vec![0; bytes].into(),
+            ttl: None,
+        };
+        KeyChange {
+            revision,
+            key: Bytes::copy_from_slice(key.as_bytes()),
+            record: Some(record),
+            previous: None,
+        }
     }
 
     const BYTES_MAX: u64 = 4 << 20;
 
     fn revisions(feed: &Feed, after: u64, prefix: &str, limit: u32) -> Vec<u64> {
-        let (found, _) = feed.since(Index(after), prefix.as_bytes(), (limit, BYTES_MAX)).unwrap();
+        let (found, _) = feed
+            .since(Revision(after), &KeyRange::of_prefix(prefix.as_bytes()), (limit, BYTES_MAX))
+            .unwrap();
         found.into_iter().map(|change| change.revision.0).collect()
     }
 
     #[test]
     fn changes_after_a_revision_are_found_without_splitting_revisions() {
-        let mut feed = Feed::starting_after(Index(4));
+        let mut feed = Feed::starting_after(Revision(4));
         feed.push(Vec::from([change(5, "a", 1)]), BYTES_MAX);
         feed.push(Vec::from([change(7, "a", 1), change(7, "b", 1)]), BYTES_MAX);
         feed.push(Vec::from([change(9, "b", 1)]), BYTES_MAX);
@@ -140,32 +152,34 @@ mod tests {
         assert_eq!(revisions(&feed, 5, "b", 10), [7, 9]);
         assert_eq!(revisions(&feed, 5, "", 1), [7, 7]);
         assert_eq!(revisions(&feed, 9, "", 10), [0; 0]);
-        assert!(feed.since(Index(3), b"", (10, BYTES_MAX)).is_err());
-        let page =
-            |limit| feed.since(Index(4), b"a", limit).map(|(found, more)| (found.len(), more));
-        assert_eq!(page((1, BYTES_MAX)), Ok((1, true)));
-        assert_eq!(page((10, 1)), Ok((1, true)));
-        assert_eq!(page((10, BYTES_MAX)), Ok((2, false)));
+        assert!(feed.since(Revision(3), &KeyRange::ALL, (10, BYTES_MAX)).is_none());
+        let page = |limit| {
+            feed.since(Revision(4), &KeyRange::of_prefix(b"a"), limit)
+                .map(|(found, upto)| (found.len(), upto.is_some()))
+        };
+        assert_eq!(page((1, BYTES_MAX)), Some((1, true)));
+        assert_eq!(page((10, 1)), Some((1, true)));
+        assert_eq!(page((10, BYTES_MAX)), Some((2, false)));
     }
 
     #[test]
     fn the_oldest_changes_are_dropped_first() {
-        let mut feed = Feed::starting_after(Index(0));
+        let mut feed = Feed::starting_after(Revision(0));
         for revision in 1..=9 {
             feed.push(Vec::from([change(revision, "k", 1 << 20)]), BYTES_MAX);
         }
         assert!(feed.bytes <= BYTES_MAX);
-        assert!(feed.since(Index(1), b"", (10, BYTES_MAX)).is_err());
+        assert!(feed.since(Revision(1), &KeyRange::ALL, (10, BYTES_MAX)).is_none());
         assert_eq!(revisions(&feed, 6, "", 10), [7, 8, 9]);
     }
 
     #[test]
     fn a_change_larger_than_the_limit_is_kept_until_the_next_one() {
-        let mut feed = Feed::starting_after(Index(0));
+        let mut feed = Feed::starting_after(Revision(0));
         for revision in 1..=2 {
             feed.push(Vec::from([change(revision, "k", 5 << 20)]), BYTES_MAX);
             assert_eq!(revisions(&feed, revision - 1, "", 10), [revision]);
         }
-        assert!(feed.since(Index(0), b"", (10, BYTES_MAX)).is_err());
+        assert!(feed.since(Revision(0), &KeyRange::ALL, (10, BYTES_MAX)).is_none());
     }
 }

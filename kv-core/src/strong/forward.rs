@@ -7,6 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::leaders::transfer_leadership;
 use super::operation::{self, Need, Operation, Phase, unknown_outcome};
 use super::shard::ShardReplica;
 use super::{Env, OPERATIONS_MAX, Strong, WATCHES_MAX};
@@ -94,6 +95,17 @@ impl Strong {
             && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
         match (need, replica) {
             (Need::Leader, Some(replica))
+                if replica.leader == Some(self.me)
+                    && let StrongRequest::MoveLeader { shard, to } = operation.request =>
+            {
+                let result =
+                    match to == self.me || transfer_leadership(env, shard, |node| node == to) {
+                        true => Ok(StrongReply::Leader(self.me)),
+                        false => Err(StrongRefusal::Error(Conflict::NotVoter.into())),
+                    };
+                self.finish(env, correlation, result);
+            }
+            (Need::Leader, Some(replica))
                 if replica.leader == Some(self.me) && must_wait(env, operation.shard) =>
             {
                 self.finish(env, correlation, Err(StrongRefusal::Error(RequestError::Busy)));
@@ -101,10 +113,7 @@ impl Strong {
             (Need::Leader, Some(replica))
                 if replica.leader == Some(self.me) && !replica.awaits_snapshot =>
             {
-                operation.phase = Phase::Here;
-                replica.to_propose.push_back(correlation);
-                self.shards.gathered.insert(operation.shard);
-                self.has_turn_timer = true;
+                self.queue_proposal(env, correlation);
             }
             (Need::Fresh, Some(replica))
                 if replica.leader.is_some_and(|leader| {
@@ -135,6 +144,22 @@ impl Strong {
                 self.forward_to_another(env, correlation, leader);
             }
         }
+    }
+
+    /// Lets a write wait for the end of the turn, on the leader of its shard.
+    fn queue_proposal<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+        let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
+        if let StrongRequest::Transact { transaction, .. } = &operation.request
+            && let mut view = replica.state.view(replica.state.clock(), env.store, &*env.disk)
+            && let Err(error) = view.check_effort(transaction)
+        {
+            return self.finish(env, correlation, Err(StrongRefusal::Error(error.into())));
+        }
+        operation.phase = Phase::Here;
+        replica.to_propose.push_back(correlation);
+        self.shards.gathered.insert(operation.shard);
+        self.has_turn_timer = true;
     }
 
     fn forward_to_another<D: Disk>(
@@ -298,12 +323,6 @@ impl Strong {
             Err(StrongRefusal::Error(RequestError::Unknown(_))) => {
                 self.on_failed_attempt(env, correlation, true, None);
             }
-            Err(StrongRefusal::Error(
-                error @ RequestError::Conflict(Conflict::Compacted { .. }),
-            )) if operation.is_watch() => {
-                self.attempts.remove(&attempt);
-                self.try_next_replica(env, correlation, from, error);
-            }
             result => self.finish(env, correlation, result),
         }
     }
@@ -396,8 +415,7 @@ impl Strong {
         result: Result<StrongReply, StrongRefusal>,
     ) {
         let Some(operation) = self.operations.get(&correlation) else { return };
-        let in_doubt =
-            operation.in_doubt && matches!(operation.request, StrongRequest::Write { .. });
+        let in_doubt = operation.in_doubt && operation.has_effect();
         // An error of the last attempt says nothing about earlier ones that may have taken effect.
         let result = result.map_err(|refusal| match refusal {
             StrongRefusal::Error(_) if in_doubt => StrongRefusal::Error(unknown_outcome()),

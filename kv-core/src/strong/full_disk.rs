@@ -42,9 +42,7 @@ impl Strong {
         let Some(group) = env.groups.get(shard.group()).filter(|group| group.is_leader()) else {
             return Ok(()); // The group refuses the command, and names the leader.
         };
-        let voters = &group.membership().voters;
-        let full = voters.iter().filter(|voter| env.full.contains(&voter.node)).count();
-        if 2 * full >= voters.len() && !Command::only_deletes(command) {
+        if lacks_majority_with_space(env, group) && !Command::only_deletes(command) {
             return Err(NotProposed::Full);
         }
         let bytes = *pending + command.len() as u64 + ENTRY_HEAD;
@@ -122,6 +120,18 @@ impl Strong {
             }
         }
     }
+}
+
+/// Whether a shard that this node leads accepts only deletes. It then keeps no history.
+pub(super) fn is_out_of_space<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+    let lacks_majority =
+        || env.groups.get(shard.group()).is_some_and(|group| lacks_majority_with_space(env, group));
+    env.store.is_full() || !env.full.is_empty() && lacks_majority()
+}
+
+fn lacks_majority_with_space<D>(env: &Env<'_, D>, group: &Group) -> bool {
+    let voters = &group.membership().voters;
+    2 * voters.iter().filter(|voter| env.full.contains(&voter.node)).count() >= voters.len()
 }
 
 /// What a follower may borrow for a message. A snapshot gets nothing, because it would not fit anyway.

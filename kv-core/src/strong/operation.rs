@@ -4,16 +4,18 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::Env;
-use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
-use crate::model::id::{NodeId, ShardId};
+use crate::model::id::{LeaseId, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::request::KEY_BYTES;
 use crate::model::request::Room;
 use crate::model::request::strong::{
-    Action, Freshness, OPERATIONS_MAX, PAGE_MAX, StrongRequest, TTL_MAX, WriteOperation,
+    Action, Freshness, LEASE_TTL_MAX, LeaseAction, Lifetime, OPERATIONS_MAX, PAGE_MAX, SessionSeq,
+    Step, StrongRequest, TTL_MAX, Transaction, WriteOperation,
 };
+use crate::model::ring::tag;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::requests::{OpenRequest, Origin};
@@ -37,8 +39,6 @@ pub(super) struct Operation {
     pub(super) hint: Option<NodeId>,
     /// Whether the outcome of an earlier attempt is unknown.
     pub(super) in_doubt: bool,
-    /// The replicas that no longer keep the changes that a watch asks for.
-    pub(super) tried_replicas: Set<NodeId>,
 }
 
 impl OpenRequest for Box<Operation> {
@@ -108,43 +108,44 @@ impl Operation {
             overdue: Vec::new(),
             hint: None,
             in_doubt: false,
-            tried_replicas: Set::new(),
         })
     }
 
     pub(super) fn need(&self) -> Need {
         match &self.request {
-            StrongRequest::Write { .. } | StrongRequest::OpenSession { .. } => Need::Leader,
-            StrongRequest::Get { freshness, .. } | StrongRequest::Scan { freshness, .. } => {
-                match freshness {
-                    Freshness::Linearizable => Need::Fresh,
-                    Freshness::Stale => Need::Replica,
-                }
-            }
-            StrongRequest::Watch { .. } => Need::Replica,
+            request if request.writes() => Need::Leader,
+            StrongRequest::MoveLeader { .. } => Need::Leader,
+            StrongRequest::Get { freshness: Freshness::Stale, .. }
+            | StrongRequest::Scan { freshness: Freshness::Stale, .. }
+            | StrongRequest::Range { freshness: Freshness::Stale, .. }
+            | StrongRequest::Transact { freshness: Freshness::Stale, .. }
+            | StrongRequest::Watch { .. } => Need::Replica,
             StrongRequest::Leader { .. } => Need::Follower,
+            _ => Need::Fresh,
         }
     }
 
     /// Whether it may be sent again if its outcome is unknown.
     pub(super) fn is_repeatable(&self) -> bool {
         match &self.request {
-            StrongRequest::Write { session, .. } => {
+            _ if !self.has_effect() => true,
+            StrongRequest::Write { session, .. } | StrongRequest::Transact { session, .. } => {
                 session.is_some() || is_injected(Bug::WriteWithoutSessionRepeated)
             }
-            _ => true,
+            StrongRequest::Lease { action, .. } => *action == LeaseAction::Renew,
+            request => matches!(request, StrongRequest::Advance { .. }),
         }
+    }
+
+    /// Whether its client must know if it was carried out. A session that nobody knows of is harmless.
+    pub(super) fn has_effect(&self) -> bool {
+        self.request.writes() && !matches!(self.request, StrongRequest::OpenSession { .. })
     }
 
     /// Whether it may have changed something, or may still do so.
     pub(super) fn may_take_effect(&self) -> bool {
         let is_in_progress = matches!(self.phase, Phase::InLog | Phase::Forwarded(..));
-        matches!(self.request, StrongRequest::Write { .. }) && (self.in_doubt || is_in_progress)
-    }
-
-    /// Whether another node asked. That node tries others if this one cannot help.
-    pub(super) fn is_from_peer(&self) -> bool {
-        matches!(self.origin, Origin::Peer(..))
+        self.has_effect() && (self.in_doubt || is_in_progress)
     }
 
     pub(super) fn is_watch(&self) -> bool {
@@ -170,7 +171,11 @@ impl Operation {
 
 /// The size of the keys and values in a write. 0 for other requests.
 pub(super) fn bytes_of(request: &StrongRequest) -> u64 {
-    let StrongRequest::Write { operations, .. } = request else { return 0 };
+    let operations = match request {
+        StrongRequest::Write { operations, .. } => operations,
+        StrongRequest::Transact { transaction, .. } => return transaction.bytes(),
+        _ => return 0,
+    };
     let bytes = |operation: &WriteOperation| match &operation.action {
         Action::Put { value, .. } => (operation.key.len() + value.len()) as u64,
         Action::Delete | Action::Check => operation.key.len() as u64,
@@ -186,25 +191,51 @@ pub(super) fn unknown_outcome() -> RequestError {
 /// The maximum timeout that a client may request.
 const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
 
+/// The least revision that cannot be skipped to. Clients of etcd count with signed numbers.
+const REVISION_END: u64 = 1 << 62;
+
 fn shard_of<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<ShardId, RequestError> {
+    let count = env.layout.shards.len() as u64;
+    let of_lease = |LeaseId(id)| id.checked_rem(count).map(|shard| ShardId(shard as u32));
     let shard = match request {
         StrongRequest::Get { key, .. } => env.layout.shard_of(key),
         StrongRequest::Write { operations, .. } => {
-            let mut shards = operations.iter().map(|one| env.layout.shard_of(&one.key));
-            let first = shards.next().flatten();
-            if shards.any(|shard| shard != first) {
-                return Err(Invalid::SeveralShards.into());
-            }
-            first
+            common(operations.iter().map(|one| env.layout.shard_of(&one.key)))?
         }
+        StrongRequest::Transact { .. } if count == 1 => Some(ShardId(0)),
+        StrongRequest::Transact { transaction, .. } => {
+            let of_range = |keys: KeyRange| {
+                let prefix = keys.prefix();
+                env.layout
+                    .shard_of(&prefix)
+                    .filter(|_| keys.only_key().is_some() || tag(&prefix).is_some())
+            };
+            let shards = transaction.ranges().map(|(keys, ..)| of_range(keys));
+            Some(
+                common(shards.chain(transaction.leases().map(of_lease)))?
+                    .ok_or(Invalid::SeveralShards)?,
+            )
+        }
+        StrongRequest::Lease { id, .. } => of_lease(*id),
         StrongRequest::Scan { shard, .. }
+        | StrongRequest::Range { shard, .. }
         | StrongRequest::Watch { shard, .. }
         | StrongRequest::OpenSession { shard }
-        | StrongRequest::Leader { shard } => {
-            Some(*shard).filter(|shard| (shard.0 as usize) < env.layout.shards.len())
-        }
+        | StrongRequest::Leases { shard, .. }
+        | StrongRequest::Compact { shard, .. }
+        | StrongRequest::Advance { shard, .. }
+        | StrongRequest::MoveLeader { shard, .. }
+        | StrongRequest::Leader { shard } => Some(*shard),
     };
-    shard.ok_or_else(|| Invalid::UnknownShard { shards: env.layout.shards.len() as u64 }.into())
+    shard
+        .filter(|shard| u64::from(shard.0) < count)
+        .ok_or_else(|| Invalid::UnknownShard { shards: count }.into())
+}
+
+/// The shard that all parts of a request have in common. A request without parts goes to the first one.
+fn common(mut shards: impl Iterator<Item = Option<ShardId>>) -> Result<Option<ShardId>, Invalid> {
+    let first = shards.next().unwrap_or(Some(ShardId(0)));
+    if shards.all(|shard| shard == first) { Ok(first) } else { Err(Invalid::SeveralShards) }
 }
 
 /// Rejects a request that is invalid whatever the shard contains.
@@ -219,42 +250,80 @@ fn check<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<(), RequestErro
                 }
                 .into());
             }
-            let sessions = session.as_ref().map(|name| name.session.0.len());
-            if sessions.is_some_and(|sessions| sessions != env.layout.shards.len()) {
-                return Err(Conflict::ForeignSession.into());
-            }
+            check_session(env, session.as_ref())?;
             check_operations(env, operations)
+        }
+        StrongRequest::Transact { transaction, session, .. } => {
+            check_session(env, session.as_ref())?;
+            check_transaction(env, transaction)
+        }
+        StrongRequest::Lease { id, action: LeaseAction::Grant(ttl), .. }
+            if id.0 == 0 || ttl.0 == 0 || LEASE_TTL_MAX < *ttl =>
+        {
+            Err(Invalid::Lease.into())
+        }
+        StrongRequest::Advance { revision, .. } if REVISION_END <= revision.0 => {
+            Err(Invalid::Revision.into())
         }
         StrongRequest::Scan { limit, .. } if (1..=PAGE_MAX).contains(limit) => Ok(()),
         StrongRequest::Watch { limit, .. } if *limit <= PAGE_MAX => Ok(()),
         StrongRequest::Scan { limit, .. } | StrongRequest::Watch { limit, .. } => {
             Err(Invalid::PageLimit { limit: *limit, max: PAGE_MAX }.into())
         }
-        StrongRequest::OpenSession { .. } | StrongRequest::Leader { .. } => Ok(()),
+        _ => Ok(()),
     }
+}
+
+fn check_session<D>(env: &Env<'_, D>, session: Option<&SessionSeq>) -> Result<(), RequestError> {
+    match session {
+        Some(name) if name.session.0.len() != env.layout.shards.len() => {
+            Err(Conflict::ForeignSession.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_transaction<D>(env: &Env<'_, D>, transaction: &Transaction) -> Result<(), RequestError> {
+    transaction.check_shape()?;
+    for step in &transaction.0 {
+        if let Step::Put { key, value, lifetime, .. } = step {
+            let ttl = if let Lifetime::Ttl(ttl) = lifetime { Some(*ttl) } else { None };
+            check_key(key)?;
+            check_value(env, value.as_deref().unwrap_or_default(), ttl)?;
+        }
+    }
+    check_total(env, transaction.bytes())
+}
+
+fn check_value<D>(env: &Env<'_, D>, value: &[u8], ttl: Option<Micros>) -> Result<(), RequestError> {
+    let max = env.settings.get(Setting::ValueBytesMax);
+    if ttl.is_some_and(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
+        return Err(Invalid::Ttl.into());
+    }
+    if max < value.len() as u64 {
+        return Err(Invalid::ValueSize { bytes: value.len() as u64, max }.into());
+    }
+    Ok(())
+}
+
+fn check_total<D>(env: &Env<'_, D>, bytes: u64) -> Result<(), RequestError> {
+    let max = env.settings.get(Setting::ValueBytesMax) + BATCH_EXTRA;
+    if max < bytes { Err(Invalid::BatchSize { bytes, max }.into()) } else { Ok(()) }
 }
 
 fn check_operations<D>(
     env: &Env<'_, D>,
     operations: &[WriteOperation],
 ) -> Result<(), RequestError> {
-    let max = env.settings.get(Setting::ValueBytesMax);
     let mut bytes = 0_u64;
     for operation in operations {
         check_key(&operation.key)?;
         bytes += operation.key.len() as u64;
         let Action::Put { value, ttl } = &operation.action else { continue };
         bytes += value.len() as u64;
-        if ttl.is_some_and(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
-            return Err(Invalid::Ttl.into());
-        }
-        if max < value.len() as u64 {
-            return Err(Invalid::ValueSize { bytes: value.len() as u64, max }.into());
-        }
+        check_value(env, value, *ttl)?;
     }
-    if max + BATCH_EXTRA < bytes {
-        return Err(Invalid::BatchSize { bytes, max: max + BATCH_EXTRA }.into());
-    }
+    check_total(env, bytes)?;
     let mut keys: Vec<_> = operations.iter().map(|operation| &operation.key).collect();
     crate::collections::sort(&mut keys);
     if let Some([key, _]) =

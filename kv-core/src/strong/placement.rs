@@ -319,7 +319,7 @@ impl Strong {
     ) -> Result<(), ReadFault> {
         let replica = ShardReplica::open(shard, stream, store, disk, self.now)?;
         if replica.state.next_expiry().is_some() {
-            self.shards.expiring.insert(shard);
+            self.shards.ticking.insert(shard);
         }
         self.replicas.insert(shard, replica);
         Ok(())

@@ -173,6 +173,7 @@ impl Session {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::id::Revision;
 
     const NAME: Index = Index(7);
 
@@ -181,7 +182,7 @@ mod tests {
     }
 
     fn reply(revision: u64) -> StrongReply {
-        StrongReply::Written { revision: Index(revision), replaced: Vec::new() }
+        StrongReply::Written { revision: Revision(revision), replaced: Vec::new() }
     }
 
     fn carry_out(sessions: &mut Sessions, write: WriteId, revision: u64) {

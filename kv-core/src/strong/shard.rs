@@ -11,10 +11,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::clock::{Clock, LAG_MAX};
+use super::clock::Clock;
 use super::command::{Change, Command, WriteId};
 use super::feed::Feed;
-use super::operation::Phase;
+use super::full_disk::is_out_of_space;
+use super::operation::{Operation, Phase};
 use super::snapshot::Transfer;
 use super::state::{NotApplied, State};
 use super::watching::Watches;
@@ -26,8 +27,8 @@ use crate::model::id::{Index, NodeId, ShardId, Term};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::{Entry, EntryId};
 use crate::model::message::strong::StrongRefusal;
-use crate::model::request::strong::{StrongReply, StrongRequest};
-use crate::model::time::{LogTime, Micros, Mono, Now};
+use crate::model::request::strong::{SessionSeq, StrongReply, StrongRequest};
+use crate::model::time::{LogTime, Mono, Now};
 use crate::raft::{Group, ProposeError, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
@@ -35,9 +36,6 @@ use crate::timers::earliest;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;
-
-/// The minimum time between two entries that only move the clock of a log.
-const TICK_INTERVAL_MIN: Micros = Micros::from_millis(10);
 
 /// The maximum number of read rounds in progress. Reads that arrive meanwhile share the next round.
 const ROUNDS_MAX: usize = 4;
@@ -75,9 +73,13 @@ pub(super) struct ShardReplica {
     pub(super) noted_commit: Index,
     /// Why the next committed entry cannot be applied, if that is because of the disk.
     pub(super) blocked_by: Option<ReadFault>,
-    /// Whether an entry that only moves the clock is in the log and not applied yet.
-    pub(super) has_tick_in_log: bool,
-    /// The bytes that deletes have freed since the log was last emptied. It may still hold their values.
+    /// The index of a tick that is in the log and not applied yet.
+    pub(super) tick_in_log: Option<Index>,
+    /// Whether this replica leads, and a tick should remove history.
+    pub(super) has_excess_history: bool,
+    /// How many keys clients have changed since the last tick, while the next one was due.
+    pub(super) changes_while_due: u32,
+    /// The bytes that deletes and compacted history have freed since the log was last emptied. It may still hold their values.
     pub(super) freed: u64,
     /// Once the state up to this entry is in tables, the log is emptied.
     pub(super) empty_log_at: Option<Index>,
@@ -104,7 +106,7 @@ impl ShardReplica {
     fn new(state: State, now: Mono) -> Self {
         Self {
             clock: Clock::new(state.clock(), now),
-            feed: Feed::starting_after(state.applied()),
+            feed: Feed::starting_after(state.revision()),
             state,
             transfer: Transfer::default(),
             awaits_snapshot: false,
@@ -119,7 +121,9 @@ impl ShardReplica {
             flush_requested_at: None,
             noted_commit: Index(0),
             blocked_by: None,
-            has_tick_in_log: false,
+            tick_in_log: None,
+            has_excess_history: false,
+            changes_while_due: 0,
             freed: 0,
             empty_log_at: None,
             leader_since: now,
@@ -137,13 +141,6 @@ impl ShardReplica {
             return LogTime(now.wall.0).max(self.state.clock());
         }
         self.clock.at(now.mono)
-    }
-
-    /// When the clock must move even if nothing is written.
-    pub(super) fn next_tick(&self) -> Option<LogTime> {
-        let lag =
-            if is_injected(Bug::LogClockLags) { Micros::from_millis(10_000) } else { LAG_MAX };
-        self.state.next_expiry().map(|at| at.min(self.state.clock() + lag))
     }
 
     /// Returns the reads for a new round, if one may start.
@@ -206,7 +203,7 @@ impl Strong {
     pub fn submit<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         self.now = env.now.mono;
         let mut bytes = 0;
-        for Proposal { shard, correlation, command } in self.next_proposals(env.now) {
+        for Proposal { shard, correlation, command } in self.next_proposals(env) {
             let result = self.propose(env, shard, command, &mut bytes);
             self.on_proposed(env, correlation, result);
         }
@@ -267,22 +264,8 @@ impl Strong {
         })
     }
 
-    /// Proposes entries that move the clocks of shards in which something expires. No other is proposed for
-    /// a shard before this one is applied.
-    fn propose_ticks<D>(&mut self, env: &mut Env<'_, D>) {
-        for (shard, command) in self.ticks(env.now) {
-            let group = env.groups.touch(shard.group());
-            // If the group refuses it, the next turn tries again.
-            if group.is_some_and(|group| group.propose(env.now.mono, command).is_ok())
-                && let Some(replica) = self.replicas.get_mut(&shard)
-            {
-                replica.has_tick_in_log = true;
-            }
-        }
-    }
-
     /// Returns the commands to append to the logs in this turn.
-    fn next_proposals(&mut self, now: Now) -> Vec<Proposal> {
+    fn next_proposals<D>(&mut self, env: &Env<'_, D>) -> Vec<Proposal> {
         let mut proposals = Vec::new();
         if !self.turn_ended {
             return proposals;
@@ -290,14 +273,14 @@ impl Strong {
         let mut bytes = 0;
         for shard in &self.shards.gathered {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            let stamp = replica.stamp(now);
+            let (stamp, keeps_history) = (replica.stamp(env.now), !is_out_of_space(env, *shard));
             while bytes < TURN_BYTES
                 && let Some(correlation) = replica.to_propose.pop_front()
             {
                 let Some(operation) = self.operations.get(&correlation) else { continue };
                 bytes += operation.bytes;
-                let Some(change) = change_of(*shard, &operation.request) else { continue };
-                let command = Command { stamp, change }.encode();
+                let Some(change) = change_of(operation) else { continue };
+                let command = Command { stamp, keeps_history, change }.encode();
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }
@@ -420,21 +403,18 @@ impl Strong {
         if entry.id.index <= replica.state.applied() {
             return Ok(()); // A snapshot already covers it.
         }
-        let applied = replica.state.apply(entry, env.store, env.disk)?;
+        let before = replica.state.revision();
+        let applied = replica.state.apply(entry, env.store, &*env.disk)?;
         let is_leader = replica.leader == Some(self.me);
         replica.clock.follow(replica.state.clock(), env.now.mono, is_leader);
-        let expires = replica.state.next_expiry().is_some();
         let watches = replica.watches.take(&applied.changes);
-        replica.has_tick_in_log = false;
+        replica.tick_in_log.take_if(|index| *index <= entry.id.index);
         replica.freed += applied.freed;
+        replica.count_changes(&applied);
         replica.blocked_by = None;
-        if expires {
-            self.shards.expiring.insert(shard);
-        } else {
-            self.shards.expiring.remove(&shard);
-        }
         let proposal = replica.proposed.remove(&entry.id.index);
         let answerable = replica.take_answerable();
+        self.review_ticks(env, shard);
         self.add_to_feed(shard, applied.changes, env.settings);
         if let Some((term, correlation)) = proposal {
             self.answer_proposer(env, correlation, term == entry.id.term, applied.answer);
@@ -442,7 +422,7 @@ impl Strong {
         for correlation in answerable {
             self.read(env, correlation);
         }
-        self.answer_watches(env, watches, entry.id.index);
+        self.answer_watches(env, watches, before);
         Ok(())
     }
 
@@ -476,7 +456,7 @@ impl Strong {
         }
         replica.leader = leader;
         replica.leader_since = env.now.mono;
-        replica.has_tick_in_log = false;
+        replica.tick_in_log = None;
         if leader == Some(self.me) {
             replica.on_elected(env.now.mono);
         }
@@ -484,47 +464,32 @@ impl Strong {
             self.retry_waiting(env, shard);
         }
     }
-
-    /// When the next entry that only moves a clock is due. Only a leader needs one, and only if something
-    /// in its shard expires.
-    fn next_tick(&self, now: Now) -> Option<Mono> {
-        let expiring = self.shards.expiring.iter().filter_map(|shard| self.replicas.get(shard));
-        let led =
-            expiring.filter(|replica| replica.leader == Some(self.me) && !replica.has_tick_in_log);
-        let waits = led.filter_map(|replica| Some(replica.next_tick()? - replica.stamp(now)));
-        Some(now.mono + waits.min()?.max(TICK_INTERVAL_MIN))
-    }
-
-    /// Returns the entries that move the clocks of shards in which something expires.
-    fn ticks(&self, now: Now) -> Vec<(ShardId, Bytes)> {
-        let mut ticks = Vec::new();
-        for shard in &self.shards.expiring {
-            let Some(replica) = self.replicas.get(shard) else { continue };
-            let stamp = replica.stamp(now);
-            let is_due = replica.next_tick().is_some_and(|at| at <= stamp);
-            if is_due && replica.leader == Some(self.me) && !replica.has_tick_in_log {
-                ticks.push((*shard, Command { stamp, change: Change::Tick }.encode()));
-            }
-        }
-        ticks
-    }
 }
 
-/// The change that a request makes to its shard. `None` if it only reads.
-fn change_of(shard: ShardId, request: &StrongRequest) -> Option<Change> {
-    match request {
+/// The change that an operation makes to its shard. `None` if it only reads.
+fn change_of(Operation { request, shard, room, .. }: &Operation) -> Option<Change> {
+    let id_of = |id: &SessionSeq| WriteId {
+        session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
+        seq: id.seq,
+        acknowledged: id.acknowledged,
+    };
+    Some(match request.clone() {
         StrongRequest::Write { operations, session } => {
-            let id = session.as_ref().map(|id| WriteId {
-                session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
-                seq: id.seq,
-                acknowledged: id.acknowledged,
-            });
-            Some(Change::Write { operations: operations.clone(), id })
+            Change::Write { operations, id: session.as_ref().map(id_of) }
         }
-        StrongRequest::OpenSession { .. } => Some(Change::OpenSession),
+        StrongRequest::Transact { transaction, scope, session, .. } => {
+            Change::Transact { transaction, scope, room: *room, id: session.as_ref().map(id_of) }
+        }
+        StrongRequest::OpenSession { .. } => Change::OpenSession,
+        StrongRequest::Lease { id, action, scope } => Change::Lease { id, action, scope },
+        StrongRequest::Compact { revision, .. } => Change::Compact(revision),
+        StrongRequest::Advance { revision, .. } => Change::Advance(revision),
         StrongRequest::Get { .. }
         | StrongRequest::Scan { .. }
+        | StrongRequest::Range { .. }
         | StrongRequest::Watch { .. }
-        | StrongRequest::Leader { .. } => None,
-    }
+        | StrongRequest::Leases { .. }
+        | StrongRequest::Leader { .. }
+        | StrongRequest::MoveLeader { .. } => return None,
+    })
 }

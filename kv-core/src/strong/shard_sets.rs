@@ -12,8 +12,8 @@ use crate::model::time::Mono;
 pub(super) struct ShardSets {
     /// The shards for which reads or writes have gathered in this turn.
     pub(super) gathered: Set<ShardId>,
-    /// The shards in which some key expires.
-    pub(super) expiring: Set<ShardId>,
+    /// The shards that need ticks, because something expires or history should go.
+    pub(super) ticking: Set<ShardId>,
     /// The shards whose snapshot is being made or installed, chunk by chunk.
     pub(super) transferring: Set<ShardId>,
     /// The shards with data that could not be read in this turn.
@@ -30,7 +30,7 @@ impl ShardSets {
     /// Forgets a shard that leaves this node. It stays in `transferred`, which is about the disk.
     pub(super) fn remove(&mut self, shard: ShardId) {
         self.gathered.remove(&shard);
-        self.expiring.remove(&shard);
+        self.ticking.remove(&shard);
         self.transferring.remove(&shard);
         self.unreadable.remove(&shard);
         self.damaged.remove(&shard);

@@ -172,7 +172,7 @@ impl Strong {
         if let Some(replica) = self.replicas.get_mut(&shard) {
             replica.state = State::empty(shard, stream);
             replica.awaits_snapshot = true;
-            self.shards.expiring.remove(&shard);
+            self.shards.ticking.remove(&shard);
         }
         true
     }
@@ -183,7 +183,7 @@ impl Strong {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         replica.state.skip_to(upto);
         if replica.state.next_expiry().is_some() {
-            self.shards.expiring.insert(shard);
+            self.shards.ticking.insert(shard);
         }
         let later = replica.proposed.split_off(&upto.next());
         let covered = core::mem::replace(&mut replica.proposed, later);
@@ -355,7 +355,7 @@ impl ShardReplica {
         (self.state, self.clock) = (loaded.state, loaded.clock);
         self.state.skip_to(last);
         self.awaits_snapshot = false;
-        self.feed = super::feed::Feed::starting_after(last);
+        self.feed = super::feed::Feed::starting_after(self.state.revision());
         Ok(())
     }
 }

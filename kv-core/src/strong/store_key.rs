@@ -6,8 +6,12 @@
 //! | --- | --- |
 //! | `c` and an index | a session, named after the entry that opened it |
 //! | `d` and a client's key | the value under that key: [`Stored`] |
-//! | `i` | the last applied entry, and the clock of the log |
-//! | `x`, a time and a client's key | nothing: the key expires at that time |
+//! | `h`, a revision and a position in it | which key has changed |
+//! | `i` | the last applied entry, the clock of the log, the revision, and the extent of the history |
+//! | `k`, a lease and a client's key | nothing: the key belongs to that lease |
+//! | `l` and a lease | the lease |
+//! | `o`, an escaped client's key and a revision | the value that this revision has replaced or deleted: [`Stored`] |
+//! | `x`, a time, and `d` with a client's key or `l` with a lease | nothing: it expires at that time |
 
 use alloc::format;
 use alloc::string::String;
@@ -17,8 +21,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec;
+use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::Record;
 use crate::model::time::LogTime;
 
@@ -27,16 +32,37 @@ const SHARDS: u8 = b's';
 
 pub(super) const SESSIONS: u8 = b'c';
 pub(super) const DATA: u8 = b'd';
+pub(super) const HISTORY: u8 = b'h';
 pub(super) const INFO: u8 = b'i';
+pub(super) const LEASED: u8 = b'k';
+pub(super) const LEASES: u8 = b'l';
+pub(super) const OLD: u8 = b'o';
 pub(super) const EXPIRING: u8 = b'x';
 
 /// What the store keeps under a client's key.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Stored<'a> {
-    pub(super) revision: Index,
-    pub(super) expires: Option<LogTime>,
+    pub(super) revision: Revision,
+    pub(super) created: Revision,
+    pub(super) version: u64,
+    pub(super) end: End,
     #[serde(borrow, serialize_with = "as_bytes")]
     pub(super) value: &'a [u8],
+}
+
+/// When a record is deleted by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum End {
+    Never,
+    At(LogTime),
+    With(LeaseId),
+}
+
+/// What an entry of the expiry index stands for.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Expiring<'a> {
+    Key(&'a [u8]),
+    Lease(LeaseId),
 }
 
 /// Serializes the value as one byte string, not byte by byte.
@@ -53,17 +79,21 @@ impl Stored<'_> {
         codec::encode(self)
     }
 
-    /// Whether the record has not expired at this time of the log.
-    pub(super) fn is_live(&self, clock: LogTime) -> bool {
-        self.expires.is_none_or(|expires| clock < expires)
-    }
-
-    /// The record as a client sees it at this time of the log.
-    pub(super) fn record(&self, now: LogTime) -> Record {
+    /// The record as a client sees it at this time of the log. Without `has_value`, its value is left empty.
+    pub(super) fn record(&self, now: LogTime, has_value: bool) -> Record {
+        let (ttl, lease) = match self.end {
+            End::Never => (None, None),
+            End::At(end) => (Some(end - now), None),
+            End::With(lease) => (None, Some(lease)),
+        };
+        let value = if has_value { Bytes::copy_from_slice(self.value) } else { Bytes::new() };
         Record {
             revision: self.revision,
-            value: Bytes::copy_from_slice(self.value),
-            ttl: self.expires.map(|expires| expires - now),
+            created: self.created,
+            version: self.version,
+            lease,
+            value,
+            ttl,
         }
     }
 }
@@ -105,14 +135,82 @@ pub(super) fn session(shard: ShardId, name: Index) -> Vec<u8> {
     key(shard, SESSIONS, &[&name.0.to_be_bytes()])
 }
 
-pub(super) fn expiring(shard: ShardId, at: LogTime, client_key: &[u8]) -> Vec<u8> {
-    key(shard, EXPIRING, &[&at.0.to_be_bytes(), client_key])
+/// The first store key and the exclusive end of a range of the kind [`DATA`] or [`OLD`].
+pub(super) fn bounds(shard: ShardId, tag: u8, keys: &KeyRange) -> (Vec<u8>, Vec<u8>) {
+    let of = |client_key: &[u8]| {
+        if tag == OLD { escaped(shard, client_key) } else { key(shard, tag, &[client_key]) }
+    };
+    (of(&keys.from), keys.to.as_deref().map_or_else(|| kind(shard, tag + 1).into(), of))
 }
 
-/// Splits a store key of the kind [`EXPIRING`] into the time and the client's key.
-pub(super) fn parse_expiring(store_key: &[u8]) -> Option<(LogTime, &[u8])> {
-    let (at, client_key) = store_key.get(6..)?.split_first_chunk::<8>()?;
-    Some((LogTime(u64::from_be_bytes(*at)), client_key))
+pub(super) fn history(shard: ShardId, revision: Revision, position: u32) -> Vec<u8> {
+    key(shard, HISTORY, &[&revision.0.to_be_bytes(), &position.to_be_bytes()])
+}
+
+pub(super) fn lease(shard: ShardId, lease: LeaseId) -> Vec<u8> {
+    key(shard, LEASES, &[&lease.0.to_be_bytes()])
+}
+
+pub(super) fn leased(shard: ShardId, lease: LeaseId, client_key: &[u8]) -> Vec<u8> {
+    key(shard, LEASED, &[&lease.0.to_be_bytes(), client_key])
+}
+
+/// Splits a store key that continues with a number into that number and the rest.
+pub(super) fn parse_numbered(store_key: &[u8]) -> Option<(u64, &[u8])> {
+    let (number, rest) = store_key.get(6..)?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*number), rest))
+}
+
+/// The store key of the value that a revision has replaced. These sort by the client's key, and then by revision.
+pub(super) fn old(shard: ShardId, client_key: &[u8], replaced_at: Revision) -> Vec<u8> {
+    let mut bytes = escaped(shard, client_key);
+    bytes.extend_from_slice(&[0, 0]);
+    bytes.extend_from_slice(&replaced_at.0.to_be_bytes());
+    bytes
+}
+
+/// Each zero is followed by a one, so that two zeros can end the key and sort before any longer key.
+fn escaped(shard: ShardId, client_key: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(client_key.len() + 16);
+    bytes.extend_from_slice(&kind(shard, OLD));
+    for part in client_key.split_inclusive(|byte| *byte == 0) {
+        bytes.extend_from_slice(part);
+        bytes.extend(part.ends_with(&[0]).then_some(1));
+    }
+    bytes
+}
+
+/// Splits a store key of the kind [`OLD`] into the client's key and the revision.
+pub(super) fn parse_old(store_key: &[u8]) -> Option<(Vec<u8>, Revision)> {
+    let (escaped, revision) = store_key.get(6..)?.split_last_chunk()?;
+    let mut bytes = escaped.strip_suffix(&[0, 0])?.iter();
+    let mut client_key = Vec::with_capacity(bytes.len());
+    while let Some(&byte) = bytes.next() {
+        client_key.push(byte);
+        if byte == 0 && bytes.next() != Some(&1) {
+            return None;
+        }
+    }
+    Some((client_key, Revision(u64::from_be_bytes(*revision))))
+}
+
+pub(super) fn expiring(shard: ShardId, at: LogTime, what: Expiring<'_>) -> Vec<u8> {
+    let at = &at.0.to_be_bytes();
+    match what {
+        Expiring::Key(client_key) => key(shard, EXPIRING, &[at, &[DATA], client_key]),
+        Expiring::Lease(lease) => key(shard, EXPIRING, &[at, &[LEASES], &lease.0.to_be_bytes()]),
+    }
+}
+
+/// Splits a store key of the kind [`EXPIRING`] into the time and what expires then.
+pub(super) fn parse_expiring(store_key: &[u8]) -> Option<(LogTime, Expiring<'_>)> {
+    let (at, rest) = parse_numbered(store_key)?;
+    let what = match rest.split_first()? {
+        (&DATA, client_key) => Expiring::Key(client_key),
+        (&LEASES, id) => Expiring::Lease(LeaseId(u64::from_be_bytes(id.try_into().ok()?))),
+        _ => return None,
+    };
+    Some((LogTime(at), what))
 }
 
 /// Describes a store key of a shard, for people. Returns `None` for other keys.
@@ -128,7 +226,17 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
         DATA => text(rest),
         INFO => String::from("last applied entry"),
         SESSIONS => format!("session {}", u64::from_be_bytes(rest.try_into().ok()?)),
-        EXPIRING => format!("expiry of {}", text(parse_expiring(store_key)?.1)),
+        HISTORY => format!("change at revision {}", parse_numbered(store_key)?.0),
+        OLD => parse_old(store_key)
+            .map(|(key, at)| format!("{} before revision {}", text(&key), at.0))?,
+        LEASES => format!("lease {}", parse_numbered(store_key)?.0),
+        LEASED => {
+            parse_numbered(store_key).map(|(id, key)| format!("{} in lease {id}", text(key)))?
+        }
+        EXPIRING => match parse_expiring(store_key)?.1 {
+            Expiring::Key(key) => format!("expiry of {}", text(key)),
+            Expiring::Lease(lease) => format!("expiry of lease {}", lease.0),
+        },
         _ => return None,
     };
     Some(format!("{what} (shard {})", u32::from_be_bytes(*shard)))
@@ -139,4 +247,22 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
 pub fn value_of(store_key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     let is_data = store_key.first() == Some(&SHARDS) && store_key.get(5) == Some(&DATA);
     Stored::decode(value).ok().filter(|_| is_data).map(|stored| stored.value.to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_values_sort_by_key_and_then_by_revision() {
+        let keys: [&[u8]; 6] = [b"\0", b"a", b"a\0", b"a\0\0", b"a\0\x01", b"a\x01"];
+        let pairs =
+            keys.iter().flat_map(|key| [0, 1, u64::MAX].map(|at| (key.to_vec(), Revision(at))));
+        let stored: Vec<_> = pairs.clone().map(|(key, at)| old(ShardId(0), &key, at)).collect();
+        assert!(stored.is_sorted_by(|one, next| one < next));
+        assert!(stored.iter().map(|it| parse_old(it).unwrap()).eq(pairs));
+
+        let (start, end) = bounds(ShardId(0), OLD, &KeyRange::of_key(b"a\0"));
+        assert!(stored.iter().filter(|it| start <= **it && **it < end).eq(&stored[6..9]));
+    }
 }

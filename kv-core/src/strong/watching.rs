@@ -1,8 +1,8 @@
 //! Watches that wait for changes, indexed by prefix.
 //!
-//! A change wakes only the watches whose prefix matches its key. Other watches cost nothing until they time
+//! A change wakes only the watches whose keys have a prefix of its key in common. Other watches cost nothing until they time
 //! out. The changes that were applied while a watch waited did not match it. The watch can therefore
-//! continue after them, here or on another replica, even if the feed no longer keeps them.
+//! continue after them, here or on another replica, even if they have been compacted.
 
 use alloc::vec::Vec;
 
@@ -10,10 +10,8 @@ use bytes::Bytes;
 
 use super::{Env, Strong};
 use crate::collections::Set;
-use crate::model::error::RequestError;
-use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::id::{Revision, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{KeyChange, StrongReply, StrongRequest};
 use crate::storage::disk::Disk;
 
@@ -78,15 +76,15 @@ impl Watches {
 }
 
 impl Strong {
-    /// Answers the watches that match the entry at `at`. No earlier entry matched them.
+    /// Answers the watches that an entry may concern. No change up to the revision `before` did.
     pub(super) fn answer_watches<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         watches: Set<CorrelationId>,
-        at: Index,
+        before: Revision,
     ) {
         for correlation in watches {
-            self.set_watch_position(correlation, at.previous());
+            self.set_watch_position(correlation, before);
             self.read(env, correlation);
         }
     }
@@ -95,14 +93,14 @@ impl Strong {
     /// of their shard is dropped. They continue from there.
     pub(super) fn save_watch_positions(&mut self, shard: ShardId) {
         let Some(replica) = self.replicas.get(&shard) else { return };
-        let applied = replica.state.applied();
+        let revision = replica.state.revision();
         for correlation in replica.watches.correlations().collect::<Vec<_>>() {
-            self.set_watch_position(correlation, applied);
+            self.set_watch_position(correlation, revision);
         }
     }
 
     /// Records that a watch has seen everything up to `upto`.
-    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Index) {
+    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Revision) {
         let operation = self.operations.get_mut(&correlation);
         if let Some(StrongRequest::Watch { after: Some(after), .. }) =
             operation.map(|operation| &mut operation.request)
@@ -111,36 +109,13 @@ impl Strong {
         }
     }
 
-    /// Tries another replica when this one no longer keeps the changes that a watch asks for. Each replica
-    /// keeps what it has applied since it was started. If another node asked, that node tries the other
-    /// replicas.
-    pub(super) fn try_next_replica<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        correlation: CorrelationId,
-        replica: NodeId,
-        error: RequestError,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        operation.tried_replicas.insert(replica);
-        let mut others = env.layout.holders(operation.shard).filter(|node| {
-            *node != self.me
-                && env.reachable.contains(node)
-                && !operation.tried_replicas.contains(node)
-        });
-        match others.next().filter(|_| !operation.is_from_peer()) {
-            Some(next) => self.forward(env, correlation, next),
-            None => self.finish(env, correlation, Err(StrongRefusal::Error(error))),
-        }
-    }
-
     /// Ends a watch that has timed out without a change.
     pub(super) fn end_watch<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get(&correlation) else { return };
-        let StrongRequest::Watch { prefix, after, .. } = &operation.request else { return };
+        let StrongRequest::Watch { keys, after, .. } = &operation.request else { return };
         let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
-        replica.watches.remove(prefix, correlation);
-        let upto = replica.state.applied().max(after.unwrap_or_default());
+        replica.watches.remove(&keys.prefix(), correlation);
+        let upto = replica.state.revision().max(after.unwrap_or_default());
         self.finish(env, correlation, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
     }
 }
@@ -159,7 +134,7 @@ mod tests {
 
     fn change(key: &'static str) -> KeyChange {
         let key = Bytes::from_static(key.as_bytes());
-        KeyChange { revision: Index(1), key, record: None }
+        KeyChange { revision: Revision(1), key, record: None, previous: None }
     }
 
     #[test]
@@ -189,7 +164,7 @@ mod tests {
                     expected.insert(correlation);
                 }
             }
-            let changes = [KeyChange { revision: Index(1), key, record: None }];
+            let changes = [KeyChange { revision: Revision(1), key, record: None, previous: None }];
             assert_eq!(all.take(&changes), expected, "{prefixes:?} {changes:?}");
         }
     }

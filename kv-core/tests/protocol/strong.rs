@@ -1,8 +1,9 @@
 //! The `strong` keyspace while nodes fail, join and leave.
 
 use bytes::Bytes;
+use kv_core::model::auth::KeyRange;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, ShardId};
+use kv_core::model::id::{Index, Revision, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::RaftMessage;
 use kv_core::model::request::admin::AdminRequest;
@@ -142,10 +143,10 @@ fn writes_check_their_conditions_and_are_atomic() {
     };
     let first = written(&mut net, 1, put_if("k", "1", Condition::Absent));
     let found = unmet(net.ask(2, put_if("k", "2", Condition::Absent)));
-    assert_eq!(found, (0, Some(Index(first))));
-    let second = written(&mut net, 2, put_if("k", "2", Condition::Revision(Index(first))));
-    let found = unmet(net.ask(0, put_if("k", "3", Condition::Revision(Index(first)))));
-    assert_eq!(found, (0, Some(Index(second))));
+    assert_eq!(found, (0, Some(Revision(first))));
+    let second = written(&mut net, 2, put_if("k", "2", Condition::Revision(Revision(first))));
+    let found = unmet(net.ask(0, put_if("k", "3", Condition::Revision(Revision(first)))));
+    assert_eq!(found, (0, Some(Revision(second))));
     let absent = Condition::Present;
     let both = vec![
         put_operation("k", "4"),
@@ -300,8 +301,10 @@ fn records_expire_by_the_clock_of_the_raft_log() {
     assert_eq!(value(&mut net, 1, get("k")), None);
     let watch = StrongRequest::Watch {
         shard: ShardId(0),
-        prefix: bytes("k"),
-        after: Some(Index(revision - 1)),
+        keys: KeyRange::of_prefix(b"k"),
+        previous: false,
+        waits: true,
+        after: Some(Revision(revision - 1)),
         limit: 10,
     };
     match net.ask(2, strong(watch)) {
@@ -339,7 +342,7 @@ fn a_watch_continues_where_a_scan_ended() {
         written(&mut net, 0, put(&format!("k{number:02}"), "v"));
     }
     let shard = ShardId(0);
-    let (mut after, mut seen, mut revision_seen) = (None, Vec::new(), Index(0));
+    let (mut after, mut seen, mut revision_seen) = (None, Vec::new(), Revision(0));
     loop {
         let freshness = Freshness::Linearizable;
         let scan = StrongRequest::Scan { shard, prefix: bytes("k"), after, limit: 10, freshness };
@@ -357,8 +360,14 @@ fn a_watch_continues_where_a_scan_ended() {
     }
     let all: Vec<String> = (0..25).map(|number| format!("k{number:02}")).collect();
     assert_eq!(seen, all);
-    let watch =
-        StrongRequest::Watch { shard, prefix: bytes("k"), after: Some(revision_seen), limit: 10 };
+    let watch = StrongRequest::Watch {
+        shard,
+        keys: KeyRange::of_prefix(b"k"),
+        previous: false,
+        waits: true,
+        after: Some(revision_seen),
+        limit: 10,
+    };
     let watching = net.request(1, strong(watch));
     net.run(100);
     assert_eq!(net.answer(1, watching), None, "nothing has happened yet");

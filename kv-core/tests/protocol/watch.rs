@@ -1,8 +1,9 @@
 //! Watches of the `strong` keyspace report every change once and in order, even while nodes fail.
 
 use kv_core::io::Founding;
+use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{Conflict, RequestError, Unavailable};
-use kv_core::model::id::{Index, RequestId, ShardId};
+use kv_core::model::id::{RequestId, Revision, ShardId};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
@@ -11,13 +12,14 @@ use kv_core::rng::Rng;
 use kv_core::strong::{OPERATIONS_MAX, WATCHES_MAX};
 
 use super::net::{Net, id};
-use super::strong::{bytes, get, put, value, written};
+use super::strong::{get, put, value, written};
 
 const SHARD: ShardId = ShardId(0);
 
 fn watch_for(prefix: &str, after: u64, millis: u64) -> Request {
-    let (prefix, after) = (bytes(prefix), Some(Index(after)));
-    let request = StrongRequest::Watch { shard: SHARD, prefix, after, limit: 10 };
+    let (keys, after) = (KeyRange::of_prefix(prefix.as_bytes()), Some(Revision(after)));
+    let request =
+        StrongRequest::Watch { shard: SHARD, keys, previous: false, waits: true, after, limit: 10 };
     Request::Strong { request, timeout: Some(Micros::from_millis(millis)) }
 }
 
@@ -61,7 +63,7 @@ fn a_watch_ignores_changes_of_other_keys() {
 }
 
 #[test]
-fn a_watch_continues_after_a_restart_with_changes_from_other_replicas() {
+fn a_watch_continues_after_a_restart_with_changes_from_the_history() {
     let mut net = Net::cluster(3);
     let begin = written(&mut net, 0, put("k", "v"));
     let mut expected = Vec::new();
@@ -71,7 +73,6 @@ fn a_watch_continues_after_a_restart_with_changes_from_other_replicas() {
         let key = format!("k{number}");
         expected.push((written(&mut net, 0, put(&key, &value)), key));
     }
-    // The third node never restarts, and keeps all changes.
     for node in 0..2 {
         net.crash(node);
         net.start(node);
@@ -88,7 +89,7 @@ fn a_watch_continues_after_a_restart_with_changes_from_other_replicas() {
 }
 
 #[test]
-fn a_watch_fails_if_no_replica_has_the_changes() {
+fn a_watch_survives_a_restart_of_all_nodes_and_fails_once_its_changes_are_compacted() {
     let mut net = Net::cluster(3);
     let begin = written(&mut net, 0, put("k", "v"));
     let value = "x".repeat(8 << 10);
@@ -99,6 +100,13 @@ fn a_watch_fails_if_no_replica_has_the_changes() {
     (0..3).for_each(|node| net.start(node));
     net.link_all();
     net.run(5_000);
+    for node in 0..3 {
+        let (reported, _) = changes(&net.ask(node, watch("k", begin)));
+        assert_eq!(reported[0], (begin + 1, "k".to_owned()));
+    }
+    let request = StrongRequest::Compact { shard: SHARD, revision: Revision(begin + 2) };
+    net.ask(0, Request::Strong { request, timeout: None }).unwrap();
+    net.run(1_000);
     for node in 0..3 {
         let refused = net.ask(node, watch("k", begin));
         assert!(

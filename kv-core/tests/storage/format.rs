@@ -89,7 +89,7 @@ fn the_bytes_of_a_small_table_and_its_root_never_change() {
     assert_eq!(hex_lines(&image, FileId::table(1)), lines);
     let lines = [
         // Magic, format 2, 48 bytes, a checksum; generation 1, seven levels, one table in the first.
-        "6b7620726f6f740a 0200000030000000 00000000648b72b7 47ac29bb01070181",
+        "6b7620726f6f740a 0300000030000000 0000000061bd369a 03fe63d001070181",
         "8080808080409701 fad390feb898a4c6 2b03010112056170 706c650164040000",
         "0000000002010101 04000000",
     ];

@@ -2,5 +2,6 @@
 
 pub(crate) mod causal;
 pub(crate) mod dkv;
+pub(crate) mod etcd;
 pub(crate) mod items;
 pub(crate) mod pairs;

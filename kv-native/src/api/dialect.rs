@@ -5,8 +5,9 @@ use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
 
 use super::compat::items::error::ItemsError;
-use super::compat::{causal, dkv};
+use super::compat::{causal, dkv, etcd};
 use super::http::error::Failure;
+use super::http::grpc::is_grpc;
 
 /// The format in which a client expects errors.
 pub(super) enum Dialect {
@@ -17,6 +18,7 @@ pub(super) enum Dialect {
     Causal(Method),
     DkvRest,
     Grpc,
+    Etcd(etcd::Caller),
 }
 
 impl Dialect {
@@ -29,7 +31,8 @@ impl Dialect {
                 Self::Causal(request.method().clone())
             }
             "v0" => Self::DkvRest,
-            _ if dkv::is_grpc(request.headers()) => Self::Grpc,
+            first if etcd::has_path(first) => Self::Etcd(etcd::Caller::of(request)),
+            _ if is_grpc(request.headers()) => Self::Grpc,
             _ => Self::Native,
         }
     }
@@ -49,6 +52,7 @@ impl Dialect {
             Self::Native => return response,
             Self::Items => ItemsError::from(failure).into_response(),
             Self::Causal(method) => causal::error::response(&failure, method),
+            Self::Etcd(caller) => caller.refusal(&failure),
             Self::DkvRest => dkv::error::refused_request(&failure),
             Self::Grpc => dkv::error::refusal(&failure).into_http(),
         };

@@ -5,6 +5,7 @@ pub(crate) mod body;
 pub(crate) mod caller;
 pub(crate) mod error;
 pub(crate) mod events;
+pub(crate) mod grpc;
 pub(crate) mod guard;
 pub(crate) mod headers;
 pub(crate) mod json;

@@ -16,6 +16,7 @@ mod request;
 mod scan;
 mod settings;
 mod status;
+mod strong;
 mod watch;
 
 pub(crate) use auth::auth;
@@ -28,4 +29,5 @@ pub(crate) use request::{Request, Response, encoded};
 pub(crate) use scan::{each_page, scan};
 pub(crate) use settings::settings;
 pub(crate) use status::status;
+pub(crate) use strong::{HistoryCommand, LeaseCommand, history, lease, txn};
 pub(crate) use watch::watch;

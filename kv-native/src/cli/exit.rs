@@ -46,7 +46,7 @@ const KINDS: [(Kind, &str); 13] = [
     (Kind::Failed, "any other failure"),
     (Kind::Usage, "bad usage: an invalid argument, or a file that cannot be used"),
     (Kind::Undecided, "a check is undecided"),
-    (Kind::NotFound, "no such key, member, user or role"),
+    (Kind::NotFound, "no such key, lease, member, user or role"),
     (Kind::Conflict, "a condition is not met, or the current state does not allow the change"),
     (Kind::Siblings, "the key has several values; all were printed"),
     (Kind::Denied, "denied: a token, a permission or a trusted certificate is missing"),
@@ -54,7 +54,7 @@ const KINDS: [(Kind, &str); 13] = [
     (Kind::Unknown, "unknown outcome: the write may or may not have happened"),
     (Kind::Partial, "partly done: something was changed, then the command failed"),
     (Kind::Violation, "a check found a violation, a different hash or damaged data"),
-    (Kind::Missed, "a watch cannot continue without missing changes"),
+    (Kind::Missed, "a watch would miss changes, or a revision has been compacted"),
     (Kind::Full, "the disk of a node is full; nothing was changed"),
 ];
 

@@ -89,7 +89,8 @@ async fn run_until_stopped(
     let limits = args.limits.of_process(Program::Proxy, serve::allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = serve::listen(std::slice::from_ref(listen)).await?;
-    let files = SecurityFiles { secret: None, certificate: args.clients.certificate() };
+    let files =
+        SecurityFiles { certificate: args.clients.certificate(), ..SecurityFiles::default() };
     let plain_from = args.clients.plain_http_from.unwrap_or(Reach::Loopback);
     let audit_log = Arc::new(AuditLog::default());
     let security = Security::open(&files, plain_from, Reach::Loopback, Arc::clone(&audit_log));

@@ -28,12 +28,13 @@ use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
 use crate::server::disk::{FileDisk, FolderError};
-use crate::server::driver::{Control, Ending};
+use crate::server::driver::{Control, Ending, Handle};
 use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, is_local_name};
 use crate::server::transport::{Transport, keep_dialling};
 use crate::server::{config, driver, log};
+use crate::service::strong::Counts;
 use crate::service::{Service, Shared};
 
 /// How long open connections may take to finish at a stop.
@@ -130,6 +131,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     warn_about_overruled_options(config.clone(), &handle);
 
     let connections = Connections::new(limits);
+    tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security));
     tokio::spawn(keep_dialling(transport.clone(), config.seeds));
     setup.log_listening(&config.access);
@@ -140,6 +142,7 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
         own_addresses: setup.own_addresses,
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
+        counts: Counts::default(),
     };
     let service = Service::new(handle.clone(), shared);
     let node = service.as_node();
@@ -195,7 +198,7 @@ fn unusable_folder(error: &FolderError) -> Exit {
 }
 
 /// Compares the options with the cluster, as soon as the node is in one.
-fn warn_about_overruled_options(config: NodeConfig, handle: &driver::Handle) {
+fn warn_about_overruled_options(config: NodeConfig, handle: &Handle) {
     let mut status = handle.status_watch();
     let was_member = status.borrow().layout.is_some();
     tokio::spawn(async move {
@@ -365,6 +368,18 @@ impl Servers {
             }
         };
         let _ = tokio::time::timeout(CLOSE_WAIT, all).await;
+    }
+}
+
+/// Makes clients of gRPC use the other nodes that they know while this one is removed from its cluster.
+async fn turn_grpc_away_while_removed(handle: Handle, connections: Arc<Connections>) {
+    let mut changes = handle.status_watch();
+    loop {
+        let status = Arc::clone(&changes.borrow_and_update());
+        connections.refuse_http_2(status.layout.is_some() && !status.is_member());
+        if changes.changed().await.is_err() {
+            return;
+        }
     }
 }
 

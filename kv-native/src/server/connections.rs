@@ -62,6 +62,8 @@ pub(crate) struct Connections {
     answers: Mutex<Vec<Sending>>,
     /// The time of the last check, in milliseconds from 1 on. Deadlines need no better clock.
     now: AtomicU64,
+    /// Whether connections with HTTP/2 are closed.
+    refuses_http_2: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -131,8 +133,16 @@ pub(crate) struct ConnectionUsage {
 impl Connections {
     /// An empty set of connections.
     pub(crate) fn new(limits: Arc<Limits>) -> Arc<Self> {
-        let (table, vacancy, answers) = Default::default();
-        Arc::new(Self { limits, table, vacancy, answers, now: AtomicU64::new(1) })
+        let (table, vacancy, answers, refuses_http_2) = Default::default();
+        Arc::new(Self { limits, table, vacancy, answers, now: AtomicU64::new(1), refuses_http_2 })
+    }
+
+    /// Sets whether to close all connections with HTTP/2. Clients of gRPC share their calls among all servers that they
+    /// can connect to, however many of these calls fail.
+    pub(crate) fn refuse_http_2(&self, refuses: bool) {
+        if self.refuses_http_2.swap(refuses, Relaxed) != refuses {
+            lock(&self.table).all().for_each(|(_, activity)| activity.task.wake());
+        }
     }
 
     /// Closes connections that are idle or send their headers too slowly, and ends answers that nobody reads. Never

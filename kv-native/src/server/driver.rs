@@ -14,7 +14,7 @@
 //! | urgent | new links and small messages | count: the peer waits |
 //! | bulk | messages with values | count and bytes: the peer waits |
 //! | clients | requests | the [windows](super::limits::Window) |
-//! | watches | watches, which are not urgent | count: the client waits |
+//! | watches | watches, which are not urgent | the memory that each has reserved |
 //!
 //! Left out: any decision about keys, members or messages.
 
@@ -400,6 +400,8 @@ impl Driver {
 
     /// Publishes the status if it has changed.
     fn publish(&mut self) {
+        self.status_stale |=
+            self.status.borrow().first_shard != PublishedState::first_shard_of(&self.node);
         if std::mem::take(&mut self.status_stale) {
             let now = self.clock.now().mono;
             self.status.send_replace(Arc::new(PublishedState::of(&self.node, &self.links, now)));

@@ -57,6 +57,8 @@ pub struct SecurityFiles {
     pub secret: Option<PathBuf>,
     /// The files with the certificate chain for clients, and with its private key.
     pub certificate: Option<(PathBuf, PathBuf)>,
+    /// The file with the authorities that sign the certificates of clients.
+    pub client_authorities: Option<PathBuf>,
 }
 
 impl Security {
@@ -69,10 +71,10 @@ impl Security {
     ) -> Result<Self, String> {
         let key_ring =
             files.secret.clone().map(|path| load_and_watch(move || KeyRing::read(&path)));
-        let certificate = files
-            .certificate
-            .clone()
-            .map(|(chain, key)| load_and_watch(move || certificate::read(&chain, &key)));
+        let authorities = files.client_authorities.clone();
+        let certificate = files.certificate.clone().map(|(chain, key)| {
+            load_and_watch(move || certificate::read(&chain, &key, authorities.as_deref()))
+        });
         let (key_ring, certificate) = (key_ring.transpose()?, certificate.transpose()?);
         Ok(Self { plain_from, links_from, key_ring, certificate, audit_log })
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use kv_core::model::error::{Code, RequestError, Unavailable};
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 
 use super::causal::InvalidContext;
 use crate::server::limits::Shortage;
@@ -22,7 +22,7 @@ pub(crate) enum Error {
     /// The values of a write have more than `limit` bytes together.
     ValueTooLarge { limit: u64 },
     /// The condition of an operation, counted from 0, does not hold. Its key has the revision `found`, or is absent.
-    ConditionNotMet { operation: u32, found: Option<Index> },
+    ConditionNotMet { operation: u32, found: Option<Revision> },
     /// A session token is malformed, or was sealed for another user.
     InvalidSession,
     /// A causal context is not one that this cluster has returned.
@@ -137,7 +137,7 @@ impl fmt::Display for Error {
             Self::System(reason) => reason,
             Self::ValueTooLarge { limit } => return write!(f, "the value is larger than value_bytes_max ({limit} bytes); nothing was changed. Store it in parts or raise the setting"),
             Self::ConditionNotMet { found: None, .. } => "the condition is not met: the key does not exist; nothing was changed",
-            Self::ConditionNotMet { found: Some(Index(found)), .. } => return write!(f, "the condition is not met: the key has revision {found}; nothing was changed"),
+            Self::ConditionNotMet { found: Some(Revision(found)), .. } => return write!(f, "the condition is not met: the key has revision {found}; nothing was changed"),
             Self::InvalidSession => "the KV-Session is invalid; nothing was changed. Send it exactly as POST /v1/strong/sessions returned it to this user, or open a new session if the password has changed",
             Self::InvalidContext(problem) => return problem.fmt(f),
             Self::InvalidPosition => "this is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes",

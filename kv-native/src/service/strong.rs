@@ -1,24 +1,33 @@
-//! The `strong` keyspace: linearizable reads and conditional writes.
+//! The `strong` keyspace: linearizable reads, transactions, leases and history.
 //!
 //! Any node accepts any call; the core finds the shard and its leader. Where a timeout is `None`, the setting
 //! applies.
 
+mod follower;
+mod leases;
+mod past;
+mod range;
 mod revisions;
 mod scan;
 mod session;
 mod watch;
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use kv_core::model::error::Unavailable;
-use kv_core::model::id::{Index, NodeId, ShardId};
+use kv_core::model::error::{RequestError, Unavailable, Unknown};
+use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{
-    Action, Freshness, Record, SessionSeq, StrongReply, StrongRequest, WriteOperation,
+    Action, Freshness, Outcome, Record, Scope, SessionSeq, StrongReply, StrongRequest, Transaction,
+    WriteOperation,
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 
 use super::{Error, Service};
+pub(crate) use follower::{Followed, Follower};
+pub(crate) use range::Counts;
 pub(crate) use scan::Scan;
 pub(crate) use watch::Changes;
 
@@ -28,6 +37,10 @@ const SHARDS_AT_ONCE: usize = 16;
 /// How long another node may take to say who leads a shard.
 const LEADER_WAIT: Micros = Micros::from_millis(1_000);
 
+/// How often a leader is asked to hand over, and the pause between two attempts.
+const MOVE_ATTEMPTS: u32 = 50;
+const MOVE_PAUSE: Duration = Duration::from_millis(100);
+
 /// The calls of this keyspace.
 #[derive(Clone, Copy)]
 pub(crate) struct Strong<'a>(pub(super) &'a Service);
@@ -36,16 +49,16 @@ pub(crate) struct Strong<'a>(pub(super) &'a Service);
 pub(crate) struct Read {
     /// `None` if the key is absent.
     pub(crate) record: Option<Record>,
-    /// The last entry that the replica had applied.
-    pub(crate) applied: Index,
+    /// The revision of the shard.
+    pub(crate) applied: Revision,
 }
 
 /// A write that is durable on a majority of its shard.
 pub(crate) struct Written {
     /// The revision of all values that it wrote.
-    pub(crate) revision: Index,
+    pub(crate) revision: Revision,
     /// For each operation, the revision of the value that it found.
-    pub(crate) replaced: Vec<Option<Index>>,
+    pub(crate) replaced: Vec<Option<Revision>>,
 }
 
 impl Strong<'_> {
@@ -80,6 +93,58 @@ impl Strong<'_> {
         }
     }
 
+    /// Carries out a transaction, at most once if it has a session. `freshness` matters only if it cannot write.
+    pub(crate) async fn transact(
+        self,
+        transaction: Transaction,
+        session: Option<SessionSeq>,
+        freshness: Freshness,
+        timeout: Option<Micros>,
+    ) -> Result<Outcome, Error> {
+        let scope = transaction
+            .leases()
+            .next()
+            .map_or(Scope::ALL, |_| self.0.handle.scope(|grant| grant.write));
+        match self
+            .request(StrongRequest::Transact { transaction, scope, session, freshness }, timeout)
+            .await?
+        {
+            StrongReply::Outcome(outcome) => Ok(outcome),
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+
+    /// Discards the history of a shard before a revision. Returns the current revision.
+    pub(crate) async fn compact(
+        self,
+        shard: ShardId,
+        revision: Revision,
+    ) -> Result<Revision, Error> {
+        self.change_history(StrongRequest::Compact { shard, revision }).await
+    }
+
+    /// Raises the revision of a shard to at least this one. Returns the current revision.
+    pub(crate) async fn advance(
+        self,
+        shard: ShardId,
+        revision: Revision,
+    ) -> Result<Revision, Error> {
+        self.change_history(StrongRequest::Advance { shard, revision }).await
+    }
+
+    /// Makes another replica the leader of a shard, and waits until it is.
+    pub(crate) async fn move_leader(self, shard: ShardId, to: NodeId) -> Result<(), Error> {
+        for _ in 0..MOVE_ATTEMPTS {
+            if self.request(StrongRequest::MoveLeader { shard, to }, None).await?
+                == StrongReply::Leader(to)
+            {
+                return Ok(());
+            }
+            tokio::time::sleep(MOVE_PAUSE).await;
+        }
+        Err(RequestError::from(Unknown::ShardTimeout).into())
+    }
+
     /// The leader of a shard, as this node knows it. If it does not know, it asks a replica of the shard.
     pub(crate) async fn leader(self, view: &NodeView, shard: ShardId) -> Option<NodeId> {
         let own = view.groups.iter().find(|group| group.group == shard.group());
@@ -89,6 +154,13 @@ impl Strong<'_> {
         match self.request(StrongRequest::Leader { shard }, Some(LEADER_WAIT)).await {
             Ok(StrongReply::Leader(leader)) => Some(leader),
             _ => None,
+        }
+    }
+
+    async fn change_history(self, request: StrongRequest) -> Result<Revision, Error> {
+        match self.request(request, None).await? {
+            StrongReply::Revision(current) => Ok(current),
+            other => Err(Error::unexpected(&other)),
         }
     }
 
@@ -104,7 +176,7 @@ impl Strong<'_> {
     }
 
     /// All shards, in order.
-    fn shards(self) -> Result<Vec<ShardId>, Error> {
+    pub(crate) fn shards(self) -> Result<Vec<ShardId>, Error> {
         let status = self.0.status();
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
         Ok((0..).map(ShardId).take(layout.shards.len()).collect())

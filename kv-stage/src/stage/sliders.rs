@@ -43,7 +43,7 @@ const fn other(
 const RARE: (&str, &[u64]) = ("%", &[0, 1, 2, 5, 10, 20, 40, 60]);
 const SHARE: (&str, &[u64]) = ("%", &[0, 10, 25, 50, 75, 90, 100]);
 
-static KNOBS: [Knob; 31] = [
+static KNOBS: [Knob; 33] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
@@ -90,6 +90,8 @@ static KNOBS: [Knob; 31] = [
     setting("Raft", "raft_heartbeat_ms", "Heartbeat interval"),
     setting("Storage", "value_bytes_max", "Largest value"),
     setting("Storage", "compaction_tables", "Tables per compaction"),
+    setting("Storage", "history_ms", "History length"),
+    setting("Storage", "history_bytes", "History size"),
     setting("Storage", "move_bytes_per_second", "Moving speed"),
 ];
 
@@ -116,10 +118,12 @@ impl Knob {
             _ if spec.is_some_and(|spec| spec.kind == Kind::Switch) => {
                 if value == 0 { "off" } else { "on" }.into()
             }
+            ("ms", 7_200_000..) => format!("{} h", value / 3_600_000),
             ("ms", 120_000..) => format!("{} min", value / 60_000),
             ("ms", _) => span(Micros::from_millis(value)).replace(".0 s", " s"),
             ("bytes" | "bytes/s", 1_024..) => {
-                let (shift, prefix) = if value < 1 << 20 { (10, "Ki") } else { (20, "Mi") };
+                let power = (value.ilog2() / 10).min(4);
+                let (shift, prefix) = (10 * power, ["", "Ki", "Mi", "Gi", "Ti"][power as usize]);
                 format!("{} {prefix}B{}", value >> shift, &unit["bytes".len()..])
             }
             ("nodes" | "keys" | "values" | "buckets" | "tables" | "pairs", _) => value.to_string(),

@@ -107,6 +107,10 @@ impl Stage {
                     " on n1",
                 )
             }
+            "history" => {
+                let kept = self.world.node(0).and_then(|node| node.revisions_kept(self.key()));
+                counted(kept.unwrap_or(0), "revision", " kept on n1")
+            }
             "pairs" => {
                 let copy = self.world.object(0, self.key());
                 counted(copy.map_or(0, |copy| copy.clock().pairs()), "pair", " on n1")

@@ -39,7 +39,11 @@ impl Attack {
     }
 
     fn content_type(&self) -> &'static str {
-        if self.path.starts_with("/dkv.") { "application/grpc" } else { "application/json" }
+        if ["/dkv.", "/etcdserverpb."].iter().any(|it| self.path.starts_with(it)) {
+            "application/grpc"
+        } else {
+            "application/json"
+        }
     }
 
     /// Sends it over HTTP/1 on many connections, and reads nothing. Returns when each has been answered, or has sent

@@ -37,6 +37,17 @@ fn no_operation_lets_a_client_exceed_the_budget() {
     // gRPC is served beside the router's operations. A message begins with its length, and its field 1 is the key.
     attacks.push(Attack::complete("POST", "/dkv.v0.KVStore/Get", b"\0\0\0\0\x07\x0a\x05large"));
     attacks.push(Attack::unfinished("POST", "/dkv.v0.KVStore/Put", b"\0\0\x40\0\0"));
+    // So is the API of etcd. "bGFyZ2U=" is "large".
+    attacks.push(Attack::complete("POST", "/etcdserverpb.KV/Range", b"\0\0\0\0\x07\x0a\x05large"));
+    attacks.push(Attack::unfinished("POST", "/etcdserverpb.KV/Put", b"\0\0\x40\0\0"));
+    attacks.push(Attack::complete("POST", "/v3/kv/range", br#"{"key":"bGFyZ2U="}"#));
+    attacks.push(Attack::unfinished("POST", "/v3/kv/put", b"{"));
+    // A watch with a key and a first revision, whose client never reads.
+    attacks.push(Attack::complete(
+        "POST",
+        "/etcdserverpb.Watch/Watch",
+        b"\0\0\0\0\x0b\x0a\x09\x0a\x05large\x18\x01",
+    ));
     for attack in attacks {
         let connections = (
             occupy(&node, "/v1/strong/keys/k"),
@@ -51,6 +62,22 @@ fn no_operation_lets_a_client_exceed_the_budget() {
     assert!(refusals(&node, "memory") > CLIENTS);
     let lines = node.log().matches("there is no memory for it").count();
     assert!((1..CLIENTS).contains(&lines), "{lines} lines of log");
+}
+
+#[test]
+fn millions_of_empty_operations_in_one_message_take_little_memory() {
+    let (_folder, node) = node(&[BUDGET]);
+    let length = (8 * MIB as u32).to_be_bytes();
+    let protobuf = [&[0][..], &length, &b"\x12\0".repeat(4 * MIB)].concat();
+    let json = format!(r#"{{"success":[{}{{}}]}}"#, "{},".repeat(3 * MIB));
+    for (path, body) in [
+        ("/etcdserverpb.KV/Txn", &protobuf[..]),
+        ("/v3/kv/txn", json.as_bytes()),
+        ("/v3/watch", &b"{}".repeat(4 * MIB)),
+    ] {
+        Attack::complete("POST", path, body).over_http_1(&node, 1);
+        assert!(peak_mib(&node) < 160, "{} MiB after {path}", peak_mib(&node));
+    }
 }
 
 #[test]

@@ -61,6 +61,38 @@ fn the_client_commands_support_the_strong_keyspace() {
 }
 
 #[test]
+fn the_client_commands_support_transactions_leases_and_history() {
+    let cluster = cluster(1, &[]);
+    let run = |line: &str| kv(&cluster.nodes[0], &line.split(' ').collect::<Vec<_>>());
+    let done = |line: &str| {
+        let (code, output, error) = run(line);
+        assert_eq!(code, Some(0), "{line}: {error}");
+        output.trim_end().to_owned()
+    };
+    let id = done("lease grant 600");
+    assert_eq!(done("lease list"), id);
+    done(&format!("put --keyspace strong --lease {id} a one"));
+    done(&format!("lease renew {id}"));
+    assert!(done(&format!("lease show {id} --keys")).ends_with("600000 ms left\na"));
+    let record: Value = serde_json::from_str(&done("get --json --keyspace strong a")).unwrap();
+    assert!(record["lease"] == id && record["created"] == 2 && record["version"] == 1, "{record}");
+    done(&format!("lease revoke {id}"));
+    assert_eq!(run(&format!("lease show {id}")).0, Some(4));
+
+    let file = cluster.folder.path().join("transaction.json");
+    std::fs::write(&file, r#"{"then": [{"put": {"key": "a", "value": "two"}}]}"#).unwrap();
+    let (code, output, error) = kv(&cluster.nodes[0], &["txn", file.to_str().unwrap()]);
+    assert!(code == Some(0) && output.contains(r#""succeeded":true"#), "{output}{error}");
+    assert_eq!(done("history"), "4");
+    assert_eq!(done("get --keyspace strong --revision 2 a"), "one");
+    assert_eq!(done("scan --keyspace strong --revision 2"), "a\tone");
+    done("history compact 4");
+    assert_eq!(run("get --keyspace strong --revision 2 a").0, Some(12));
+    done("history advance 1000 --shard 0");
+    assert_eq!(done("history"), "1000");
+}
+
+#[test]
 fn kv_watch_prints_changes() {
     let cluster = cluster(1, &[]);
     let node = &cluster.nodes[0];

@@ -4,7 +4,7 @@ use kv_tests::events::{Event, Events};
 use kv_tests::process::{NodeProcess, eventually};
 use serde_json::json;
 
-use super::{at, cluster, put, refused};
+use super::{at, cluster, post, put, refused};
 
 const WATCH: &str = "/v1/strong/watch";
 
@@ -220,11 +220,13 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
     let cluster = cluster(1, &[]);
     let node = &cluster.nodes[0];
     let (mut events, begin) = watch(node, "");
-    // More changes than the node keeps, and more than fit into the buffers of the connection.
+    // More changes than the node keeps in memory, and more than fit into the buffers of the connection.
     let large = "x".repeat(1 << 20);
     for _ in 0..80 {
         put(node, "k", &large);
     }
+    let compact = json!({ "revision": put(node, "k", "last") });
+    post(node, "/v1/strong/history/compact", &compact).is(200).unwrap();
     let mut last = begin.clone();
     let end = loop {
         let event = events.next().expect("the stream ends with an error");
@@ -233,13 +235,13 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
         }
         last = event.id;
     };
-    assert!(end.data["error"].as_str().unwrap().contains("no longer available"), "{}", end.data);
+    assert!(end.data["error"].as_str().unwrap().contains("compacted"), "{}", end.data);
     assert!(end.data["code"] == "compacted" && end.data["oldest"].is_u64(), "{}", end.data);
     assert!(events.next().is_none());
     for after in [begin, last] {
         let header = [("last-event-id", &*after)];
-        refused(super::ask("GET", node, WATCH, &header, None), 410, "no longer available");
-        refused(node.get(&format!("{WATCH}?after={after}")), 410, "no longer available");
+        refused(super::ask("GET", node, WATCH, &header, None), 410, "compacted");
+        refused(node.get(&format!("{WATCH}?after={after}")), 410, "compacted");
     }
     let (mut events, _) = watch(node, "");
     put(node, "k", "v");

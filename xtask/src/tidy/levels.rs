@@ -69,7 +69,7 @@ const NATIVE: [(&str, &[Level]); 4] = [
             Independent(&["dialect", "document"]),
         ],
     ),
-    ("crate::api::compat", &[Independent(&["causal", "dkv", "items", "pairs"])]),
+    ("crate::api::compat", &[Independent(&["causal", "dkv", "etcd", "items", "pairs"])]),
 ];
 
 /// The crates that `service` in kv-native must not use, nor their companions such as `http_body`.

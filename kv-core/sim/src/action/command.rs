@@ -495,7 +495,7 @@ fn share_of(text: &str) -> Result<Ratio, ActionRefused> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use kv_core::model::id::Index;
+    use kv_core::model::id::Revision;
 
     use super::*;
     use crate::nemesis::Nemesis;
@@ -568,7 +568,7 @@ mod tests {
                 }),
             },
             strong_put_if(None),
-            strong_put_if(Some(Index(7))),
+            strong_put_if(Some(Revision(7))),
         ];
         for action in actions {
             assert_eq!(Action::parse(&world, &action.command().unwrap()), Ok(action));

@@ -80,8 +80,11 @@ impl World {
         let (request, room) = (Box::new(request), if is_cramped { Room(2) } else { Room::ANY });
         let timeout = self.node(node).map(|node| node.settings().span(Setting::RequestTimeoutMs));
         let patient_until = self.now() + Micros(timeout.map_or(0, |timeout| timeout.0 / 2));
-        self.clients
-            .open(id, Open { node, purpose, gives_up, request: request.clone(), patient_until });
+        let sent = self.now();
+        self.clients.open(
+            id,
+            Open { node, purpose, gives_up, request: request.clone(), patient_until, sent },
+        );
         self.tell(node, Input::Request { id, request, room });
     }
 
@@ -101,10 +104,16 @@ impl World {
 
     /// Handles the answer of a node to a request.
     pub(crate) fn answered(&mut self, id: RequestId, outcome: Outcome) {
-        let Some(open) = self.clients.close(id) else { return };
+        let Some(mut open) = self.clients.close(id) else { return };
         let is_patient = self.clients.waits_while_busy && self.now() < open.patient_until;
         let pause = match outcome {
-            Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => Some(Micros(0)),
+            Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => {
+                if let Some(node) = self.node(open.node) {
+                    let usual = node.settings().span(Setting::RequestTimeoutMs);
+                    open.request.deduct(self.now() - open.sent, usual);
+                }
+                Some(Micros(0))
+            }
             Err(RequestError::Busy) if is_patient => Some(BUSY_PAUSE),
             _ => None,
         };

@@ -8,29 +8,31 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Set;
+use kv_core::model::auth::KeyRange;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, PartitionId, ShardId};
+use kv_core::model::id::{PartitionId, Revision, ShardId};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::strong::{
-    Action as Change, Condition, Freshness, KeyChange, StrongReply, StrongRequest, WriteOperation,
+    Action as Change, Condition, Freshness, KeyChange, Range, StrongReply, StrongRequest,
+    WriteOperation,
 };
 use kv_core::model::request::{Coverage, Reply, Request};
 use kv_core::model::settings::Setting;
-use kv_core::model::time::{Micros, Mono};
+use kv_core::model::time::Micros;
 
 use super::cluster::Cluster;
 use super::keyspace::{Keyspace, strong};
 use super::{Verdict, require};
 use crate::Action;
 use crate::clients::Outcome;
-use crate::mixed::is_met;
+use crate::mixed::{TRANSACTIONS_TAG, is_met};
 
 /// All keys have this tag, so they share a shard.
 const TAG: &str = "{model}";
 const KEYS: u64 = 5;
 const ROUNDS: u64 = 40;
 
-/// More keys than a shard removes in one entry when they expire together.
+/// With lowered limits, more keys than one tick deletes when they expire together.
 const MANY_KEYS: u64 = 600;
 
 /// Clients send conditional batches, deletes, lifetimes and reads, while the leader crashes and returns.
@@ -40,7 +42,7 @@ pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
     let mut crashed = None;
     for round in 0..ROUNDS {
         model.follow(cluster)?;
-        let (floor, called) = (model.upto.unwrap_or_default(), cluster.world.now());
+        let floor = model.upto.unwrap_or_default();
         let mut sent = Vec::new();
         for _ in 0..4 {
             let (node, request) = (cluster.any_node(), model.draw(cluster));
@@ -54,7 +56,7 @@ pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
         } else if round == 2 * ROUNDS / 3 {
             crashed.map_or(Ok(()), |node| cluster.act(Action::Restart { node }))?;
         }
-        model.collect(cluster, sent, floor, called)?;
+        model.collect(cluster, sent, floor)?;
     }
     cluster.settle()?;
     model.expire_many(cluster)?;
@@ -64,11 +66,44 @@ pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
     let found = cluster
         .scan(0, Keyspace::Strong, Coverage::Usual)?
         .map_err(|error| format!("a scan fails: {error}"))?;
-    let expected: Set<Bytes> =
-        (0..MANY_KEYS).map(tagged).filter(|key| model.at(key, Index(u64::MAX)).is_some()).collect();
+    let expected: Set<Bytes> = (0..MANY_KEYS)
+        .map(tagged)
+        .filter(|key| model.at(key, Revision(u64::MAX)).is_some())
+        .collect();
     require!(found == expected, "the shard has {found:?}, but the watch has reported {expected:?}");
     model.calls.iter().try_for_each(|call| model.check(call))?;
     model.changes.iter().try_for_each(|change| model.check_cause(change))
+}
+
+/// Clients send transactions, use leases and compact the history, while the leader crashes and returns. When they stop
+/// renewing their leases, the keys of these must go.
+pub(super) fn transactions(cluster: &mut Cluster) -> Verdict {
+    let shard =
+        cluster.layout()?.shard_of(TRANSACTIONS_TAG.as_bytes()).ok_or("there are no shards")?;
+    cluster.act(Action::MixedClients(true))?;
+    cluster.run_for(cluster.span(4_000, 200));
+    let node = cluster.leader(shard.group()).ok_or("the shard has no leader")?;
+    cluster.act(Action::Crash { node })?;
+    cluster.run_for(cluster.span(4_000, 100));
+    cluster.act(Action::Restart { node })?;
+    cluster.settle()?;
+    cluster.run_for(cluster.span(2_000, 100));
+    cluster.act(Action::MixedClients(false))?;
+    cluster.run_for(cluster.span(10_000, 100));
+    let mixed = cluster.world.mixed.as_ref().ok_or("there are no mixed clients")?;
+    mixed.check().map_err(|(_, why)| why)?;
+    let range = Range::of(KeyRange::of_prefix(TRANSACTIONS_TAG.as_bytes())).into();
+    match cluster.call(
+        node,
+        strong(StrongRequest::Range { shard, range, freshness: Freshness::Linearizable }),
+    )? {
+        Ok(Reply::Strong(StrongReply::Part { listing, .. }))
+            if listing.records.iter().all(|(_, it)| it.lease.is_none() && it.ttl.is_none()) =>
+        {
+            Ok(())
+        }
+        other => Err(format!("after all leases should have ended, the keys are {other:?}")),
+    }
 }
 
 /// A scan of `eventual` meets more tombstones than it can pass within its timeout.
@@ -125,7 +160,7 @@ fn tagged(number: u64) -> Bytes {
 /// What the watch has reported, and what the clients were told.
 struct Model {
     shard: ShardId,
-    upto: Option<Index>,
+    upto: Option<Revision>,
     changes: Vec<KeyChange>,
     calls: Vec<Call>,
 }
@@ -133,10 +168,7 @@ struct Model {
 struct Call {
     request: StrongRequest,
     /// A revision that the shard had reached before the call.
-    floor: Index,
-    called: Mono,
-    /// The answer arrived at this time or earlier.
-    answered: Mono,
+    floor: Revision,
     outcome: Outcome,
 }
 
@@ -146,7 +178,9 @@ impl Model {
         for _ in 0..100 {
             let request = StrongRequest::Watch {
                 shard: self.shard,
-                prefix: TAG.into(),
+                keys: KeyRange::of_prefix(TAG.as_bytes()),
+                previous: false,
+                waits: true,
                 after: self.upto,
                 limit: 100,
             };
@@ -177,7 +211,7 @@ impl Model {
     fn expire_many(&mut self, cluster: &mut Cluster) -> Verdict {
         self.follow(cluster)?;
         let leader = cluster.leader(self.shard.group()).ok_or("the shard has no leader")?;
-        let (floor, called) = (self.upto.unwrap_or_default(), cluster.world.now());
+        let floor = self.upto.unwrap_or_default();
         let mut sent = Vec::new();
         for action in
             [Change::Put { value: Bytes::new(), ttl: Some(Micros(1_000)) }, Change::Delete]
@@ -194,7 +228,7 @@ impl Model {
             sent.push((cluster.send(leader, strong(request.clone())), request));
             cluster.run_for(Micros(1_500));
         }
-        self.collect(cluster, sent, floor, called)
+        self.collect(cluster, sent, floor)
     }
 
     /// Waits for the outcomes of requests, and records them.
@@ -202,18 +236,11 @@ impl Model {
         &mut self,
         cluster: &mut Cluster,
         sent: Vec<(u64, StrongRequest)>,
-        floor: Index,
-        called: Mono,
+        floor: Revision,
     ) -> Verdict {
         for (number, request) in sent {
             let outcome = cluster.outcome(number)?;
-            self.calls.push(Call {
-                request,
-                floor,
-                called,
-                answered: cluster.world.now(),
-                outcome,
-            });
+            self.calls.push(Call { request, floor, outcome });
         }
         Ok(())
     }
@@ -226,8 +253,9 @@ impl Model {
         }
         let mut operations = Vec::new();
         for key in (first..first + cluster.rng.between(1, 2)).map(|number| tagged(number % KEYS)) {
-            let known =
-                self.at(&key, Index(u64::MAX)).map(|change| Condition::Revision(change.revision));
+            let known = self
+                .at(&key, Revision(u64::MAX))
+                .map(|change| Condition::Revision(change.revision));
             let conditions = [
                 Condition::Any,
                 Condition::Any,
@@ -252,22 +280,15 @@ impl Model {
     }
 
     /// The change that has written the value of a key at a revision.
-    fn at(&self, key: &Bytes, revision: Index) -> Option<&KeyChange> {
+    fn at(&self, key: &Bytes, revision: Revision) -> Option<&KeyChange> {
         let last =
             self.changes.iter().rfind(|change| change.key == *key && change.revision <= revision);
         last.filter(|change| change.record.is_some())
     }
 
-    /// The revisions that a call may find under a key at a revision. A value whose lifetime may be over can be
-    /// hidden before it is removed.
-    fn visible(&self, key: &Bytes, revision: Index, call: &Call) -> Vec<Option<Index>> {
-        let change = self.at(key, revision);
-        let end = change
-            .and_then(|change| self.writer(change))
-            .and_then(|(writer, ttl)| Some(writer.called + ttl?));
-        let mut visible = Vec::from([change.map(|change| change.revision)]);
-        visible.extend(end.filter(|end| *end <= call.answered).map(|_| None));
-        visible
+    /// The revision of the value of a key at a revision.
+    fn found(&self, key: &Bytes, revision: Revision) -> Option<Revision> {
+        self.at(key, revision).map(|change| change.revision)
     }
 
     /// The call that has sent the value of a change, and the lifetime that it asked for.
@@ -289,15 +310,23 @@ impl Model {
             (StrongReply::Value { record, revision }, StrongRequest::Get { key, .. }) => {
                 let stored = self.at(key, *revision).and_then(|change| change.record.as_ref());
                 call.floor <= *revision
-                    && self
-                        .visible(key, *revision, call)
-                        .contains(&record.as_ref().map(|it| it.revision))
+                    && self.found(key, *revision) == record.as_ref().map(|it| it.revision)
                     && record
                         .as_ref()
                         .is_none_or(|it| stored.is_some_and(|stored| stored.value == it.value))
             }
             (StrongReply::Written { revision, replaced }, _) => {
-                call.floor < *revision
+                let changes =
+                    |(operation, found): (&WriteOperation, &Option<Revision>)| match operation
+                        .action
+                    {
+                        Change::Put { .. } => true,
+                        Change::Delete => found.is_some(),
+                        Change::Check => false,
+                    };
+                let has_changed = call.operations().iter().zip(replaced).any(changes);
+                let before = if has_changed { revision.previous() } else { *revision };
+                call.floor <= before
                     && call.operations().iter().zip(replaced).all(|(operation, found)| {
                         let after = self
                             .at(&operation.key, *revision)
@@ -310,9 +339,7 @@ impl Model {
                         };
                         is_applied
                             && is_met(operation.condition, *found)
-                            && self
-                                .visible(&operation.key, revision.previous(), call)
-                                .contains(found)
+                            && self.found(&operation.key, before) == *found
                     })
             }
             (StrongReply::Unmet { operation, found }, _) => {
@@ -322,8 +349,7 @@ impl Model {
                         .iter()
                         .map(|change| change.revision)
                         .filter(|at| call.floor < *at);
-                    let was_there =
-                        |revision| self.visible(&operation.key, revision, call).contains(found);
+                    let was_there = |revision| self.found(&operation.key, revision) == *found;
                     !is_met(operation.condition, *found) && later.chain([call.floor]).any(was_there)
                 })
             }

@@ -3,28 +3,59 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use kv_core::model::id::{Revision, ShardId};
 use kv_core::model::request::Request;
+use kv_core::model::request::strong::StrongRequest;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::cluster::Cluster;
-use super::keyspace::{Keyspace, key};
+use super::keyspace::{Keyspace, key, strong};
 use super::{Verdict, require};
 use crate::Action;
 
 /// How long the nodes may take to free the space.
 const LIMIT: Micros = Micros::from_millis(90_000);
 
-/// All keys of a keyspace are deleted. Four fifths of their space must be free again.
+/// All keys of a keyspace are deleted. Four fifths of their space must be free again once the history has gone.
 pub(super) fn mass_delete(cluster: &mut Cluster) -> Verdict {
     let keyspace = Keyspace::ALL[cluster.rng.below(3) as usize];
     let (keys, empty) = (50 * u64::from(cluster.shape.nodes), used(cluster));
+    cluster.set(Setting::HistoryMs, 1_000)?;
     cluster.fill(keyspace, keys, 8_000)?;
     let filled = used(cluster);
     cluster.for_keys(keys, 32, |_, key| keyspace.delete(key))?;
     let what = format!("80 % of the space in {keyspace:?} is free again");
     cluster.wait(LIMIT, &what, |cluster| used(cluster) <= empty + (filled - empty) / 5)
+}
+
+/// Strong keys are overwritten again and again. The space of their history must be free again after it has been
+/// compacted: on request, because of its age, or because of its size.
+pub(super) fn history(cluster: &mut Cluster) -> Verdict {
+    let empty = used(cluster);
+    (0..40).try_for_each(|_| {
+        cluster.fill(Keyspace::Strong, 2 * u64::from(cluster.shape.nodes), 8_000)
+    })?;
+    let filled = used(cluster);
+    match cluster.rng.below(3) {
+        0 => cluster.set(Setting::HistoryMs, 1_000)?,
+        1 => cluster.set(Setting::HistoryBytes, 1 << 10)?,
+        _ => {
+            for shard in (0..cluster.layout()?.shards.len() as u32).map(ShardId) {
+                let (node, revision) = (cluster.any_node(), Revision(1_000_000));
+                cluster.call_all(
+                    [(node, strong(StrongRequest::Advance { shard, revision }))].into(),
+                )?;
+                cluster.call_all(
+                    [(node, strong(StrongRequest::Compact { shard, revision }))].into(),
+                )?;
+            }
+        }
+    }
+    cluster.wait(LIMIT, "80 % of the space is free again", |cluster| {
+        used(cluster) <= empty + (filled - empty) / 5
+    })
 }
 
 /// Clients write until the disks are full. Deletes must succeed, and then writes again.

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use kv_core::model::id::{Index, NodeId, ShardId};
+use kv_core::model::id::{Index, NodeId, Revision, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
 use kv_core::model::time::Micros;
@@ -68,7 +68,7 @@ impl World {
 
     /// The revision and the value that a running node has applied under a key of the `strong` keyspace.
     #[must_use]
-    pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Index, Vec<u8>)> {
+    pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Revision, Vec<u8>)> {
         self.disk(index)?.inspect(|disk| self.node(index)?.strong_value(key, disk))
     }
 

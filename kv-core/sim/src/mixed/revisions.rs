@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
+use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{RequestError, Unknown};
-use kv_core::model::id::{Index, ShardId};
+use kv_core::model::id::{Revision, ShardId};
 use kv_core::model::request::strong::{
     Action, Condition, Freshness, KeyChange, Record, StrongReply, StrongRequest, WriteOperation,
 };
@@ -35,18 +36,18 @@ pub(super) struct Revisions {
     /// The position in `calls` of each client's last request.
     last: Map<usize, usize>,
     /// The highest revision in any answer.
-    reached: Index,
+    reached: Revision,
     /// The revision of the last acknowledged write of each key, for conditions.
-    written: Map<Bytes, Index>,
+    written: Map<Bytes, Revision>,
     /// Where the watch continues.
-    watched: Option<Index>,
+    watched: Option<Revision>,
 }
 
 #[derive(Clone, Debug)]
 struct Call {
     request: StrongRequest,
     /// A revision that the shard had reached before the call.
-    floor: Index,
+    floor: Revision,
     called: Mono,
     answered: Mono,
     outcome: Result<StrongReply, RequestError>,
@@ -68,7 +69,7 @@ impl Revisions {
                 (
                     "strong: scan",
                     StrongRequest::Scan {
-                        shard: shard(world),
+                        shard: shard_of(TAG, world),
                         prefix: TAG.into(),
                         after,
                         limit,
@@ -88,8 +89,10 @@ impl Revisions {
     /// Asks for the next changes.
     pub(super) fn watch(&mut self, client: usize, world: &World) -> (&'static str, Request) {
         let request = StrongRequest::Watch {
-            shard: shard(world),
-            prefix: TAG.into(),
+            shard: shard_of(TAG, world),
+            keys: KeyRange::of_prefix(TAG.as_bytes()),
+            previous: false,
+            waits: true,
             after: self.watched,
             limit: 20,
         };
@@ -233,13 +236,13 @@ fn key(number: u64) -> Bytes {
     format!("{TAG}{number}").into()
 }
 
-fn shard(world: &World) -> ShardId {
+pub(super) fn shard_of(tag: &str, world: &World) -> ShardId {
     let layout = (0..world.nodes()).find_map(|node| world.node(node)?.layout());
-    layout.and_then(|layout| layout.shard_of(TAG.as_bytes())).unwrap_or(ShardId(0))
+    layout.and_then(|layout| layout.shard_of(tag.as_bytes())).unwrap_or(ShardId(0))
 }
 
 /// Whether a condition is met if a key has this revision, or is absent.
-pub(crate) fn is_met(condition: Condition, found: Option<Index>) -> bool {
+pub(crate) fn is_met(condition: Condition, found: Option<Revision>) -> bool {
     match condition {
         Condition::Any => true,
         Condition::Absent => found.is_none(),

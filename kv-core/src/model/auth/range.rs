@@ -15,6 +15,9 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
+    /// The range of all keys.
+    pub const ALL: Self = Self { from: Bytes::new(), to: None };
+
     /// The range that contains only this key.
     #[must_use]
     pub fn of_key(key: &[u8]) -> Self {
@@ -36,6 +39,33 @@ impl KeyRange {
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
         self.from <= key && self.to.as_ref().is_none_or(|to| key < to)
+    }
+
+    /// Whether the range contains no key.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.to.as_ref().is_some_and(|to| *to <= self.from)
+    }
+
+    /// The key of a range that contains only one.
+    #[must_use]
+    pub fn only_key(&self) -> Option<&Bytes> {
+        (self.to.as_ref()?.strip_suffix(&[0])? == self.from).then_some(&self.from)
+    }
+
+    /// A prefix of all keys in the range. For a key or a prefix, it is that.
+    #[must_use]
+    pub fn prefix(&self) -> Bytes {
+        let Some(to) = &self.to else { return Bytes::new() };
+        let common = self.from.iter().zip(to).take_while(|(one, other)| one == other).count();
+        let longer = self.from.get(..=common).filter(|it| Self::of_prefix(it).to == self.to);
+        self.from.slice(..longer.map_or(common, <[u8]>::len))
+    }
+
+    /// The part of the range after a key.
+    #[must_use]
+    pub fn after(&self, key: &[u8]) -> Self {
+        Self { from: Bytes::from([key, &[0]].concat()).max(self.from.clone()), to: self.to.clone() }
     }
 
     /// Whether each key of the range is in at least one of the given ranges.
@@ -74,6 +104,19 @@ mod tests {
         assert_eq!(end(b"\xff"), None);
         assert!(KeyRange::of_key(b"a").contains(b"a"));
         assert!(!KeyRange::of_key(b"a").contains(b"a\0"));
+    }
+
+    #[test]
+    fn a_range_has_the_prefix_that_its_keys_share() {
+        let between = |from: &'static str, to: &'static str| KeyRange {
+            from: from.into(),
+            to: Some(to.into()),
+        };
+        assert_eq!(KeyRange::of_prefix(b"app/").prefix(), "app/");
+        assert_eq!(KeyRange::of_key(b"app").prefix(), "app");
+        assert_eq!(between("app/5", "app0").prefix(), "app/");
+        assert_eq!(between("apa", "apz").prefix(), "ap");
+        assert_eq!(between("b", "a").prefix(), "");
     }
 
     #[test]

@@ -62,6 +62,8 @@ codes! {
 
     /// The key has no value.
     KeyNotFound,
+    /// There is no such lease.
+    LeaseNotFound,
     /// The cluster has no such member.
     MemberNotFound,
     /// There is no such user.
@@ -104,8 +106,14 @@ codes! {
     ShardingRefused,
     /// The change does not fit the current users, roles or cluster secret.
     AuthConflict,
-    /// The changes that a watch asks for are no longer available.
+    /// The revision to read, or the changes to watch, are no longer available.
     Compacted,
+    /// The shard has not reached this revision.
+    FutureRevision,
+    /// A lease with this id exists already.
+    LeaseExists,
+    /// A transaction or a lease would involve more keys or bytes than one revision may.
+    TooMuchData,
 
     /// Too few replicas can be reached.
     NoQuorum,

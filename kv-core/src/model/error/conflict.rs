@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Code;
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{LeaseId, Revision, ShardId};
 
 /// What stands in the way of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
@@ -23,12 +23,33 @@ pub enum Conflict {
     )]
     ContextAhead,
     #[error(
-        "the changes after revision {} are no longer available, only those after {}; read the \
-         current values, then watch from the revision of that response",
-        after.0,
+        "the history before revision {} has been compacted; nothing was changed. Read the current \
+         values, and continue from the revision of that response",
         oldest.0
     )]
-    Compacted { after: Index, oldest: Index },
+    Compacted { oldest: Revision },
+    #[error("the shard has only reached revision {}; nothing was changed. Ask for an earlier one", current.0)]
+    FutureRevision { current: Revision },
+    #[error("there is no lease {}; it may have expired. Nothing was changed. Grant a new one", lease.0)]
+    NoLease { lease: LeaseId },
+    #[error("the lease {} exists already; nothing was changed. Choose another id", lease.0)]
+    LeaseExists { lease: LeaseId },
+    #[error(
+        "a lease can have at most 20,000 keys and 16 MiB; nothing was changed. Spread the keys \
+         over more leases"
+    )]
+    LeaseFull,
+    #[error(
+        "the key does not exist, so it has no value or lifetime to keep; nothing was changed. Send both"
+    )]
+    NothingToKeep,
+    #[error(
+        "the transaction would examine more than 20,000 keys, or replace or return more than 16 \
+         MiB (8 KiB in a session); nothing was changed. Use smaller ranges"
+    )]
+    TooMuchData,
+    #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]
+    NotVoter,
     #[error(
         "the session does not exist, or has expired; this attempt changed nothing, but an earlier \
          one with the same number may have taken effect. Read the key, then open a new session"
@@ -87,6 +108,12 @@ impl Conflict {
             Self::TooManySiblings { .. } => Code::TooManySiblings,
             Self::ContextAhead => Code::ContextAhead,
             Self::Compacted { .. } => Code::Compacted,
+            Self::FutureRevision { .. } => Code::FutureRevision,
+            Self::NoLease { .. } => Code::LeaseNotFound,
+            Self::LeaseExists { .. } => Code::LeaseExists,
+            Self::LeaseFull | Self::TooMuchData => Code::TooMuchData,
+            Self::NothingToKeep => Code::KeyNotFound,
+            Self::NotVoter => Code::InvalidRequest,
             Self::SessionExpired | Self::ForeignSession => Code::SessionExpired,
             Self::AlreadyAcknowledged { .. } => Code::AlreadyAcknowledged,
             Self::AlreadyMember => Code::AlreadyMember,

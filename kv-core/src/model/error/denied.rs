@@ -22,6 +22,10 @@ pub enum Denied {
          with kv auth login, and pass your token with --token-file"
     )]
     TokenForOthers,
+    #[error(
+        "the lease has a key for which this user has no role; nothing was changed. Use a lease of your own"
+    )]
+    KeyOfLease,
     #[error("the token for {user} is no longer valid; log in again with kv auth login")]
     TokenEnded { user: Box<str> },
 }
@@ -29,7 +33,7 @@ pub enum Denied {
 impl Denied {
     pub(super) fn code(&self) -> Code {
         match self {
-            Self::NoRole { .. } | Self::TokenForOthers => Code::PermissionDenied,
+            Self::NoRole { .. } | Self::TokenForOthers | Self::KeyOfLease => Code::PermissionDenied,
             Self::TokenEnded { .. } => Code::TokenEnded,
         }
     }

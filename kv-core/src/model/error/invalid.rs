@@ -47,10 +47,26 @@ pub enum Invalid {
     )]
     SeveralPartitions { operation: u64 },
     #[error(
-        "the keys of this batch belong to different shards, but a batch can change only one \
-         shard; nothing was changed. Send one batch per shard"
+        "these keys or leases belong to different shards, but a batch or transaction can use only \
+         one; nothing was changed. Begin all keys with the same tag in braces, as in {{cart7}}items"
     )]
     SeveralShards,
+    #[error(
+        "a transaction may have {max} steps and compares, not {steps}; nothing was changed. Split it up"
+    )]
+    TransactionLength { steps: u64, max: u64 },
+    #[error("the transaction is nested too deeply; nothing was changed. Use fewer levels")]
+    Nesting,
+    #[error(
+        "the transaction could write or delete a key that it also puts; nothing was changed. Change each key at most once per branch"
+    )]
+    WrittenTwice,
+    #[error(
+        "a lease needs an id other than 0, and must live from 1 ms to 285 years; nothing was changed"
+    )]
+    Lease,
+    #[error("a revision must be below 2^62; nothing was changed")]
+    Revision,
     #[error(
         "operation {operation} repeats a key; nothing was changed. A batch must not contain a key \
          twice"
@@ -97,6 +113,8 @@ impl Invalid {
             Self::KeySize { .. } => Code::InvalidKey,
             Self::ValueSize { .. } => Code::ValueTooLarge,
             Self::Ttl
+            | Self::Lease
+            | Self::Revision
             | Self::PageLimit { .. }
             | Self::Quorum { .. }
             | Self::UnknownShard { .. } => Code::InvalidOption,
@@ -106,6 +124,9 @@ impl Invalid {
             | Self::EntrySize
             | Self::SeveralPartitions { .. }
             | Self::SeveralShards
+            | Self::TransactionLength { .. }
+            | Self::Nesting
+            | Self::WrittenTwice
             | Self::RepeatedKey { .. } => Code::InvalidBatch,
             Self::SessionWindow { .. } => Code::SessionWindow,
             Self::NotForwardable

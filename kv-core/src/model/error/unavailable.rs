@@ -108,7 +108,7 @@ pub enum Unavailable {
     )]
     ReplicaMissing { member: Box<str> },
     #[error(
-        "the answer has {bytes} bytes, which is too many for the memory budget of this node; nothing was changed. Ask for less, or give the node more memory"
+        "the answer has at least {bytes} bytes, which is too many for the memory budget of this node; nothing was changed. Ask for less, or give the node more memory"
     )]
     NoRoom { bytes: u32 },
 }

@@ -4,13 +4,16 @@
 //! | --- | --- |
 //! | read, scan or watch | read every key that the answer could contain |
 //! | write or delete | write the key, and read it if the result depends on its current value |
-//! | open a session | write at least one key of the keyspace |
+//! | use, renew or revoke a lease | write every key that it has |
+//! | list the keys of a lease | read them |
+//! | compact the history | write all keys of the keyspace |
+//! | open a session, grant a lease, or list leases | write at least one key of the keyspace |
 //! | ask for the leader of a shard | view the state of the cluster |
-//! | change settings, members, shards, users or roles | administer the cluster |
+//! | change settings, members, shards, leaders, the revision, users or roles | administer the cluster |
 
 use super::Request;
 use super::causal::{Access, CausalRequest};
-use super::strong::{Action, Condition, StrongRequest, WriteOperation};
+use super::strong::{Action, Condition, LeaseAction, StrongRequest, WriteOperation};
 use crate::model::Keyspace;
 use crate::model::auth::{KeyRange, Rights};
 use crate::model::request::eventual::EventualRequest;
@@ -60,16 +63,36 @@ fn is_causal_allowed(request: &CausalRequest, rights: &Rights<'_>) -> bool {
 }
 
 fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
-    let reads = |keys: KeyRange| rights.reads(Keyspace::Strong, &keys);
+    let reads = |keys: &KeyRange| rights.reads(Keyspace::Strong, keys);
+    let writes = |keys: &KeyRange| rights.writes(Keyspace::Strong, keys);
+    let uses_leases = || rights.writes_something(Keyspace::Strong);
     match request {
-        StrongRequest::Get { key, .. } => reads(KeyRange::of_key(key)),
+        StrongRequest::Get { key, .. } => reads(&KeyRange::of_key(key)),
         StrongRequest::Write { operations, .. } => {
             operations.iter().all(|operation| is_operation_allowed(operation, rights))
         }
-        StrongRequest::Scan { prefix, .. } | StrongRequest::Watch { prefix, .. } => {
-            reads(KeyRange::of_prefix(prefix))
+        StrongRequest::Transact { transaction, scope, .. } => {
+            transaction.ranges().all(|(keys, is_read, is_written)| {
+                (!is_read || reads(&keys)) && (!is_written || writes(&keys))
+            }) && (transaction.leases().next().is_none() || scope.all(writes))
         }
-        StrongRequest::OpenSession { .. } => rights.writes_something(Keyspace::Strong),
+        StrongRequest::Scan { prefix, .. } => reads(&KeyRange::of_prefix(prefix)),
+        StrongRequest::Range { range, .. } => reads(&range.keys),
+        StrongRequest::Watch { keys, .. } => reads(keys),
+        StrongRequest::Lease { action: LeaseAction::Inspect { keys: true }, scope, .. } => {
+            rights.uses(Keyspace::Strong) && scope.all(reads)
+        }
+        StrongRequest::Lease {
+            action: LeaseAction::Renew | LeaseAction::Revoke, scope, ..
+        } => uses_leases() && scope.all(writes),
+        StrongRequest::Lease { action: LeaseAction::Inspect { .. }, .. } => {
+            rights.uses(Keyspace::Strong)
+        }
+        StrongRequest::OpenSession { .. }
+        | StrongRequest::Lease { .. }
+        | StrongRequest::Leases { .. } => uses_leases(),
+        StrongRequest::Compact { .. } => writes(&KeyRange::ALL),
+        StrongRequest::Advance { .. } | StrongRequest::MoveLeader { .. } => rights.administers(),
         StrongRequest::Leader { .. } => rights.views(),
     }
 }
@@ -111,24 +134,16 @@ mod tests {
         };
         let value = Bytes::from("v");
         let put = Action::Put { value: value.clone(), ttl: None };
+        let (eventual, basis) = (Request::Eventual, || Basis::ReadFirst);
         vec![
-            ("get", Request::Eventual(EventualRequest::Get { key: key.clone(), options })),
+            ("get", eventual(EventualRequest::Get { key: key.clone(), options })),
             (
                 "put",
-                Request::Eventual(EventualRequest::Put {
-                    key: key.clone(),
-                    value,
-                    basis: Basis::ReadFirst,
-                    options,
-                }),
+                eventual(EventualRequest::Put { key: key.clone(), value, basis: basis(), options }),
             ),
             (
                 "delete",
-                Request::Eventual(EventualRequest::Delete {
-                    key: key.clone(),
-                    basis: Basis::ReadFirst,
-                    options,
-                }),
+                eventual(EventualRequest::Delete { key: key.clone(), basis: basis(), options }),
             ),
             (
                 "scan",
@@ -159,7 +174,17 @@ mod tests {
                     freshness,
                 }),
             ),
-            ("strong watch", strong(StrongRequest::Watch { shard, prefix, after: None, limit: 1 })),
+            (
+                "strong watch",
+                strong(StrongRequest::Watch {
+                    shard,
+                    keys: KeyRange::of_prefix(&prefix),
+                    previous: false,
+                    waits: true,
+                    after: None,
+                    limit: 1,
+                }),
+            ),
             ("strong session", strong(StrongRequest::OpenSession { shard })),
             ("strong leader", strong(StrongRequest::Leader { shard })),
         ]

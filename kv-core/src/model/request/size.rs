@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::causal::{Access, CausalReply, CausalRequest};
 use super::eventual::{EventualReply, EventualRequest, ReadValue};
-use super::strong::{Action, StrongReply, StrongRequest};
+use super::strong::{Action, Effect, Listing, Record, StrongReply, StrongRequest};
 use super::{Reply, Request};
 use crate::model::error::Unavailable;
 
@@ -51,6 +51,9 @@ impl Request {
                     Action::Delete | Action::Check => 0,
                 })
                 .sum(),
+            Self::Strong { request: StrongRequest::Transact { transaction, .. }, .. } => {
+                transaction.bytes()
+            }
             _ => 0,
         }
     }
@@ -85,15 +88,38 @@ impl StrongReply {
     pub fn bytes(&self) -> u64 {
         match self {
             Self::Value { record: Some(record), .. } => len(&record.value),
-            Self::Page { records, .. } => {
-                records.iter().map(|(key, record)| of_key(key) + len(&record.value)).sum()
+            Self::Page { records, .. } | Self::Part { listing: Listing { records, .. }, .. } => {
+                of_records(records)
             }
-            Self::Changes { changes, .. } => changes
+            Self::Changes { changes, .. } => {
+                let of_value = |record: Option<&Record>| record.map_or(0, |it| len(&it.value));
+                changes
+                    .iter()
+                    .map(|it| {
+                        of_key(&it.key)
+                            + of_value(it.record.as_ref())
+                            + of_value(it.previous.as_deref())
+                    })
+                    .sum()
+            }
+            Self::Outcome(outcome) => outcome
+                .effects
                 .iter()
-                .map(|it| of_key(&it.key) + it.record.as_ref().map_or(0, |it| len(&it.value)))
+                .filter_map(Effect::listing)
+                .map(|it| of_records(&it.records))
                 .sum(),
+            Self::Lease { lease, .. } => lease.keys.iter().map(of_key).sum(),
+            Self::Leases { ids, .. } => 8 * ids.len() as u64,
             _ => 0,
         }
+    }
+}
+
+impl Listing {
+    /// The approximate size of its keys and values, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        of_records(&self.records)
     }
 }
 
@@ -103,4 +129,8 @@ fn len(bytes: &Bytes) -> u64 {
 
 fn of_key(key: &Bytes) -> u64 {
     len(key) + RECORD_BYTES
+}
+
+fn of_records(records: &[(Bytes, Record)]) -> u64 {
+    records.iter().map(|(key, record)| of_key(key) + len(&record.value)).sum()
 }

@@ -1,19 +1,31 @@
 //! Requests for the strong keyspace, and the replies.
 //!
-//! Each key belongs to a *shard*, which has its own Raft log. Every change of a shard is one entry of that
-//! log, and the index of the entry is the *revision* of what it wrote. Revisions of a shard therefore only
-//! grow, and each names one version of a key. Conditions compare revisions.
+//! Each key belongs to a *shard*, which has its own Raft log and counts its changes. That count is the *revision*.
+//! Revisions of a shard only grow, and each names one version of a key. A shard keeps its *history*, so earlier
+//! revisions can be read and watched until they are compacted.
 //!
 //! Reads are linearizable unless the client accepts a stale answer. A write with a [`SessionSeq`] is
 //! carried out at most once, however often it is sent.
 
+mod lease;
+mod range;
+mod transaction;
+
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::auth::KeyRange;
+use crate::model::id::{Index, LeaseId, NodeId, Revision, ShardId};
 use crate::model::time::Micros;
+pub use lease::{LEASE_TTL_MAX, Lease, LeaseAction, Scope};
+pub use range::{Detail, Listing, Order, Range};
+pub use transaction::{
+    Compare, DEPTH_MAX, Effect, Lifetime, Operand, Outcome, REVISION_BYTES_MAX, REVISION_KEYS_MAX,
+    Relation, STEPS_MAX, Step, Transaction,
+};
 
 /// The maximum number of operations in one write.
 pub const OPERATIONS_MAX: usize = 1_024;
@@ -40,8 +52,8 @@ pub enum StrongRequest {
         /// Whether the answer may be stale.
         freshness: Freshness,
     },
-    /// Changes keys of one shard, all or none. Answered with [`StrongReply::Written`] or
-    /// [`StrongReply::Unmet`].
+    /// Changes keys of one shard, all or none: the short form of a [transaction](Transaction::of_batch). Answered with
+    /// [`StrongReply::Written`] or [`StrongReply::Unmet`].
     Write {
         /// One to [`OPERATIONS_MAX`] operations, each on a different key.
         operations: Vec<WriteOperation>,
@@ -68,11 +80,15 @@ pub enum StrongRequest {
     Watch {
         /// The shard to watch. Revisions of different shards cannot be compared.
         shard: ShardId,
-        /// Only keys with this prefix are watched.
-        prefix: Bytes,
+        /// The keys to watch.
+        keys: KeyRange,
+        /// Whether each change comes with the record that it has replaced.
+        previous: bool,
+        /// Whether to wait for a change if there is none yet.
+        waits: bool,
         /// Only changes after this revision are returned. `None` returns at once, with the revision from
         /// which to watch.
-        after: Option<Index>,
+        after: Option<Revision>,
         /// The maximum number of changes, up to [`PAGE_MAX`]. With 0 the answer comes at once, and only
         /// tells whether the changes after `after` are still kept.
         limit: u32,
@@ -87,6 +103,86 @@ pub enum StrongRequest {
         /// The number of the shard, counted from 0.
         shard: ShardId,
     },
+    /// Carries out a transaction. One that cannot write is a read. Answered with [`StrongReply::Outcome`].
+    Transact {
+        /// Its keys and leases must belong to one shard. If there are several, so must all keys of a range.
+        transaction: Transaction,
+        /// The keys that the leases in it may have.
+        scope: Scope,
+        /// Identifies the transaction, so that it is carried out at most once. Its answer must then be small.
+        session: Option<SessionSeq>,
+        /// Whether the answer to a read may be stale.
+        freshness: Freshness,
+    },
+    /// Begins to read a range of one shard. Answered with [`StrongReply::Part`].
+    Range {
+        /// The shard to read.
+        shard: ShardId,
+        /// What to read.
+        range: Box<Range>,
+        /// Whether the answer may be stale.
+        freshness: Freshness,
+    },
+    /// Changes or reads a lease. Answered with [`StrongReply::Lease`].
+    Lease {
+        /// The lease, which decides the shard. The client chooses it for a new one.
+        id: LeaseId,
+        /// What to do.
+        action: LeaseAction,
+        /// The keys that the lease may have.
+        scope: Scope,
+    },
+    /// Lists the leases of a shard. Answered with [`StrongReply::Leases`].
+    Leases {
+        /// The shard to read.
+        shard: ShardId,
+        /// Only greater ids are listed.
+        after: Option<LeaseId>,
+    },
+    /// Discards the history before a revision. Answered with [`StrongReply::Revision`].
+    Compact {
+        /// The shard that counts the revision.
+        shard: ShardId,
+        /// The oldest revision that can still be read, and from which on changes can be watched.
+        revision: Revision,
+    },
+    /// Lets a shard skip revisions, for clients that remember those of another store. Answered with
+    /// [`StrongReply::Revision`].
+    Advance {
+        /// The shard that counts the revision.
+        shard: ShardId,
+        /// The least revision that it has afterwards, below 2⁶².
+        revision: Revision,
+    },
+    /// Asks the leader of a shard to hand over. Answered with [`StrongReply::Leader`] when it has begun to.
+    MoveLeader {
+        /// The number of the shard, counted from 0.
+        shard: ShardId,
+        /// A node with a replica that votes.
+        to: NodeId,
+    },
+}
+
+impl StrongRequest {
+    /// Whether it becomes an entry of a log.
+    #[must_use]
+    pub fn writes(&self) -> bool {
+        match self {
+            Self::Write { .. }
+            | Self::OpenSession { .. }
+            | Self::Compact { .. }
+            | Self::Advance { .. } => true,
+            Self::Transact { transaction, .. } => transaction.writes(),
+            Self::Lease { action, .. } => !matches!(action, LeaseAction::Inspect { .. }),
+            Self::Get { .. }
+            | Self::Scan { .. }
+            | Self::Watch { .. }
+            | Self::Leader { .. }
+            | Self::Range { .. }
+            | Self::Leases { .. }
+            | Self::MoveLeader { .. } => false,
+        }
+    }
 }
 
 /// How fresh a read must be.
@@ -121,7 +217,7 @@ pub enum Condition {
     /// Any value.
     Present,
     /// The value that this revision wrote.
-    Revision(Index),
+    Revision(Revision),
 }
 
 /// What an operation does with its key.
@@ -141,7 +237,7 @@ pub enum Action {
 }
 
 /// The sessions of one client, one per shard, in the order of the shards. Each is identified by the
-/// revision that opened it.
+/// index of the entry that opened it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session(pub Vec<Index>);
 
@@ -162,10 +258,16 @@ pub struct SessionSeq {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// The revision that wrote it.
-    pub revision: Index,
+    pub revision: Revision,
+    /// The revision that created the key. If the key was deleted before, that is the one that created it again.
+    pub created: Revision,
+    /// How often the key was written since it was created, counted from 1.
+    pub version: u64,
+    /// The lease with which it ends, if any.
+    pub lease: Option<LeaseId>,
     /// The value itself.
     pub value: Bytes,
-    /// How much longer the value lives. `None` if it does not expire. In a [`KeyChange`], this is the time
+    /// How much longer the value lives. `None` unless it has its own time to live. In a [`KeyChange`], this is the time
     /// to live as of the write.
     pub ttl: Option<Micros>,
 }
@@ -174,11 +276,13 @@ pub struct Record {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyChange {
     /// The revision that changed it.
-    pub revision: Index,
+    pub revision: Revision,
     /// The whole key, including the prefix of the watch.
     pub key: Bytes,
     /// The new record. `None` if the key was deleted or has expired.
     pub record: Option<Record>,
+    /// The record before the change, if there was one and the watch has asked for it. A full disk may have dropped it.
+    pub previous: Option<Box<Record>>,
 }
 
 /// The answer to a request that was carried out.
@@ -188,22 +292,22 @@ pub enum StrongReply {
     Value {
         /// The record under the key, if any.
         record: Option<Record>,
-        /// The last entry that the replica had applied.
-        revision: Index,
+        /// The revision of the shard.
+        revision: Revision,
     },
     /// Answers a write that was carried out. It is durable on a majority, and applied.
     Written {
-        /// The revision of the values that it wrote.
-        revision: Index,
+        /// The revision of the shard afterwards, which is that of the values that it wrote.
+        revision: Revision,
         /// For each operation, the revision of the value that it found.
-        replaced: Vec<Option<Index>>,
+        replaced: Vec<Option<Revision>>,
     },
     /// Answers a write whose condition was not met. Nothing changed.
     Unmet {
         /// The number of the operation that failed, counted from 0.
         operation: u32,
         /// The revision of the value under its key, if any.
-        found: Option<Index>,
+        found: Option<Revision>,
     },
     /// Answers a scan.
     Page {
@@ -211,18 +315,45 @@ pub enum StrongReply {
         records: Vec<(Bytes, Record)>,
         /// The last key that was examined. Continue after it. `None` if no keys follow.
         next: Option<Bytes>,
-        /// The last entry that the replica had applied.
-        revision: Index,
+        /// The revision of the shard.
+        revision: Revision,
     },
     /// Answers a watch.
     Changes {
         /// The changes, oldest first. All changes of one revision are in the same answer.
         changes: Vec<KeyChange>,
         /// The revision after which to continue watching.
-        upto: Index,
+        upto: Revision,
     },
     /// Answers a request for a session with the session's name in this shard.
     Session(Index),
     /// Says which node leads a shard.
     Leader(NodeId),
+    /// Answers a transaction.
+    Outcome(Outcome),
+    /// Answers a read of a range, as far as one step has got.
+    Part {
+        /// What it has found. [Append](Listing::append) all parts, and [finish](Listing::finished) the result.
+        listing: Listing,
+        /// The last key that was examined. Continue after it, at the same revision. `None` at the end.
+        next: Option<Bytes>,
+        /// The current revision of the shard.
+        revision: Revision,
+    },
+    /// Answers a request for a lease.
+    Lease {
+        /// Its state afterwards.
+        lease: Lease,
+        /// The revision of the shard afterwards.
+        revision: Revision,
+    },
+    /// Lists leases.
+    Leases {
+        /// At most [`PAGE_MAX`] ids, ascending. With that many, more may follow.
+        ids: Vec<LeaseId>,
+        /// The revision of the shard.
+        revision: Revision,
+    },
+    /// Answers a change of the history with the revision of the shard.
+    Revision(Revision),
 }

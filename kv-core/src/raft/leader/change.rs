@@ -80,9 +80,7 @@ impl Leader {
             return Err(ChangeError::Busy);
         }
         // No vote has changed while newcomers catch up, so another change may replace this one.
-        if self.change.take().is_some() {
-            core.event(RaftEvent::ChangeFailed);
-        }
+        self.change = None;
         let current = core.log.membership().1;
         let newcomers: Set<Replica> =
             requested.voters.iter().copied().filter(|voter| !current.is_voter(*voter)).collect();

@@ -32,6 +32,7 @@ pub struct MemoryDisk {
     used: u64,
     faults: Faults,
     operations: u64,
+    syncs: u64,
     /// Increases whenever the durable contents may have changed.
     durable_version: u64,
     written: Rolling,
@@ -126,6 +127,12 @@ impl MemoryDisk {
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.operations
+    }
+
+    /// How often a file was synced.
+    #[must_use]
+    pub fn syncs(&self) -> u64 {
+        self.syncs
     }
 
     /// A number that changes whenever [`Self::durable`] may return something else. Only valid between
@@ -271,6 +278,7 @@ impl MemoryDisk {
 
     fn sync_file(&mut self, id: FileId, upto: u64) -> Result<(), DiskError> {
         let file = self.files.get_mut(&id).ok_or(DiskError::NotFound)?;
+        self.syncs += 1;
         self.durable_version += 1;
         if core::mem::take(&mut self.faults.sync) {
             file.fail_sync();

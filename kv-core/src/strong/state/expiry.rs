@@ -1,71 +1,88 @@
-//! Removes the keys of a shard whose time to live has passed.
+//! Deletes the keys and the leases whose time to live has passed.
 //!
-//! The store lists these keys in the order in which they expire. Each entry of the log removes the first
-//! few that are due by its stamp, so all replicas remove the same keys at the same revision.
+//! One index lists both in the order in which they expire. Each tick deletes the first few that are due by its stamp,
+//! so all replicas delete the same keys at the same revision. Until then they exist, for reads as for watches.
+
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Draft, State};
+use super::draft::Draft;
+use super::{Failure, View};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
-use crate::model::id::Index;
-use crate::model::request::strong::KeyChange;
+use crate::model::id::ShardId;
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
 use crate::storage::{Scan, Store};
-use crate::strong::store_key;
+use crate::strong::store_key::{self, Expiring};
 
-/// How many expired keys one entry removes. The next entries remove the rest.
-const EXPIRED_PER_ENTRY: usize = 64;
+/// After this many bytes of records, a tick leaves the rest to the next one.
+const BYTES_PER_TICK: u64 = 4 << 20;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("an expiry of a shard");
 
-impl State {
-    /// Adds the removal of expired keys to the batch, at most [`EXPIRED_PER_ENTRY`] of them.
-    pub(super) fn remove_expired(
-        &self,
-        index: Index,
-        draft: &mut Draft,
-        store: &Store,
-        disk: &impl Disk,
-    ) -> Result<(), ReadFault> {
-        if self.next_expiry.is_none_or(|at| draft.clock < at) {
-            return Ok(());
-        }
-        let mut scan = self.scan_expiries(store);
-        while draft.applied.changes.len() < EXPIRED_PER_ENTRY
-            && let Some(item) = scan.next(disk)?
-        {
-            let (at, key) = store_key::parse_expiring(item.key).ok_or(UNDECODABLE)?;
-            if draft.clock < at {
+impl Draft {
+    /// Deletes about this many keys that are due. Each lease gets a revision of its own.
+    pub(super) fn expire<D: Disk>(
+        &mut self,
+        view: &mut View<'_, D>,
+        most: u32,
+    ) -> Result<(), Failure> {
+        let mut entries = Vec::new();
+        let mut scan = scan(self.shard, self.info.expiries_from, view.store);
+        while let Some(item) = scan.next(view.disk)? {
+            entries.push(Vec::from(item.key));
+            if (most as usize) < entries.len()
+                || store_key::parse_expiring(item.key).is_none_or(|(at, _)| view.now < at)
+            {
                 break;
             }
-            draft.batch.remove(item.key);
-            let data = store_key::data(self.shard, key);
-            // The size only decides when space is reclaimed, so a fault here changes nothing.
-            let value = store.peek(&data, disk).ok().flatten().unwrap_or_default();
-            draft.applied.freed += (data.len() + value.len()) as u64;
-            draft.batch.remove(data);
-            let key = Bytes::copy_from_slice(key);
-            draft.applied.changes.push(KeyChange { revision: index, key, record: None });
         }
-        draft.expiries_changed = true;
+        for (number, entry) in entries.iter().enumerate() {
+            let (at, what) = store_key::parse_expiring(entry).ok_or(UNDECODABLE)?;
+            if view.now < at
+                || most as usize <= number.max(self.changes.len())
+                || BYTES_PER_TICK <= self.freed
+            {
+                self.next_expiry = Some(at);
+                break;
+            }
+            match what {
+                Expiring::Key(key) => {
+                    let old = view.stored(key, view.info.revision)?.ok_or(UNDECODABLE)?;
+                    self.change(view, &Bytes::copy_from_slice(key), Some(&old), None)?;
+                    self.changes.pop_if(|_| is_injected(Bug::ExpiryUnreported));
+                }
+                Expiring::Lease(id) => {
+                    self.end_revision();
+                    let lease = view.lease(id)?.ok_or(UNDECODABLE)?;
+                    self.end_lease(view, id, &lease)?;
+                }
+            }
+        }
+        self.end_revision();
+        self.knows_all_expiries = true;
+        self.info.expiries_from = self.next_expiry.map_or(view.now, |at| at.min(view.now));
         Ok(())
     }
+}
 
-    /// When the first of the stored keys expires.
-    pub(super) fn find_expiry(
-        &self,
-        store: &Store,
-        disk: &impl Disk,
-    ) -> Result<Option<LogTime>, ReadFault> {
-        let mut scan = self.scan_expiries(store);
-        let Some(first) = scan.next(disk)? else { return Ok(None) };
-        store_key::parse_expiring(first.key).map(|(at, _)| Some(at)).ok_or(UNDECODABLE)
-    }
+/// When the first key or lease expires.
+pub(super) fn first(
+    shard: ShardId,
+    from: LogTime,
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<Option<LogTime>, ReadFault> {
+    let mut scan = scan(shard, from, store);
+    let Some(first) = scan.next(disk)? else { return Ok(None) };
+    store_key::parse_expiring(first.key).map(|(at, _)| Some(at)).ok_or(UNDECODABLE)
+}
 
-    /// Scans the index of expiries. The keys that expired earlier are a long run of removed ones, which it skips.
-    fn scan_expiries<'a>(&self, store: &'a Store) -> Scan<'a> {
-        let prefix = store_key::kind(self.shard, store_key::EXPIRING);
-        store.scan_prefix(&prefix, &store_key::expiring(self.shard, self.expiries_from, &[]))
-    }
+/// Scans the index from a time on. What expired earlier is a long run of removed entries, which it skips.
+fn scan(shard: ShardId, from: LogTime, store: &Store) -> Scan<'_> {
+    let prefix = store_key::kind(shard, store_key::EXPIRING);
+    store
+        .scan_prefix(&prefix, &store_key::key(shard, store_key::EXPIRING, &[&from.0.to_be_bytes()]))
 }

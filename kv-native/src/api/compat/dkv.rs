@@ -14,7 +14,7 @@ mod health;
 mod rest;
 mod service;
 
-pub(crate) use grpc::{is_grpc, services as grpc_services, unknown_method};
+pub(crate) use grpc::{services as grpc_services, unknown_method};
 pub(crate) use rest::routes;
 
 /// The messages and services, generated from their definition.

@@ -1,7 +1,8 @@
-//! The user behind a request, by its token.
+//! The user behind a request, by its token or its certificate.
 //!
 //! Once a cluster has users, a request needs a token: `Authorization: Bearer TOKEN`, or `token` in the
-//! metadata of gRPC, as etcd clients send it. This module refuses only requests without a valid token. What
+//! metadata of gRPC, as etcd clients send it. Without a token, a client certificate names the user.
+//! This module refuses only requests without a valid token. What
 //! a user may do is decided where the node is asked ([`Handle`](crate::server::driver::Handle)). All refusals are
 //! logged.
 
@@ -23,10 +24,15 @@ use crate::server::connections::Peer;
 use crate::server::driver::Caller;
 use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
+use crate::server::secure::Channel;
 
 /// The paths that everybody may use: health, documentation and how to get a token. Links prove their
 /// identity by other means.
-const OPEN: [&str; 9] = [
+const OPEN: [&str; 13] = [
+    "/version",
+    "/etcdserverpb.Auth/Authenticate",
+    "/v3/auth/authenticate",
+    "/v3beta/auth/authenticate",
     "/health",
     "/healthcheck",
     "/ready",
@@ -91,7 +97,7 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
             return claim;
         }
     };
-    match user(auth, request.headers()) {
+    match user(auth, peer, request.headers()) {
         Ok(user) => {
             let client = Client::User(Arc::clone(&user.name));
             request.extensions_mut().insert(Caller::User(user));
@@ -172,12 +178,24 @@ fn is_in(list: &[&str], path: &str) -> bool {
     })
 }
 
-/// The user whose token the request carries.
-fn user(auth: &Auth, headers: &HeaderMap) -> Result<Identity, &'static str> {
+/// The token of a request. The JSON clients of etcd send it without a scheme.
+pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let bearer = text(AUTHORIZATION.as_str()).and_then(|value| value.split_once(' '));
-    let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    let token = bearer.map(|(_, token)| token.trim()).or_else(|| text("token"));
+    let bearer = text(AUTHORIZATION.as_str()).and_then(|value| match value.split_once(' ') {
+        Some((scheme, token)) => scheme.eq_ignore_ascii_case("bearer").then(|| token.trim()),
+        None => Some(value),
+    });
+    bearer.or_else(|| text("token"))
+}
+
+/// The user whose token the request carries, or whom the certificate of its connection names.
+fn user(auth: &Auth, peer: &Peer, headers: &HeaderMap) -> Result<Identity, &'static str> {
+    let token = token(headers);
+    if let (None, Channel::Client(Some(certificate))) = (token, peer.connection.channel()) {
+        return Identity::certified(&certificate.name, certificate.expires, auth).ok_or(
+            "the client certificate has expired, or no user has its common name; nothing was changed. Renew it, or create that user with kv auth user",
+        );
+    }
     let token = token.ok_or(
         "this cluster requires a token; nothing was changed. Get one with kv auth login NAME, and use it with --token-file or in the header Authorization: Bearer TOKEN",
     )?;

@@ -34,7 +34,7 @@ pub(crate) struct ErrorBody {
     /// The operation of a batch that is at fault, counted from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) operation: Option<u64>,
-    /// With `compacted` in `strong`: the oldest revision of the shard after which a watch can begin.
+    /// With `compacted` in `strong`: the oldest revision of the shard that can still be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) oldest: Option<u64>,
     /// With `value_too_large` and `body_too_large`: the limit, in bytes.
@@ -201,6 +201,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         | Code::ForeignOrigin
         | Code::UnknownHost => StatusCode::FORBIDDEN,
         Code::KeyNotFound
+        | Code::LeaseNotFound
         | Code::MemberNotFound
         | Code::UserNotFound
         | Code::RoleNotFound
@@ -209,6 +210,9 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         Code::BodyTimeout => StatusCode::REQUEST_TIMEOUT,
         Code::TooManySiblings
         | Code::ContextAhead
+        | Code::FutureRevision
+        | Code::LeaseExists
+        | Code::TooMuchData
         | Code::SessionExpired
         | Code::AlreadyAcknowledged
         | Code::AlreadyMember
@@ -242,7 +246,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
 #[cfg(test)]
 mod tests {
     use kv_core::model::error::Unknown;
-    use kv_core::model::id::Index;
+    use kv_core::model::id::Revision;
     use serde_json::json;
 
     use super::*;
@@ -276,7 +280,7 @@ mod tests {
     #[test]
     fn a_compacted_watch_differs_from_an_expired_session() {
         let body = |cause| json!(Failure::from(RequestError::Conflict(cause)).body());
-        let compacted = body(Conflict::Compacted { after: Index(3), oldest: Index(9) });
+        let compacted = body(Conflict::Compacted { oldest: Revision(9) });
         assert_eq!((&compacted["code"], &compacted["oldest"]), (&json!("compacted"), &json!(9)));
         assert_eq!(body(Conflict::SessionExpired)["code"], "session_expired");
     }

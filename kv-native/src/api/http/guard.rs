@@ -17,13 +17,14 @@
 use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Method};
+use axum::http::{HeaderMap, HeaderValue, Method, Version};
 use axum::response::Response;
 use kv_core::model::error::Code;
 
 use super::app::App;
 use super::caller;
 use super::error::Failure;
+use super::grpc::is_grpc;
 use crate::server::connections::Peer;
 use crate::server::echo;
 use crate::server::limits::Claim;
@@ -132,15 +133,17 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
         Channel::Link(_) => refused(
             "a connection that is authenticated with the cluster secret can be used only as a link between nodes",
         ),
-        // A certificate proves nothing about the client.
-        _ if path == LINK && (guarded.needs_secret() || *channel == Channel::Client) => refused(
-            "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
-        ),
+        // No certificate proves that a client is a node.
+        _ if path == LINK && (guarded.needs_secret() || matches!(channel, Channel::Client(_))) => {
+            refused(
+                "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
+            )
+        }
         Channel::Plain if path == LINK && peer.reach <= guarded.security().links_from => Ok(()),
         Channel::Plain if path == LINK => refused(
             "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or with --insecure, if you trust everyone on the network)",
         ),
-        Channel::Client => Ok(()),
+        Channel::Client(_) => Ok(()),
         Channel::Plain if peer.reach <= plain_from => Ok(()),
         Channel::Plain if plain_from == Reach::Loopback => refused(
             "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private",
@@ -191,6 +194,14 @@ fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Fa
         let message =
             "the Host header of the request is not of the form HOST:PORT; nothing was changed";
         return Err(Failure::new(Code::InvalidHeader, message));
+    }
+    // Clients of gRPC often reach a node by the name of a service. Browsers mark every POST with its origin.
+    if request.version() == Version::HTTP_2
+        && request.method() == Method::POST
+        && is_grpc(request.headers())
+        && !request.headers().contains_key(ORIGIN)
+    {
+        return Ok(());
     }
     for authority in header.iter().chain(request.uri().authority()) {
         let host = authority.host();

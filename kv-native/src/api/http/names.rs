@@ -8,5 +8,11 @@ pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
 pub(crate) const RECEIPT: HeaderName = HeaderName::from_static("kv-receipt");
 /// The remaining lifetime of a value, in milliseconds.
 pub(crate) const TTL: HeaderName = HeaderName::from_static("kv-ttl");
+/// The revision that created a strong key.
+pub(crate) const CREATED: HeaderName = HeaderName::from_static("kv-created");
+/// How often a strong key was written since it was created.
+pub(crate) const VERSION: HeaderName = HeaderName::from_static("kv-version");
+/// The id of the lease with which a strong key ends.
+pub(crate) const LEASE: HeaderName = HeaderName::from_static("kv-lease");
 /// The number of siblings under the key, if there is more than one.
 pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");

@@ -26,10 +26,16 @@ pub(crate) type Routes = OpenApiRouter<Arc<App>>;
 pub(crate) const BEARER: &str = "bearer";
 
 /// The headers that responses refer to by name.
-const HEADERS: [(&str, Type, &str); 6] = [
+const HEADERS: [(&str, Type, &str); 9] = [
     ("ETag", Type::String, "The revision of the value, in quotes."),
     ("KV-Context", Type::String, "What the client has now seen. Send it back unchanged."),
+    ("KV-Created", Type::Integer, "The revision that created the key."),
     ("KV-Error", Type::String, "Why the first of the failed keys failed."),
+    (
+        "KV-Lease",
+        Type::String,
+        "The id of the lease with which the key ends; absent if it has none.",
+    ),
     (
         "KV-Receipt",
         Type::String,
@@ -37,6 +43,7 @@ const HEADERS: [(&str, Type, &str); 6] = [
     ),
     ("KV-Siblings", Type::Integer, "How many values the key has; absent unless there are several."),
     ("KV-TTL", Type::Integer, "The remaining lifetime in milliseconds; absent if it is unlimited."),
+    ("KV-Version", Type::Integer, "How often the key was written since it was created."),
 ];
 
 /// Completes the descriptions of a dialect whose errors have the body `E`.

@@ -6,8 +6,10 @@ pub(crate) mod auth;
 pub(crate) mod causal;
 pub(crate) mod cluster;
 pub(crate) mod eventual;
+pub(crate) mod leases;
 pub(crate) mod settings;
 pub(crate) mod strong;
+pub(crate) mod transaction;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

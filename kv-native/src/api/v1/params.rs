@@ -58,6 +58,12 @@ groups! {
     Coverage {
         Query "read": one_of(["complete", "stale"]), "With `complete`, the scan reflects everything that was acknowledged before it began, or fails and names a missing replica. With `stale`, it lists what can be reached.";
     }
+    AtRevision { Query "revision": at_least(1), "Read as of this revision. With several shards, a scan then needs a prefix that begins with a tag in braces."; }
+    Lease { Query "lease": text(), "Instead of `ttl_ms`: the id of the lease with which the key ends."; }
+    LeaseId { Path "id": text(), "The id of the lease, a decimal number."; }
+    LeaseKeys { Query "keys": flag(), "Also list the keys of the lease."; }
+    Shard { Query "shard": at_least(0), "The shard, counted from 0; needed if there are several."; }
+    OnlyShard { Query "shard": at_least(0), "Only this shard, counted from 0."; }
     End { Query "end": text(), "Only keys before this one."; }
     IfMatch { Header "If-Match": text(), "Only if the value has this entity tag; `*` for any value."; }
     IfAbsent { Header "If-None-Match": text(), "`*`: only if the key has no value."; }

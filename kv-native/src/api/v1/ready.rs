@@ -25,7 +25,7 @@ pub(super) fn routes() -> Routes {
 async fn ready(app: App) -> Result<Json<Healthy>, Failure> {
     let name = &app.service.status().hello.name;
     match app.service.cluster().not_ready_reason().await? {
-        None => Ok(Json(Healthy { status: "ready".into(), node: name.clone() })),
+        None => Ok(Json(Healthy { status: "ready".into(), node: name.clone(), health: None })),
         Some((code, message)) => Err(Failure::new(code, message)),
     }
 }

@@ -2,6 +2,7 @@
 
 use axum::Json;
 use kv_core::model::error::Code;
+use kv_core::model::id::ShardId;
 use kv_core::node::NodeView;
 use utoipa_axum::routes;
 
@@ -62,5 +63,9 @@ async fn health(app: App) -> Result<Json<Healthy>, Failure> {
         };
         return Err(Failure::new(Code::NotMember, message));
     }
-    Ok(Json(Healthy { status: "ok".into(), node: view.name }))
+    let has_leader = match app.service.status().first_shard {
+        Some((_, leader)) => leader.is_some(),
+        None => app.service.strong().leader(&view, ShardId(0)).await.is_some(),
+    };
+    Ok(Json(Healthy { status: "ok".into(), node: view.name, health: Some(has_leader.to_string()) }))
 }

@@ -2,23 +2,28 @@
 //!
 //! Any node accepts any request; the core finds the shard and its leader. A write can state what must be
 //! under the key (`If-Match`, `If-None-Match`). It can also identify itself (`KV-Session`, `KV-Seq`), so
-//! that it is carried out at most once. A batch changes several keys of one shard together. Options and
+//! that it is carried out at most once. A batch or a transaction uses several keys of one shard. Options and
 //! headers that a request does not support are refused, not ignored.
 
 mod batch;
 mod condition;
 mod header;
+mod history;
 mod keys;
+mod leases;
 mod options;
 mod receipt;
 mod scan;
 mod session;
+mod shard;
+mod transaction;
 mod watch;
 
 use axum::http::{HeaderValue, header as http_header};
 use axum::response::Response;
 use kv_core::model::error::Code;
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
+use serde::de::DeserializeOwned;
 
 use crate::api::http::error::Failure;
 use crate::api::http::openapi::Routes;
@@ -29,6 +34,9 @@ pub(super) fn routes() -> Routes {
     keys::routes()
         .merge(scan::routes())
         .merge(batch::routes())
+        .merge(transaction::routes())
+        .merge(leases::routes())
+        .merge(history::routes())
         .merge(session::routes())
         .merge(watch::routes())
 }
@@ -38,8 +46,19 @@ fn bad_request(message: impl Into<String>) -> Failure {
     Failure::new(Code::InvalidHeader, message)
 }
 
+/// The failure for a body that is malformed, or that contradicts itself.
+fn invalid_body(message: &str) -> Failure {
+    Failure::new(Code::InvalidBody, format!("{message}; nothing was changed"))
+}
+
+/// Parses a JSON body. An error shows the example.
+fn parse_body<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Failure> {
+    serde_json::from_slice(body)
+        .map_err(|error| invalid_body(&format!("the body must look like {example}: {error}")))
+}
+
 /// Adds the revision of a value as its entity tag.
-fn add_tag(response: &mut Response, revision: Index) {
+fn add_tag(response: &mut Response, revision: Revision) {
     if let Ok(tag) = HeaderValue::try_from(format!("\"{}\"", revision.0)) {
         response.headers_mut().insert(http_header::ETAG, tag);
     }

@@ -16,6 +16,13 @@ use crate::server::config::{Address, LISTEN};
 /// Nodes shorten any longer time limit to this one.
 const TIMEOUT_MS_MAX: u64 = 600_000;
 
+/// Parses the id of a lease.
+pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
+    let id =
+        text.strip_prefix("0x").map_or_else(|| text.parse(), |hex| u64::from_str_radix(hex, 16));
+    id.map_err(|_| "the id of a lease is a decimal number; put 0x in front of one from etcdctl")
+}
+
 /// The nodes that a client command may ask, and how to reach them.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AtArgs {
@@ -69,6 +76,9 @@ pub(crate) struct PutArgs {
     /// Lifetime of the value; unlimited if omitted (eventual and strong only)
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..))]
     pub(crate) ttl: Option<u64>,
+    /// Delete the key when the lease with this id ends (strong only)
+    #[arg(long, value_name = "ID", conflicts_with = "ttl", value_parser = lease_id)]
+    pub(crate) lease: Option<u64>,
 }
 
 /// Options of `kv scan`.
@@ -85,6 +95,9 @@ pub(crate) struct ScanArgs {
     /// Print only the keys before this one (strong only)
     #[arg(long, value_name = "KEY")]
     pub(crate) end: Option<OsString>,
+    /// Print the keys as they were at this revision (strong only)
+    #[arg(long, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) revision: Option<u64>,
     /// Print only the keys that this node stores (eventual only)
     #[arg(long)]
     pub(crate) local: bool,

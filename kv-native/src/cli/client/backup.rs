@@ -7,7 +7,7 @@
 //!
 //! The manifest is written last, so a folder without one contains no complete backup.
 //!
-//! Left out: settings, members, users and roles.
+//! Left out: settings, members, users, roles, history and leases.
 
 mod create;
 mod restore;
@@ -211,6 +211,9 @@ enum Record {
         /// The remaining lifetime; unlimited if absent.
         #[serde(skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
+        /// The id of its lease. A backup has the time that the lease had left instead.
+        #[serde(default, skip_serializing)]
+        lease: Option<String>,
     },
     /// A key of `causal`.
     Causal { key: String, value_base64: Base64 },

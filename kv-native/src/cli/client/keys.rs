@@ -22,9 +22,14 @@ use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, Kind, is_json, output, report, say};
 
 /// Runs `kv get`.
-pub(crate) fn get(args: &KeyArgs, stale: bool) -> Result<(), Exit> {
-    check_options(args.keyspace, &[("--stale", stale, &[Strong])])?;
-    let request = request(args, Method::GET)?.option("read", stale.then_some("stale"));
+pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<(), Exit> {
+    check_options(
+        args.keyspace,
+        &[("--stale", stale, &[Strong]), ("--revision", revision.is_some(), &[Strong])],
+    )?;
+    let request = request(args, Method::GET)?
+        .option("read", stale.then_some("stale"))
+        .option("revision", revision);
     call(args, &request, |response, receipt| {
         let record = Record::of_read(args.key.as_encoded_bytes(), response)?;
         match record.values.as_slice() {
@@ -49,11 +54,13 @@ pub(crate) fn put(args: &KeyArgs, value: Option<&OsStr>, options: &PutArgs) -> R
         args.keyspace,
         &[
             ("--if-absent", options.if_absent, &[Strong]),
+            ("--lease", options.lease.is_some(), &[Strong]),
             ("--ttl", options.ttl.is_some(), &[Eventual, Strong]),
         ],
     )?;
     let request = write_request(args, Method::PUT, options.if_match)?
         .header(IF_NONE_MATCH, options.if_absent.then_some("*"))
+        .option("lease", options.lease)
         .option("ttl_ms", options.ttl.map(|seconds| seconds.saturating_mul(1_000)));
     let value = match value {
         Some(value) if value != "-" => value.as_encoded_bytes().to_vec(),

@@ -7,7 +7,7 @@ use ureq::http::StatusCode;
 use ureq::http::header::ETAG;
 
 use super::Response;
-use crate::api::http::names::TTL;
+use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
 use crate::api::v1::bodies::causal::CausalRecord;
 use crate::api::v1::bodies::eventual::{EventualRecord, Siblings};
 use crate::api::v1::bodies::strong::StrongRecord;
@@ -22,6 +22,12 @@ pub(crate) struct Record {
     pub(crate) values: Vec<Bytes>,
     /// Only `strong` has revisions.
     pub(crate) revision: Option<u64>,
+    /// In `strong`: the revision that created the key.
+    pub(crate) created: Option<u64>,
+    /// In `strong`: how often the key was written since then.
+    pub(crate) version: Option<u64>,
+    /// In `strong`: the id of the lease with which the key ends.
+    pub(crate) lease: Option<String>,
     /// The remaining lifetime; unlimited if absent.
     pub(crate) ttl_ms: Option<u64>,
 }
@@ -35,13 +41,16 @@ impl Record {
             let longest =
                 siblings.iter().map(|sibling| sibling.ttl_ms).reduce(|a, b| Some(a?.max(b?)));
             let values = siblings.into_iter().map(|sibling| sibling.value_base64.0).collect();
-            return Ok(Self { key, values, revision: None, ttl_ms: longest.flatten() });
+            return Ok(Self { key, values, ttl_ms: longest.flatten(), ..Self::default() });
         }
         let number = |name| response.header(name)?.trim_matches('"').parse().ok();
         Ok(Self {
             key,
             values: vec![response.body.clone()],
             revision: number(ETAG),
+            created: number(CREATED),
+            version: number(VERSION),
+            lease: response.header(LEASE).map(str::to_owned),
             ttl_ms: number(TTL),
         })
     }
@@ -58,9 +67,15 @@ impl Serialize for Record {
                 fields.insert("siblings".into(), siblings.collect());
             }
         }
-        for (name, number) in [("revision", self.revision), ("ttl_ms", self.ttl_ms)] {
+        for (name, number) in [
+            ("revision", self.revision),
+            ("created", self.created),
+            ("version", self.version),
+            ("ttl_ms", self.ttl_ms),
+        ] {
             fields.extend(number.map(|number| (name.into(), number.into())));
         }
+        fields.extend(self.lease.clone().map(|id| ("lease".into(), id.into())));
         fields.serialize(serializer)
     }
 }
@@ -76,14 +91,22 @@ fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
 impl From<EventualRecord> for Record {
     fn from(record: EventualRecord) -> Self {
         let values = record.values_base64.into_iter().flatten().map(|value| value.0).collect();
-        Self { key: record.key.0, values, revision: None, ttl_ms: record.ttl_ms }
+        Self { key: record.key.0, values, ttl_ms: record.ttl_ms, ..Self::default() }
     }
 }
 
 impl From<StrongRecord> for Record {
     fn from(record: StrongRecord) -> Self {
-        let StrongRecord { key, value_base64, revision, ttl_ms } = record;
-        Self { key: key.0, values: vec![value_base64.0], revision: Some(revision), ttl_ms }
+        let StrongRecord { key, value_base64, revision, created, version, lease, ttl_ms } = record;
+        Self {
+            key: key.0,
+            values: vec![value_base64.0],
+            revision: Some(revision),
+            created: Some(created),
+            version: Some(version),
+            lease,
+            ttl_ms,
+        }
     }
 }
 

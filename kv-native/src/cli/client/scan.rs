@@ -17,7 +17,11 @@ use crate::cli::{Exit, is_json, json_line, output, report};
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     check_options(
         args.keyspace,
-        &[("--end", args.end.is_some(), &[Strong]), ("--local", args.local, &[Eventual])],
+        &[
+            ("--end", args.end.is_some(), &[Strong]),
+            ("--revision", args.revision.is_some(), &[Strong]),
+            ("--local", args.local, &[Eventual]),
+        ],
     )?;
     if args.local && args.at.addr.len() > 1 {
         return Err(Exit::misuse(
@@ -27,6 +31,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     let first = Request::get(format!("/v1/{}/keys", args.keyspace.name()))
         .option("prefix", Some(encoded(args.prefix.as_encoded_bytes())))
         .option("end", args.end.as_ref().map(|end| encoded(end.as_encoded_bytes())))
+        .option("revision", args.revision)
         .option("read", args.stale.then_some("stale"))
         .option("local", args.local.then_some(true))
         .option("values", (args.count && args.keyspace == Eventual).then_some(false));
@@ -81,7 +86,8 @@ fn lines(record: &Record) -> String {
     record.values.iter().map(|value| format!("{key}\t{}\n", printed(value))).collect()
 }
 
-fn printed(bytes: &[u8]) -> String {
+/// Bytes as one line: text as it is, and anything else as base64.
+pub(super) fn printed(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains(char::is_control) && !text.starts_with("base64:") => {
             text.to_owned()

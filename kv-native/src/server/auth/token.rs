@@ -42,7 +42,7 @@ impl Lifetime {
     }
 }
 
-/// The user of a valid token.
+/// The user of a valid token or certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     /// The name of the user.
@@ -54,6 +54,12 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    /// The user whom a verified certificate names, if there is one and the certificate has not expired since.
+    pub(crate) fn certified(name: &Arc<str>, expires: u64, auth: &Auth) -> Option<Self> {
+        let key = auth.users.get(&**name)?.key.clone();
+        (now() < expires).then(|| Self { name: Arc::clone(name), key, expires })
+    }
+
     /// Whether the token is still valid.
     pub(crate) fn is_valid(&self, auth: &Auth) -> bool {
         auth.users.get(&*self.name).is_some_and(|user| user.key == self.key) && now() < self.expires

@@ -22,6 +22,9 @@ pub struct AccessArgs {
     /// How clients connect.
     #[command(flatten)]
     pub clients: ClientArgs,
+    /// PEM file with the authorities for client certificates, whose common name must be that of a user
+    #[arg(long, env = "KV_TLS_CLIENT_CA", value_name = "FILE", requires = "tls_cert")]
+    pub tls_client_ca: Option<PathBuf>,
 }
 
 /// Options for the connections of clients.
@@ -121,6 +124,7 @@ impl AccessArgs {
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
                 certificate: self.clients.certificate(),
+                client_authorities: self.tls_client_ca.clone(),
             },
             hosts: self.clients.hosts(),
             warning,

@@ -154,6 +154,11 @@ impl RequestBody {
         Ok(())
     }
 
+    fn is_between_messages(&self) -> bool {
+        self.reservation.is_stream()
+            && self.grpc.as_ref().is_some_and(|it| it.left == 0 && it.prefix.1 == 0)
+    }
+
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<Status> {
         let patience = self.patience;
         ready!(self.deadline.get_or_insert_with(|| Box::pin(sleep(patience))).poll_unpin(context));
@@ -190,6 +195,7 @@ impl RequestBody {
                     self.is_coming = false;
                     return Poll::Ready(end);
                 }
+                Poll::Pending if self.is_between_messages() => return Poll::Pending,
                 Poll::Pending => {
                     return self
                         .poll_deadline(context)

@@ -62,7 +62,11 @@ impl Socket {
     /// Whether the connection was closed from outside. If that happens later, the task is woken.
     fn is_closed(&self, context: &Context<'_>) -> bool {
         self.connection.activity.task.register(context.waker());
-        self.connection.activity.closed.load(Ordering::Relaxed)
+        self.connection.activity.closed.load(Ordering::Relaxed) || self.is_refused()
+    }
+
+    fn is_refused(&self) -> bool {
+        self.is_http_2 == Some(true) && self.connection.all.refuses_http_2.load(Ordering::Relaxed)
     }
 
     /// Starts the deadline for the headers of a request. On HTTP/2, other things arrive between requests, too.
@@ -109,6 +113,10 @@ impl AsyncRead for Socket {
         let before = buffer.filled().len();
         ready!(ready!(self.wire.poll_open(context))?.poll_read(context, buffer))?;
         self.note_arrival(&buffer.filled()[before..]);
+        if self.is_refused() {
+            // A client must not see the connection succeed, even briefly.
+            buffer.set_filled(before);
+        }
         Poll::Ready(Ok(()))
     }
 }

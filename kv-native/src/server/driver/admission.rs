@@ -4,6 +4,7 @@
 //! read is repeated with that room. A write that the node cannot take yet keeps its place and tries again, so a slow disk
 //! or link fills the window, and further clients are refused.
 
+use std::borrow::Cow;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use kv_core::model::time::Micros;
 use tokio::time::{Instant, sleep};
 
 use super::Handle;
+use super::handle::micros;
 use crate::server::limits::{Cause, Shortage, Window, with_copies};
 
 /// The least room of a read, in bytes.
@@ -36,7 +38,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_m
 
 /// The windows of a node: for each keyspace, one for each [`Kind`]. So an outage of one does not fill the others.
 #[derive(Default)]
-pub(super) struct Admission([[Lane; 3]; 3]);
+pub(super) struct Admission([[Lane; 4]; 3]);
 
 #[derive(Default)]
 struct Lane {
@@ -48,6 +50,8 @@ struct Lane {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Write,
+    /// A write whose reply may contain values. If it needs more room, it has changed nothing.
+    Transaction,
     Read,
     Scan,
 }
@@ -67,9 +71,11 @@ impl Handle {
         let is_reserved =
             guess > ROOM_MIN && self.reservation.try_grow(with_copies(guess.into())).is_ok();
         let mut room = if is_reserved { guess } else { self.reserve(ROOM_MIN).await? };
+        let mut request = Cow::Borrowed(request);
         loop {
+            let start = Instant::now();
             let result =
-                self.ask_in_window((&lane.window, kind), request, Room(room), timeout).await;
+                self.ask_in_window((&lane.window, kind), &request, Room(room), timeout).await;
             match self.settle(room, &result) {
                 // A page may have grown by the next attempt.
                 Some(needed) if kind == Kind::Scan => {
@@ -86,6 +92,7 @@ impl Handle {
                     return result;
                 }
             }
+            request.to_mut().deduct(micros(start.elapsed()), micros(self.default_time_limit()));
             self.reserve(room).await?;
         }
     }
@@ -204,12 +211,16 @@ fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return None,
         },
         Request::Strong { request, timeout } => match request {
-            StrongRequest::Get { .. } => (2, Kind::Read, *timeout),
-            StrongRequest::Write { .. } | StrongRequest::OpenSession { .. } => {
-                (2, Kind::Write, *timeout)
+            StrongRequest::Watch { .. }
+            | StrongRequest::Leader { .. }
+            | StrongRequest::MoveLeader { .. } => return None,
+            StrongRequest::Transact { .. } if request.writes() => (2, Kind::Transaction, *timeout),
+            _ if request.writes() => (2, Kind::Write, *timeout),
+            StrongRequest::Range { range, .. } if range.keys.only_key().is_none() => {
+                (2, Kind::Scan, *timeout)
             }
             StrongRequest::Scan { .. } => (2, Kind::Scan, *timeout),
-            StrongRequest::Watch { .. } | StrongRequest::Leader { .. } => return None,
+            _ => (2, Kind::Read, *timeout),
         },
         Request::Admin(_) => return None,
     })

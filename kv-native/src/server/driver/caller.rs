@@ -1,10 +1,12 @@
 //! The caller of a request, and what it may do.
 
-use kv_core::model::auth::{AuthChange, Rights};
+use kv_core::model::Keyspace;
+use kv_core::model::auth::{AuthChange, Grant, Rights};
 use kv_core::model::error::{Denied, RequestError};
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
+use kv_core::model::request::strong::{Scope, StrongRequest};
 use tracing::info;
 
 use super::Handle;
@@ -71,6 +73,18 @@ impl Handle {
         self.check_rights(|rights| rights.administers())
     }
 
+    /// The keys of `strong` that the caller may use with some of their grants.
+    pub(crate) fn scope(&self, counts: impl Fn(&Grant) -> bool) -> Scope {
+        let status = self.shared.status.borrow();
+        let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
+        let rights = match (auth, &self.caller) {
+            (None, _) | (_, Caller::Node) => Rights::All,
+            (Some(auth), Caller::User(user)) => auth.rights_of(&user.name),
+            (Some(_), Caller::Anonymous) => Rights::none(),
+        };
+        Scope(rights.ranges(|grant| grant.keyspace == Keyspace::Strong && counts(grant)))
+    }
+
     fn check_rights(&self, suffice: impl Fn(&Rights<'_>) -> bool) -> Result<(), RequestError> {
         let status = self.shared.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
@@ -116,6 +130,9 @@ fn describe_change(request: &Request) -> Option<String> {
         }
         Request::Causal { request: CausalRequest::Change(_), .. } => {
             Some("change the view or the replicas of a causal shard".into())
+        }
+        Request::Strong { request: StrongRequest::Advance { shard, revision }, .. } => {
+            Some(format!("raise the revision of shard {} to {}", shard.0, revision.0))
         }
         Request::Eventual(_) | Request::Causal { .. } | Request::Strong { .. } => None,
     }

@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
-use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::id::{NodeId, RequestId, ShardId, Term};
 use kv_core::model::message::Hello;
-use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::{Reply, Request, Room};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
 use tokio::sync::mpsc::{self, Sender, UnboundedSender};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use super::admission::Admission;
@@ -72,6 +71,8 @@ pub(crate) struct PublishedState {
     pub(crate) waking: Vec<NodeId>,
     /// The number of links without a connection.
     pub(crate) dormant: usize,
+    /// The term and the leader of the first shard, if this node has a replica of it.
+    pub(crate) first_shard: Option<(Term, Option<NodeId>)>,
 }
 
 impl PublishedState {
@@ -85,7 +86,13 @@ impl PublishedState {
             linked: links.hellos(),
             waking: links.waking().collect(),
             dormant: links.dormant_count(),
+            first_shard: Self::first_shard_of(node),
         }
+    }
+
+    pub(super) fn first_shard_of(node: &Node) -> Option<(Term, Option<NodeId>)> {
+        let group = node.raft_group(ShardId(0).group())?;
+        Some((group.term(), group.leader().map(|leader| leader.node)))
     }
 
     /// Whether this node is a member: from when it has joined a cluster until it is removed.
@@ -116,7 +123,8 @@ impl Handle {
         let (urgent, urgent_out) = mpsc::channel(QUEUE);
         let (bulk, bulk_out) = mpsc::channel(QUEUE);
         let (clients, clients_out) = mpsc::channel(QUEUE);
-        let (watches, watches_out) = mpsc::channel(QUEUE);
+        // A watch must never wait for a place. While its client does not read, it would keep that place from others.
+        let (watches, watches_out) = mpsc::channel(Semaphore::MAX_PERMITS);
         let (next_request, admission) = (AtomicU64::new(1), Admission::default());
         let shared =
             Shared { control, urgent, bulk, clients, watches, next_request, status, admission };
@@ -166,7 +174,7 @@ impl Handle {
         if !is_transient(&result) {
             return result;
         }
-        let limit = time_limit(&mut request).and_then(|limit| *limit);
+        let limit = request.timeout_mut().and_then(|limit| *limit);
         let until = start + limit.map_or_else(|| self.default_time_limit(), duration);
         let left = || until.saturating_duration_since(Instant::now());
         let mut status = self.shared.status.clone();
@@ -178,8 +186,8 @@ impl Handle {
         {
             // Retry whether or not the status has changed.
             let _ = timeout(RETRY, status.changed()).await;
-            if let Some(limit) = time_limit(&mut request) {
-                *limit = Some(Micros(u64::try_from(left().as_micros()).unwrap_or(u64::MAX)));
+            if let Some(limit) = request.timeout_mut() {
+                *limit = Some(micros(left()));
             }
             result = self.request_once(&request).await;
         }
@@ -267,17 +275,8 @@ impl Handle {
     }
 }
 
-/// The time limit of a request, if its kind has one.
-fn time_limit(request: &mut Request) -> Option<&mut Option<Micros>> {
-    match request {
-        Request::Eventual(EventualRequest::Get { options, .. })
-        | Request::Eventual(EventualRequest::Put { options, .. })
-        | Request::Eventual(EventualRequest::Batch { options, .. })
-        | Request::Eventual(EventualRequest::Delete { options, .. }) => Some(&mut options.timeout),
-        Request::Eventual(EventualRequest::Scan(scan)) => Some(&mut scan.timeout),
-        Request::Strong { timeout, .. } | Request::Causal { timeout, .. } => Some(timeout),
-        _ => None,
-    }
+pub(super) fn micros(duration: Duration) -> Micros {
+    Micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
 fn duration(micros: Micros) -> Duration {

@@ -40,6 +40,8 @@ struct Shared {
     included: u64,
     /// Whether the body of the request is still being read.
     is_receiving: AtomicBool,
+    /// Whether that body is a stream of messages, between which its client may pause for any time.
+    is_stream: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -86,6 +88,7 @@ impl Reservation {
             client,
             included,
             is_receiving: AtomicBool::new(false),
+            is_stream: AtomicBool::new(false),
             state: Mutex::default(),
         }))
     }
@@ -104,6 +107,15 @@ impl Reservation {
 
     pub(crate) fn set_receiving(&self, is_receiving: bool) {
         self.0.is_receiving.store(is_receiving, Relaxed);
+    }
+
+    pub(crate) fn is_stream(&self) -> bool {
+        self.0.is_stream.load(Relaxed)
+    }
+
+    /// Lets the client pause between the messages of its body. The handler must give back the room of each.
+    pub(crate) fn set_stream(&self) {
+        self.0.is_stream.store(true, Relaxed);
     }
 
     /// Reserves the memory of a watch of the same client.

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use super::certificate::ClientCertificate;
 use super::secret::LINK_PROTOCOL;
 use super::{Key, Security, tls_error};
 
@@ -33,8 +34,8 @@ const HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
 pub(crate) enum Channel {
     /// Not protected.
     Plain,
-    /// Protected by this node's certificate.
-    Client,
+    /// Protected by this node's certificate. The client may have shown one, too.
+    Client(Option<ClientCertificate>),
     /// Protected by the cluster secret. The peer has authenticated with this key.
     Link(Key),
 }
@@ -130,7 +131,8 @@ impl Security {
                 self.audit_log.refused(from.ip(), reason);
             }
         })?;
-        let key = Key::of_peer(stream.get_ref().1.peer_certificates()).filter(|_| is_node);
-        Ok((key.map_or(Channel::Client, Channel::Link), stream))
+        let chain = stream.get_ref().1.peer_certificates();
+        let client = || Channel::Client(chain.filter(|_| !is_node).and_then(ClientCertificate::of));
+        Ok((Key::of_peer(chain).filter(|_| is_node).map_or_else(client, Channel::Link), stream))
     }
 }

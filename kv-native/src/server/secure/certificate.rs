@@ -1,4 +1,5 @@
-//! The certificate that a node presents to clients. Browsers and libraries must trust it.
+//! The certificate that a node presents to clients. Browsers and libraries must trust it. Clients may present
+//! one, too, whose common name is that of a user.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,13 +7,43 @@ use std::sync::Arc;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, Error, InconsistentKeys, RootCertStore, ServerConfig};
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 
 use super::{Loaded, provider};
 
-/// Reads a certificate chain and its private key, both in PEM.
-pub(super) fn read(chain: &Path, key: &Path) -> Result<Loaded<ServerConfig>, String> {
+/// What a verified certificate says about a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClientCertificate {
+    /// Its common name.
+    pub(crate) name: Arc<str>,
+    /// When it expires, in seconds since 1970.
+    pub(crate) expires: u64,
+}
+
+impl ClientCertificate {
+    /// `None` unless the first certificate has exactly one common name.
+    pub(super) fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
+        let certificate = Certificate::from_der(chain.first()?).ok()?;
+        let certificate = certificate.tbs_certificate();
+        let names: Vec<_> =
+            certificate.subject().iter().filter(|it| it.oid == COMMON_NAME).collect();
+        let [name] = names[..] else { return None };
+        let expires = certificate.validity().not_after.to_unix_duration().as_secs();
+        Some(Self { name: str::from_utf8(name.value.value()).ok()?.into(), expires })
+    }
+}
+
+/// Reads a certificate chain, its private key, and the authorities that sign the certificates of clients, all in PEM.
+pub(super) fn read(
+    chain: &Path,
+    key: &Path,
+    authorities: Option<&Path>,
+) -> Result<Loaded<ServerConfig>, String> {
     let bytes = |path: &Path| {
         std::fs::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
     };
@@ -30,9 +61,17 @@ pub(super) fn read(chain: &Path, key: &Path) -> Result<Loaded<ServerConfig>, Str
     });
     let private = PrivateKeyDer::from_pem_slice(&key_text)
         .map_err(|error| no_pem(key, "private key", &error))?;
+    let authorities_text = authorities.map(bytes).transpose()?.unwrap_or_default();
+    let verifier = match authorities {
+        None => WebPkiClientVerifier::no_client_auth(),
+        Some(path) => client_verifier(&authorities_text)
+            .map_err(|error| no_pem(path, "certificate authority", &error))?,
+    };
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .and_then(|config| config.with_no_client_auth().with_single_cert(certificates, private));
+        .and_then(|config| {
+            config.with_client_cert_verifier(verifier).with_single_cert(certificates, private)
+        });
     let mut config = config.map_err(|error| match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
             format!("{} is not the key of the certificate {}", key.display(), chain.display())
@@ -41,11 +80,22 @@ pub(super) fn read(chain: &Path, key: &Path) -> Result<Loaded<ServerConfig>, Str
     })?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Loaded {
-        bytes: [chain_text, key_text].concat(),
+        bytes: [chain_text, key_text, authorities_text].concat(),
         value: Arc::new(config),
         change: format!("clients now get the new certificate {}", chain.display()),
         warning,
     })
+}
+
+/// Accepts clients without a certificate, because they may have a token.
+fn client_verifier(pem: &[u8]) -> Result<Arc<dyn ClientCertVerifier>, Box<dyn std::error::Error>> {
+    let mut roots = RootCertStore::empty();
+    for authority in CertificateDer::pem_slice_iter(pem) {
+        roots.add(authority?)?;
+    }
+    Ok(WebPkiClientVerifier::builder_with_provider(roots.into(), provider())
+        .allow_unauthenticated()
+        .build()?)
 }
 
 /// Checks the validity period of a certificate. Returns the problem, if there is one.
@@ -80,7 +130,7 @@ mod tests {
 
     #[test]
     fn the_error_says_what_is_wrong_with_a_certificate() {
-        let read = |chain: &str, key: &str| read(&file(chain), &file(key));
+        let read = |chain: &str, key: &str| read(&file(chain), &file(key), None);
         assert_eq!(read("node.pem", "node.key").unwrap().warning, None);
         assert!(read("expired.pem", "node.key").unwrap().warning.unwrap().contains("has expired"));
         for (chain, key, expected) in [

@@ -27,7 +27,7 @@ impl Transport {
         let who = from.address.to_string();
         let trust = match from.connection.channel() {
             Channel::Link(key) => Trust::Secret(key.clone()),
-            Channel::Plain | Channel::Client => Trust::None,
+            Channel::Plain | Channel::Client(_) => Trust::None,
         };
         let (sink, stream) = socket.split();
         let mut stream = stream.map(|message| message.map(frame).map_err(error_of));

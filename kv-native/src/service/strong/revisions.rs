@@ -3,18 +3,16 @@
 //! The text has the revisions in the order of the shards, separated by dots. Each list has exactly one
 //! text.
 
-use kv_core::model::id::Index;
-
 use crate::service::decimal;
 
 /// Formats a list.
-pub(super) fn text(revisions: &[Index]) -> String {
-    revisions.iter().map(|revision| revision.0.to_string()).collect::<Vec<_>>().join(".")
+pub(super) fn text(revisions: impl IntoIterator<Item = u64>) -> String {
+    revisions.into_iter().map(|revision| revision.to_string()).collect::<Vec<_>>().join(".")
 }
 
 /// Parses a list; `None` if [`text`] cannot have written it.
-pub(super) fn parse(text: &str) -> Option<Vec<Index>> {
-    text.split('.').map(|number| decimal::parse(number).map(Index)).collect()
+pub(super) fn parse<T>(text: &str, wrap: fn(u64) -> T) -> Option<Vec<T>> {
+    text.split('.').map(|number| decimal::parse(number).map(wrap)).collect()
 }
 
 #[cfg(test)]
@@ -23,8 +21,8 @@ mod tests {
 
     #[test]
     fn each_list_has_exactly_one_text() {
-        for list in [vec![Index(0)], vec![Index(17), Index(0), Index(u64::MAX)]] {
-            assert_eq!(parse(&text(&list)), Some(list));
+        for list in [vec![0], vec![17, 0, u64::MAX]] {
+            assert_eq!(parse(&text(list.clone()), u64::from), Some(list));
         }
         for wrong in [
             "",
@@ -40,7 +38,7 @@ mod tests {
             "x",
             "18446744073709551616",
         ] {
-            assert_eq!(parse(wrong), None, "{wrong:?}");
+            assert_eq!(parse(wrong, u64::from), None, "{wrong:?}");
         }
     }
 }

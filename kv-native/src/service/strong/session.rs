@@ -23,7 +23,7 @@ impl Strong<'_> {
         };
         let names: Vec<Index> =
             stream::iter(self.shards()?).map(open).buffered(SHARDS_AT_ONCE).try_collect().await?;
-        let text = revisions::text(&names);
+        let text = revisions::text(names.iter().map(|name| name.0));
         Ok(match self.0.handle.user() {
             Some(user) => user.seal(&text),
             None => text,
@@ -42,7 +42,7 @@ fn parse(token: &str, user: Option<&Identity>) -> Option<Session> {
         // The session may have been opened while the cluster served only users.
         None => token.split('-').next(),
     };
-    revisions::parse(text?).map(Session)
+    revisions::parse(text?, Index).map(Session)
 }
 
 #[cfg(test)]

@@ -4,27 +4,25 @@
 //! everything that one revision has changed, so a client never sees part of a batch. A position has one revision
 //! per shard. A client that continues from its last position misses nothing and sees nothing twice.
 //!
-//! A slow client costs at most one answer per shard. If it falls so far behind that the log no longer has the
-//! changes, the watch ends with this reason. It also ends if this node can report no more changes: it is stopping,
+//! A slow client costs at most one answer per shard. If it falls so far behind that the history no longer has
+//! the changes, the watch ends with this reason. It also ends if this node can report no more changes: it is stopping,
 //! was removed, or finds no replica of a shard that follows a leader. The client can then continue at another node.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use kv_core::model::error::{RequestError, Unavailable};
-use kv_core::model::id::{Index, ShardId};
-use kv_core::model::request::strong::{Freshness, KeyChange, StrongReply, StrongRequest};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::Unavailable;
+use kv_core::model::id::{Revision, ShardId};
+use kv_core::model::request::strong::{Freshness, KeyChange};
 use kv_core::model::time::Micros;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use super::{SHARDS_AT_ONCE, Strong, revisions};
-use crate::server::driver::WATCH_BYTES;
-use crate::server::limits::{Reservation, Standing};
+use super::{Followed, Follower, SHARDS_AT_ONCE, Strong, revisions};
+use crate::server::limits::Standing;
 use crate::service::watch::{Event, Watch};
 use crate::service::{Error, Service};
 
@@ -35,15 +33,13 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 const WAIT: Micros = Micros::from_millis(10_000);
 /// The least wait per shard. With many shards, each is asked less often.
 const WAIT_PER_SHARD: Micros = Micros::from_millis(250);
-/// The most changes in one answer of a shard.
-const CHANGES: u32 = 100;
 
 /// What one revision has changed.
 pub(crate) struct Changes {
     /// The shard that counts the revision.
     pub(crate) shard: ShardId,
     /// The revision of all these changes.
-    pub(crate) revision: Index,
+    pub(crate) revision: Revision,
     /// One for each watched key that it has changed.
     pub(crate) changes: Vec<KeyChange>,
 }
@@ -51,23 +47,15 @@ pub(crate) struct Changes {
 /// The state of one client's watch.
 pub(crate) struct StrongWatch {
     service: Service,
-    prefix: Bytes,
+    keys: KeyRange,
     /// For each shard, the revision up to which everything was reported.
-    position: Vec<Index>,
-    requests: FuturesUnordered<BoxFuture<'static, Result<Answer, Error>>>,
+    position: Vec<Revision>,
+    requests: FuturesUnordered<BoxFuture<'static, Result<Followed, Error>>>,
     /// The answer whose changes are being reported.
-    current: Option<Answer>,
+    current: Option<Followed>,
     heartbeat: Interval,
     /// The memory for the open requests.
     _memory: Standing,
-}
-
-/// The changes in a shard up to a revision, oldest first.
-struct Answer {
-    shard: ShardId,
-    changes: VecDeque<KeyChange>,
-    upto: Index,
-    _reservation: Reservation,
 }
 
 impl Strong<'_> {
@@ -84,38 +72,36 @@ impl Strong<'_> {
             None => vec![None; shards.len()],
             Some(text) => parse_position(text, shards.len())?.into_iter().map(Some).collect(),
         };
-        let bytes = WATCH_BYTES * shards.len() as u64;
-        let memory = self.0.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)?;
-        let begin = |(shard, after)| start(self.0.clone(), shard, prefix.clone(), after, timeout);
+        let (keys, memory) =
+            (KeyRange::of_prefix(&prefix), self.reserve_followers(shards.len()).await?);
+        let begin = |(shard, after)| start(follower(self.0, shard, &keys), after, timeout);
         let each = stream::iter(shards.into_iter().zip(given)).map(begin);
         let position = each.buffered(SHARDS_AT_ONCE).try_collect().await?;
-        Ok(StrongWatch::new(self.0.clone(), prefix, position, memory))
+        Ok(StrongWatch::new(self.0.clone(), keys, position, memory))
     }
+}
+
+fn follower(service: &Service, shard: ShardId, keys: &KeyRange) -> Follower {
+    Follower { service: service.clone(), shard, keys: keys.clone(), previous: false }
 }
 
 /// The revision after which the watch of a shard begins.
 async fn start(
-    service: Service,
-    shard: ShardId,
-    prefix: Bytes,
-    after: Option<Index>,
+    follower: Follower,
+    after: Option<Revision>,
     timeout: Option<Micros>,
-) -> Result<Index, Error> {
-    // With a limit of 0 changes, the answers come at once.
-    let latest = ask(service.clone(), shard, prefix.clone(), None, 0, timeout).await?.upto;
+) -> Result<Revision, Error> {
+    let latest = follower.check(None, timeout).await?;
     let Some(after) = after else { return Ok(latest) };
-    if after > latest {
-        // Either that replica lags, or the id is from another cluster, and the watch would be deaf until the shard
-        // reaches it. A linearizable read tells which.
-        let (prefix, freshness) = (prefix.clone(), Freshness::Linearizable);
-        let scan = StrongRequest::Scan { shard, prefix, after: None, limit: 1, freshness };
-        match service.for_step(0).strong().request(scan, timeout).await? {
-            StrongReply::Page { revision, .. } if after <= revision => {}
-            StrongReply::Page { .. } => return Err(Error::InvalidPosition),
-            other => return Err(Error::unexpected(&other)),
-        }
+    // Either that replica lags, or the id is from another cluster, and the watch would be deaf until the shard reaches
+    // it. A linearizable read tells which.
+    let service = follower.service.for_step(0);
+    if latest < after
+        && service.strong().revision(follower.shard, Freshness::Linearizable, None).await? < after
+    {
+        return Err(Error::InvalidPosition);
     }
-    ask(service, shard, prefix, Some(after), 0, timeout).await.map(|_| after)
+    follower.check(Some(after), timeout).await
 }
 
 impl Watch for StrongWatch {
@@ -139,17 +125,17 @@ impl Watch for StrongWatch {
     }
 
     fn position(&self) -> String {
-        revisions::text(&self.position)
+        revisions::text(self.position.iter().map(|revision| revision.0))
     }
 }
 
 impl StrongWatch {
-    fn new(service: Service, prefix: Bytes, position: Vec<Index>, _memory: Standing) -> Self {
+    fn new(service: Service, keys: KeyRange, position: Vec<Revision>, _memory: Standing) -> Self {
         let mut heartbeat = interval(HEARTBEAT);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let requests = FuturesUnordered::new();
         let mut watch =
-            Self { service, prefix, position, requests, current: None, heartbeat, _memory };
+            Self { service, keys, position, requests, current: None, heartbeat, _memory };
         // The first waits differ in length, so that later the shards are not all asked at once.
         let shards = watch.position.len() as u64;
         for (shard, number) in (0..).zip(1..=shards) {
@@ -162,7 +148,7 @@ impl StrongWatch {
     fn next_revision(&mut self) -> Option<Changes> {
         let mut answer = self.current.take()?;
         let shard = answer.shard;
-        let Some(revision) = answer.changes.front().map(|change| change.revision) else {
+        let Some(revision) = answer.changes.first().map(|change| change.revision) else {
             self.advance(shard, answer.upto);
             self.ask(shard, self.wait());
             return None;
@@ -175,12 +161,12 @@ impl StrongWatch {
     }
 
     fn ask(&mut self, shard: ShardId, wait: Micros) {
-        let after = self.position.get(shard.0 as usize).copied();
-        let (service, prefix) = (self.service.clone(), self.prefix.clone());
-        self.requests.push(ask(service, shard, prefix, after, CHANGES, Some(wait)).boxed());
+        let after = self.position.get(shard.0 as usize).copied().unwrap_or_default();
+        self.requests
+            .push(follower(&self.service, shard, &self.keys).next(after, Some(wait)).boxed());
     }
 
-    fn advance(&mut self, shard: ShardId, revision: Index) {
+    fn advance(&mut self, shard: ShardId, revision: Revision) {
         if let Some(position) = self.position.get_mut(shard.0 as usize) {
             *position = revision.max(*position);
         }
@@ -192,31 +178,10 @@ impl StrongWatch {
     }
 }
 
-async fn ask(
-    service: Service,
-    shard: ShardId,
-    prefix: Bytes,
-    after: Option<Index>,
-    limit: u32,
-    timeout: Option<Micros>,
-) -> Result<Answer, Error> {
-    let request = StrongRequest::Watch { shard, prefix, after, limit };
-    let service = service.for_step(WATCH_BYTES);
-    match service.handle.watch(&Request::Strong { request, timeout }).await {
-        Ok(Reply::Strong(StrongReply::Changes { changes, upto })) => Ok(Answer {
-            shard,
-            changes: changes.into(),
-            upto,
-            _reservation: service.reservation().clone(),
-        }),
-        Ok(other) => Err(Error::unexpected(&other)),
-        Err(RequestError::Busy) => Err(Error::TooManyWatches),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn parse_position(text: &str, shards: usize) -> Result<Vec<Index>, Error> {
-    revisions::parse(text).filter(|position| position.len() == shards).ok_or(Error::InvalidPosition)
+fn parse_position(text: &str, shards: usize) -> Result<Vec<Revision>, Error> {
+    revisions::parse(text, Revision)
+        .filter(|position| position.len() == shards)
+        .ok_or(Error::InvalidPosition)
 }
 
 #[cfg(test)]
@@ -225,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_position_has_one_revision_per_shard() {
-        assert_eq!(parse_position("3.0", 2).unwrap(), [Index(3), Index(0)]);
+        assert_eq!(parse_position("3.0", 2).unwrap(), [Revision(3), Revision(0)]);
         for wrong in ["3", "3.0.1", "", "x.y"] {
             assert!(parse_position(wrong, 2).is_err(), "{wrong}");
         }

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 use kv_core::text::is_printable;
 
 use super::{Pairs, duration, each, node_of, number};
@@ -48,7 +48,7 @@ impl ClientOperation {
             }
             (Some(value), Self::Strong(StrongOperation::PutIf { revision, .. })) => {
                 let condition =
-                    revision.map_or_else(|| "absent".into(), |Index(at)| at.to_string());
+                    revision.map_or_else(|| "absent".into(), |Revision(at)| at.to_string());
                 format!("{key} {} if={condition}", quoted(value))
             }
             (Some(value), _) => format!("{key} {}", quoted(value)),
@@ -101,7 +101,8 @@ pub(super) fn operation_of(
                 ClientOperation::Strong(StrongOperation::PutFor { key, value: new, ttl })
             }
             ("if", ClientOperation::Strong(StrongOperation::Put { key, value: new })) => {
-                let revision = if value == "absent" { None } else { Some(Index(number(value)?)) };
+                let revision =
+                    if value == "absent" { None } else { Some(Revision(number(value)?)) };
                 ClientOperation::Strong(StrongOperation::PutIf { key, value: new, revision })
             }
             _ => return refuse(format!("the arguments of {name} are wrong")),

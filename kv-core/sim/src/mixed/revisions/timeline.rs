@@ -10,7 +10,7 @@ use alloc::string::String;
 use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{
     Action, Condition, KeyChange, Record, StrongReply, StrongRequest, WriteOperation,
 };
@@ -23,9 +23,9 @@ use crate::clock::Clocks;
 pub(super) struct Timeline<'a> {
     calls: &'a [Call],
     /// The revision of each write that is known to have taken effect, by its position in `calls`.
-    revisions: Map<usize, Index>,
+    revisions: Map<usize, Revision>,
     /// The changes of each key: the write of a value, or `None` if the key was removed.
-    changes: Map<(&'a Bytes, Index), Option<&'a Call>>,
+    changes: Map<(&'a Bytes, Revision), Option<&'a Call>>,
 }
 
 impl<'a> Timeline<'a> {
@@ -103,10 +103,13 @@ impl<'a> Timeline<'a> {
                 self.agrees_with_watch(after.unwrap_or(*upto), changes, *upto, call.answered)
             }
             (_, Ok(StrongReply::Written { revision, replaced })) => {
-                call.floor < *revision
+                // A write that changes nothing makes no revision.
+                let has_changed = (0..replaced.len()).any(|place| call.has_changed(place));
+                let before = if has_changed { revision.previous() } else { *revision };
+                call.floor <= before
                     && call.operations().iter().zip(replaced).all(|(operation, found)| {
                         is_met(operation.condition, *found)
-                            && holds_at(&operation.key, revision.previous(), *found)
+                            && holds_at(&operation.key, before, *found)
                     })
             }
             (_, Ok(StrongReply::Unmet { operation, found })) => call
@@ -143,12 +146,12 @@ impl<'a> Timeline<'a> {
     /// Whether a watch has reported every known change after a revision, in order, and nothing without a cause.
     fn agrees_with_watch(
         &self,
-        after: Index,
+        after: Revision,
         changes: &[KeyChange],
-        upto: Index,
+        upto: Revision,
         now: Mono,
     ) -> bool {
-        let is_in_range = |revision: Index| after < revision && revision <= upto;
+        let is_in_range = |revision: Revision| after < revision && revision <= upto;
         let is_reported = |key: &Bytes, revision| {
             changes.iter().any(|it| it.key == *key && it.revision == revision)
         };
@@ -159,7 +162,7 @@ impl<'a> Timeline<'a> {
             operations
                 .all(|(place, it)| !call.has_changed(place) || is_reported(&it.key, *revision))
         });
-        let has_cause = |KeyChange { key, revision, record }: &KeyChange| {
+        let has_cause = |KeyChange { key, revision, record, .. }: &KeyChange| {
             let mut writes = self.revisions.iter().filter(|(_, at)| *at == revision);
             record.is_some()
                 || writes
@@ -176,7 +179,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Whether a request that has ended by `now` may find this under a key at a revision.
-    fn allows(&self, key: &Bytes, revision: Index, found: Option<Index>, now: Mono) -> bool {
+    fn allows(&self, key: &Bytes, revision: Revision, found: Option<Revision>, now: Mono) -> bool {
         match (found, self.last_change(key, revision)) {
             (Some(found), _) if revision < found => false,
             (Some(found), Some((at, put))) if found <= at => found == at && put.is_some(),
@@ -188,7 +191,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    fn last_change(&self, key: &Bytes, upto: Index) -> Option<(Index, Option<&'a Call>)> {
+    fn last_change(&self, key: &Bytes, upto: Revision) -> Option<(Revision, Option<&'a Call>)> {
         let last = self.changes.iter().rfind(|((other, at), _)| *other == key && *at <= upto);
         last.map(|((_, at), put)| (*at, *put))
     }

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::api::http::body::ReadError;
 use crate::api::http::error::{Failure, respond};
+use crate::api::http::grpc::http_status;
 use crate::server::echo;
 use crate::service::Error;
 
@@ -88,27 +89,6 @@ impl From<Status> for DkvError {
 impl IntoResponse for DkvError {
     fn into_response(self) -> Response {
         respond(http_status(self.code.into()), self)
-    }
-}
-
-/// The HTTP status for a gRPC code, as gRPC gateways translate it.
-fn http_status(code: Code) -> StatusCode {
-    match code {
-        Code::Ok => StatusCode::OK,
-        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
-            StatusCode::BAD_REQUEST
-        }
-        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
-        Code::PermissionDenied => StatusCode::FORBIDDEN,
-        Code::NotFound => StatusCode::NOT_FOUND,
-        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
-        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
-        Code::Cancelled | Code::Unknown | Code::Internal | Code::DataLoss => {
-            StatusCode::INTERNAL_SERVER_ERROR
-        }
     }
 }
 

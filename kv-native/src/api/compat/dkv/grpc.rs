@@ -6,10 +6,9 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::Uri;
 use axum::response::Response;
 use axum::routing::post;
-use kv_core::model::error::Code as ErrorCode;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
 use tonic::{Code, Status, async_trait};
@@ -22,7 +21,7 @@ use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, Stat
 use super::{health, proto, service};
 use crate::api::http::app::App;
 use crate::api::http::body;
-use crate::api::http::error::Failure;
+use crate::api::http::grpc::check_content_type;
 use crate::server::echo;
 
 /// The limit for messages that hold no value, in bytes.
@@ -47,12 +46,6 @@ pub(crate) fn services() -> Router<Arc<App>> {
         tracing::error!("internal error: the gRPC reflection service is not available: {error}");
         router
     })
-}
-
-/// Whether a request is a gRPC call.
-pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
-    let kind = headers.get(header::CONTENT_TYPE);
-    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// The answer to a call of an unknown method.
@@ -89,10 +82,8 @@ async fn call<S>(mut service: S, request: Request) -> Response
 where
     S: Service<Request, Response = axum::http::Response<tonic::body::Body>, Error = Infallible>,
 {
-    // With another content type, no memory would be reserved for the messages.
-    if !is_grpc(request.headers()) {
-        let message = "this path is a gRPC method, which needs the Content-Type application/grpc; nothing was changed";
-        return Failure::new(ErrorCode::UnsupportedEncoding, message).into();
+    if let Err(failure) = check_content_type(request.headers()) {
+        return failure.into();
     }
     match service.call(request).await {
         Ok(response) => response.map(Body::new),

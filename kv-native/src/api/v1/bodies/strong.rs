@@ -22,7 +22,7 @@ pub(crate) struct StrongWritten {
 pub(crate) struct StrongDeleted {
     /// Whether the key had a value.
     pub(crate) existed: bool,
-    /// The revision of the delete.
+    /// The revision of the delete; that of the shard if there was nothing to delete.
     pub(crate) revision: u64,
 }
 
@@ -41,7 +41,15 @@ pub(crate) struct StrongRecord {
     pub(crate) key: EncodedKey,
     /// The revision of the write that stored the value.
     pub(crate) revision: u64,
-    /// The remaining lifetime; absent if it is unlimited.
+    /// The revision that created the key, or that created it again after a delete.
+    pub(crate) created: u64,
+    /// How often the key was written since then, counted from 1.
+    pub(crate) version: u64,
+    /// The id of the lease with which the key ends; absent if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) lease: Option<String>,
+    /// The remaining lifetime; absent if it is unlimited, or that of a lease.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(crate) ttl_ms: Option<u64>,
@@ -112,6 +120,22 @@ pub(crate) struct StrongBatchWritten {
     pub(crate) revision: u64,
 }
 
+/// A revision to compact up to, or to advance to.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct HistoryChange {
+    pub(crate) revision: u64,
+    /// The shard, counted from 0; needed if there are several.
+    pub(crate) shard: Option<u32>,
+}
+
+/// The current revision of a shard.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct ShardRevision {
+    pub(crate) shard: u32,
+    pub(crate) revision: u64,
+}
+
 /// A new session.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SessionOpened {
@@ -168,6 +192,9 @@ impl From<(Bytes, Record)> for StrongRecord {
         Self {
             key: EncodedKey(key),
             revision: record.revision.0,
+            created: record.created.0,
+            version: record.version,
+            lease: record.lease.map(|id| id.0.to_string()),
             ttl_ms: record.ttl.map(|ttl| ttl.as_millis()),
             value_base64: Base64(record.value),
         }

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 use utoipa_axum::routes;
@@ -86,7 +86,7 @@ impl StrongOperation {
         };
         let condition = match expected {
             None => Condition::Any,
-            Some(Expected::Revision(revision)) => Condition::Revision(Index(revision)),
+            Some(Expected::Revision(revision)) => Condition::Revision(Revision(revision)),
             Some(Expected::State(KeyState::Absent)) => Condition::Absent,
             Some(Expected::State(KeyState::Present)) => Condition::Present,
         };
@@ -118,7 +118,7 @@ mod tests {
         let delete = operation(r#"{"action":"delete","key":"a","if":17}"#).unwrap();
         assert_eq!(
             (delete.condition, delete.action),
-            (Condition::Revision(Index(17)), Action::Delete)
+            (Condition::Revision(Revision(17)), Action::Delete)
         );
         let check = operation(r#"{"action":"check","key":"a","if":"present"}"#).unwrap();
         assert_eq!((check.condition, check.action), (Condition::Present, Action::Check));

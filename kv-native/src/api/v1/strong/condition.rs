@@ -5,7 +5,7 @@
 //! the client.
 
 use axum::http::HeaderMap;
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Condition;
 
 use super::{bad_request, header};
@@ -35,8 +35,8 @@ pub(super) fn of(headers: &HeaderMap) -> Result<Condition, Failure> {
     }
 }
 
-fn revision_of(tag: &str) -> Option<Index> {
-    decimal::parse(tag.strip_prefix('"')?.strip_suffix('"')?).map(Index)
+fn revision_of(tag: &str) -> Option<Revision> {
+    decimal::parse(tag.strip_prefix('"')?.strip_suffix('"')?).map(Revision)
 }
 
 #[cfg(test)]
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn an_entity_tag_is_a_quoted_revision() {
         assert_eq!(condition(&[]), Some(Condition::Any));
-        assert_eq!(condition(&[("if-match", "\"17\"")]), Some(Condition::Revision(Index(17))));
+        assert_eq!(condition(&[("if-match", "\"17\"")]), Some(Condition::Revision(Revision(17))));
         assert_eq!(condition(&[("if-match", "*")]), Some(Condition::Present));
         assert_eq!(condition(&[("if-none-match", "*")]), Some(Condition::Absent));
     }

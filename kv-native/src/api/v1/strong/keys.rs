@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, Uri, header as http_header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::error::Code;
-use kv_core::model::id::Index;
+use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
 use kv_core::model::time::Micros;
 use utoipa_axum::routes;
@@ -15,7 +15,7 @@ use super::options::Options;
 use super::{add_tag, condition, header, receipt, session, write_failed};
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
-use crate::api::http::names::TTL;
+use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
 use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
 use crate::api::http::{body, query};
 use crate::api::v1::bodies::strong::{StrongDeleted, StrongWritten};
@@ -28,26 +28,34 @@ pub(super) fn routes() -> Routes {
     Routes::default().routes(routes!(get, put, delete))
 }
 
-/// Reads the value of a key as of the last acknowledged write.
+/// Reads the value of a key as of the last acknowledged write, or of an earlier revision.
 #[utoipa::path(
     get, path = "/v1/strong/keys/{*key}", operation_id = "strong_get", tag = "strong",
-    params(params::Key, params::Freshness, params::IfMatch, params::IfChanged, params::Timeout, params::Receipt),
+    params(
+        params::Key, params::AtRevision, params::Freshness, params::IfMatch, params::IfChanged, params::Timeout,
+        params::Receipt,
+    ),
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
-            headers(("ETag"), ("KV-TTL"), ("KV-Receipt"))),
+            headers(("ETag"), ("KV-Created"), ("KV-Version"), ("KV-Lease"), ("KV-TTL"), ("KV-Receipt"))),
         (status = 304, description = "The client already has this value",
-            headers(("ETag"), ("KV-TTL"), ("KV-Receipt"))),
+            headers(("ETag"), ("KV-Created"), ("KV-Version"), ("KV-Lease"), ("KV-TTL"), ("KV-Receipt"))),
         (status = 404, description = "The key has no value", headers(("KV-Receipt"))),
+        (status = 409, description = "The shard has not reached `revision`"),
+        (status = 410, description = "`revision` has been compacted"),
         (status = 412, description = "The value does not match `If-Match`"),
     ),
 )]
 async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
     header::refuse(&headers, &header::OF_READS)?;
-    let options = Options::of(&uri, &["read", "timeout_ms", "receipt"])?;
+    let options = Options::of(&uri, &["revision", "read", "timeout_ms", "receipt"])?;
     let key = key_of(&uri);
-    let Read { record, applied } =
-        app.service.strong().get(key.clone(), options.freshness, options.timeout).await?;
+    let strong = app.service.strong();
+    let Read { record, applied } = match options.revision {
+        None => strong.get(key.clone(), options.freshness, options.timeout).await?,
+        Some(revision) => strong.get_at(&key, revision, options.freshness, options.timeout).await?,
+    };
     let found = record.as_ref().map(|record| record.revision);
     let mut response = read(record);
     if options.receipt {
@@ -65,15 +73,16 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
 #[utoipa::path(
     put, path = "/v1/strong/keys/{*key}", operation_id = "strong_put", tag = "strong",
     params(
-        params::Key, params::Ttl, params::IfMatch, params::IfAbsent, params::Session, params::Timeout,
-        params::Receipt,
+        params::Key, params::Ttl, params::Lease, params::IfMatch, params::IfAbsent, params::Session,
+        params::Timeout, params::Receipt,
     ),
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
         WriteErrors,
         (status = 200, body = StrongWritten, description = "A majority has it on disk",
             headers(("ETag"), ("KV-Receipt"))),
-        (status = 409, description = "The session is not open, or `KV-Seq` is too old; this request changed nothing"),
+        (status = 404, description = "The lease does not exist; nothing was changed"),
+        (status = 409, description = "The lease is full, the session is not open, or `KV-Seq` is too old; this request changed nothing"),
         (status = 412, description = "The condition is not met: `found` is the current revision", headers(("ETag"))),
         (status = 413, description = "The value is larger than `value_bytes_max`"),
     ),
@@ -82,7 +91,12 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     let names =
         [header::IF_MATCH, header::IF_NONE_MATCH, header::SESSION, header::SEQ, header::ACK];
     header::refuse(&headers, &names)?;
-    let options = Options::of(&uri, &["ttl_ms", "timeout_ms", "receipt"])?;
+    let options = Options::of(&uri, &["ttl_ms", "lease", "timeout_ms", "receipt"])?;
+    if options.ttl.is_some() && options.lease.is_some() {
+        let message =
+            "ttl_ms and lease cannot be combined; nothing was changed. Send only one of them";
+        return Err(Failure::new(Code::InvalidOption, message));
+    }
     let write = Write::of(&app, &headers, &uri, &options)?;
     let value = body::value(&app, &headers, body).await?;
     match write.carry_out(&app, Action::Put { value, ttl: options.ttl }).await {
@@ -128,6 +142,7 @@ async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Fail
 struct Write {
     key: Bytes,
     condition: Condition,
+    lease: Option<LeaseId>,
     session: Option<SessionSeq>,
     timeout: Option<Micros>,
     receipt: bool,
@@ -138,6 +153,7 @@ impl Write {
         Ok(Self {
             key: key_of(uri),
             condition: condition::of(headers)?,
+            lease: options.lease,
             session: session::of(app, headers)?,
             timeout: options.timeout,
             receipt: options.receipt,
@@ -145,14 +161,23 @@ impl Write {
     }
 
     /// Returns the revision of the write, and that of the value that it replaced.
-    async fn carry_out(&self, app: &App, action: Action) -> Result<(Index, Option<Index>), Error> {
+    async fn carry_out(
+        &self,
+        app: &App,
+        action: Action,
+    ) -> Result<(Revision, Option<Revision>), Error> {
         let operation = WriteOperation { key: self.key.clone(), condition: self.condition, action };
-        let written =
-            app.service.strong().write(vec![operation], self.session.clone(), self.timeout).await?;
+        let (strong, session) = (app.service.strong(), self.session.clone());
+        let written = match self.lease {
+            None => strong.write(vec![operation], session, self.timeout).await?,
+            Some(lease) => {
+                strong.write_leased(vec![operation], lease, session, self.timeout).await?
+            }
+        };
         Ok((written.revision, written.replaced.first().copied().flatten()))
     }
 
-    fn add_receipt(&self, response: &mut Response, app: &App, revision: Index) {
+    fn add_receipt(&self, response: &mut Response, app: &App, revision: Revision) {
         if self.receipt {
             receipt::add(response, app, &self.key, receipt::of_write(revision));
         }
@@ -171,8 +196,15 @@ fn read(record: Option<Record>) -> Response {
     let bytes = HeaderValue::from_static("application/octet-stream");
     let mut response = ([(http_header::CONTENT_TYPE, bytes)], record.value).into_response();
     add_tag(&mut response, record.revision);
-    if let Some(ttl) = record.ttl {
-        response.headers_mut().insert(TTL, HeaderValue::from(ttl.as_millis()));
+    for (name, number) in [
+        (CREATED, Some(record.created.0)),
+        (VERSION, Some(record.version)),
+        (LEASE, record.lease.map(|id| id.0)),
+        (TTL, record.ttl.map(|ttl| ttl.as_millis())),
+    ] {
+        if let Some(number) = number {
+            response.headers_mut().insert(name, HeaderValue::from(number));
+        }
     }
     response
 }

@@ -2,11 +2,13 @@
 
 use axum::http::Uri;
 use bytes::Bytes;
+use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::strong::Freshness;
 use kv_core::model::time::Micros;
 
 use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
+use crate::service::decimal;
 
 /// The parsed query parameters of a request.
 #[derive(Debug)]
@@ -19,6 +21,14 @@ pub(super) struct Options {
     pub(super) receipt: bool,
     /// The lifetime of the value.
     pub(super) ttl: Option<Micros>,
+    /// The lease with which the value ends.
+    pub(super) lease: Option<LeaseId>,
+    /// The revision to read, instead of the current one.
+    pub(super) revision: Option<Revision>,
+    /// The number of a shard.
+    pub(super) shard: Option<u32>,
+    /// Whether to list the keys of a lease.
+    pub(super) keys: bool,
     /// The prefix of the keys to return.
     pub(super) prefix: Bytes,
     /// The key after which a scan continues.
@@ -43,6 +53,14 @@ impl Options {
             timeout: query.millis("timeout_ms")?,
             receipt: query.flag("receipt")?.unwrap_or(false),
             ttl: query.millis("ttl_ms")?,
+            lease: query.parsed("lease", "the id of a lease", decimal::parse)?.map(LeaseId),
+            revision: query.parsed("revision", "a positive integer", |text| {
+                decimal::parse(text).filter(|number| *number > 0).map(Revision)
+            })?,
+            shard: query.parsed("shard", "the number of a shard", |text| {
+                u32::try_from(decimal::parse(text)?).ok()
+            })?,
+            keys: query.flag("keys")?.unwrap_or(false),
             prefix: query.bytes("prefix").unwrap_or_default(),
             after: query.scan_position()?,
             end: query.bytes("end"),

@@ -1,7 +1,7 @@
 //! The receipt of an answer from the `strong` keyspace, in `KV-Receipt`.
 
 use axum::response::Response;
-use kv_core::model::id::Index;
+use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Freshness;
 
 use crate::api::http::app::App;
@@ -9,7 +9,11 @@ use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 
 /// The receipt of a read.
-pub(super) fn of_read(freshness: Freshness, found: Option<Index>, upto: Index) -> StrongReceipt {
+pub(super) fn of_read(
+    freshness: Freshness,
+    found: Option<Revision>,
+    upto: Revision,
+) -> StrongReceipt {
     let read = match freshness {
         Freshness::Linearizable => "linearizable",
         Freshness::Stale => "stale",
@@ -23,7 +27,7 @@ pub(super) fn of_read(freshness: Freshness, found: Option<Index>, upto: Index) -
 }
 
 /// The receipt of a write, which is answered once a majority of the shard's voters has synced it.
-pub(super) fn of_write(revision: Index) -> StrongReceipt {
+pub(super) fn of_write(revision: Revision) -> StrongReceipt {
     StrongReceipt {
         fsynced: Some("majority".into()),
         revision: Some(revision.0),

@@ -4,19 +4,25 @@
 //! Clients can write meanwhile, so a backup is not a snapshot: if a key changes while the backup is made, it
 //! contains the old or the new value.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use indicatif::ProgressBar;
+use kv_core::model::request::strong::TTL_MAX;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{FORMAT, KeyFile, Manifest, Record, Summary, file_of, styled};
+use crate::api::v1::bodies::leases::LeaseState;
 use crate::cli::client::args::AtArgs;
 use crate::cli::client::{Client, Request};
 use crate::cli::{Exit, Kind, confirm};
 use crate::server::disk::{make_folder, sync_folder};
+
+/// The lifetime that a stale backup gives a key whose lease cannot be read without a majority.
+const UNKNOWN_LEASE_MS: u64 = 3_600_000;
 
 /// Runs `kv backup`.
 pub(crate) fn backup(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
@@ -90,12 +96,34 @@ fn save_keys(
     let mut page = read_page(None)?;
     let mut file = KeyFile::create(&path).map_err(failed)?;
     loop {
+        replace_leases(client, &mut page.records, read == "stale")?;
         file.add(&page.records).map_err(failed)?;
         bar.inc(page.records.len() as u64);
         let Some(next) = page.next else { break };
         page = read_page(Some(next))?;
     }
     file.finish().map_err(failed)
+}
+
+/// Gives each key with a lease the time that this has left, so that a restored lock still ends.
+fn replace_leases(client: &Client, records: &mut [Record], stale: bool) -> Result<(), Exit> {
+    let mut known = BTreeMap::new();
+    for record in records {
+        let Record::Strong { lease: Some(id), ttl_ms, .. } = record else { continue };
+        if !known.contains_key(id) {
+            let left = match client
+                .fetch::<LeaseState>(&Request::get(format!("/v1/strong/leases/{id}")))
+            {
+                Ok(lease) => lease.ttl_ms.min(TTL_MAX.as_millis()),
+                Err(exit) if exit.kind() == Kind::NotFound => 0,
+                Err(exit) if stale && exit.kind() == Kind::Unavailable => UNKNOWN_LEASE_MS,
+                Err(exit) => return Err(exit),
+            };
+            known.insert(id.clone(), left);
+        }
+        *ttl_ms = known.get(id).copied();
+    }
+    Ok(())
 }
 
 /// A page of a scan.

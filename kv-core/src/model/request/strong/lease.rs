@@ -1,0 +1,64 @@
+//! Leases: a time to live that several keys share, and that is renewed without writing them.
+//!
+//! When a lease expires or is revoked, its keys are deleted in one revision.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::auth::KeyRange;
+use crate::model::id::LeaseId;
+use crate::model::time::Micros;
+
+/// The longest time to live of a lease, which is that of etcd.
+pub const LEASE_TTL_MAX: Micros = Micros::from_millis(9_000_000_000_000);
+
+/// What to do with a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LeaseAction {
+    /// Creates it with this time to live.
+    Grant(Micros),
+    /// Gives it its whole time to live again.
+    Renew,
+    /// Ends it, and deletes its keys.
+    Revoke,
+    /// Only reads it.
+    Inspect {
+        /// Whether to list its keys.
+        keys: bool,
+    },
+}
+
+/// The state of a lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lease {
+    /// Its name.
+    pub id: LeaseId,
+    /// The time to live that it was granted.
+    pub granted: Micros,
+    /// How much longer it lives.
+    pub ttl: Micros,
+    /// Its keys in ascending order, if they were asked for.
+    pub keys: Vec<Bytes>,
+}
+
+/// The keys that a caller may touch through a lease. Only the shard knows which keys a lease has, so it refuses the
+/// request if one of them is outside of these ranges. `None` allows all keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope(pub Option<Vec<KeyRange>>);
+
+impl Scope {
+    /// The scope that allows all keys.
+    pub const ALL: Self = Self(None);
+
+    /// Whether a test holds for all keys that it allows.
+    pub(crate) fn all(&self, holds: impl Fn(&KeyRange) -> bool) -> bool {
+        self.0.as_ref().map_or_else(|| holds(&KeyRange::ALL), |ranges| ranges.iter().all(&holds))
+    }
+
+    /// Whether it allows a key.
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        self.0.as_ref().is_none_or(|ranges| ranges.iter().any(|range| range.contains(key)))
+    }
+}

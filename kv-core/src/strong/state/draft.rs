@@ -1,0 +1,172 @@
+//! The effects of an entry before the store has accepted them. Every change of a key passes through here, and brings
+//! the history, the expiry index and the leases along.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::history::Event;
+use super::leases::StoredLease;
+use super::{Failure, Info, View};
+use crate::codec;
+use crate::collections::Map;
+use crate::model::id::{Index, LeaseId, ShardId};
+use crate::model::request::strong::{KeyChange, Record};
+use crate::model::time::LogTime;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+use crate::strong::sessions::Session;
+use crate::strong::store_key::{self, End, Expiring, Stored};
+use crate::timers::earliest;
+
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) shard: ShardId,
+    pub(super) batch: Batch,
+    /// Its revision does not count the changes since [`Self::end_revision`].
+    pub(super) info: Info,
+    keeps_history: bool,
+    /// The number of those changes.
+    position: u32,
+    pub(super) changes: Vec<KeyChange>,
+    /// The encoded record of each changed key; `None` if it was deleted.
+    pub(super) written: Map<Bytes, Option<Vec<u8>>>,
+    /// The leases that were changed; `None` if one has ended.
+    pub(super) leases: Map<LeaseId, Option<StoredLease>>,
+    pub(super) ended_sessions: Vec<Index>,
+    pub(super) session: Option<(Index, Session)>,
+    /// The earliest expiry that it has added or seen, and whether no other can be earlier.
+    pub(super) next_expiry: Option<LogTime>,
+    pub(super) knows_all_expiries: bool,
+    /// By how many bytes the current values have shrunk.
+    pub(super) freed: u64,
+    /// By how many bytes the history has.
+    pub(super) removed_history: u64,
+}
+
+impl Draft {
+    pub(super) fn new(
+        shard: ShardId,
+        info: Info,
+        keeps_history: bool,
+        ended_sessions: Vec<Index>,
+    ) -> Self {
+        Self {
+            shard,
+            batch: Batch::default(),
+            info,
+            keeps_history,
+            position: 0,
+            changes: Vec::new(),
+            written: Map::new(),
+            leases: Map::new(),
+            ended_sessions,
+            session: None,
+            next_expiry: None,
+            knows_all_expiries: false,
+            freed: 0,
+            removed_history: 0,
+        }
+    }
+
+    /// Replaces the encoded record `old` of a key by a value with its end, or deletes it. The draft must not have
+    /// changed that key before.
+    pub(super) fn change<D: Disk>(
+        &mut self,
+        view: &mut View<'_, D>,
+        key: &Bytes,
+        old: Option<&[u8]>,
+        new: Option<(Bytes, End)>,
+    ) -> Result<(), Failure> {
+        let (revision, data) = (self.info.revision.next(), store_key::data(self.shard, key));
+        let before = old.map(Stored::decode).transpose()?;
+        let (created, version) =
+            before.as_ref().map_or((revision, 1), |it| (it.created, it.version + 1));
+        let stored = new.as_ref().map(|(value, end)| Stored {
+            revision,
+            created,
+            version,
+            end: *end,
+            value,
+        });
+        let encoded = stored.as_ref().map(Stored::encode);
+        let size = |encoded: Option<&[u8]>| encoded.map_or(0, |it| (data.len() + it.len()) as u64);
+        let (size_before, size_after) = (size(old), size(encoded.as_deref()));
+        match before.map(|it| it.end) {
+            Some(End::At(at)) => {
+                self.batch.remove(store_key::expiring(self.shard, at, Expiring::Key(key)))
+            }
+            Some(End::With(lease)) => self.detach(view, lease, key, size_before)?,
+            Some(End::Never) | None => {}
+        }
+        match stored.as_ref().map(|it| it.end) {
+            Some(End::At(at)) => self.add_expiry(at, Expiring::Key(key)),
+            Some(End::With(lease)) => self.attach(view, lease, key, size_after)?,
+            Some(End::Never) | None => {}
+        }
+        match &encoded {
+            Some(encoded) => self.batch.put(&data, encoded),
+            None => self.batch.remove(&data),
+        }
+        self.remember(key, old, new.is_none());
+        self.freed += size_before.saturating_sub(size_after);
+        let record = stored.map(|it| it.record(self.info.clock, false));
+        let record = record.zip(new).map(|(record, (value, _))| Record { value, ..record });
+        self.changes.push(KeyChange { revision, key: key.clone(), record, previous: None });
+        let earlier = self.written.insert(key.clone(), encoded);
+        assert!(earlier.is_none(), "an entry changes each key at most once");
+        Ok(())
+    }
+
+    /// Gives the changes so far their revision, if there are any.
+    pub(super) fn end_revision(&mut self) {
+        if core::mem::take(&mut self.position) > 0 {
+            self.info.revision = self.info.revision.next();
+            if !self.keeps_history {
+                self.info.history.oldest = self.info.revision;
+            }
+        }
+    }
+
+    pub(super) fn add_expiry(&mut self, at: LogTime, what: Expiring<'_>) {
+        self.batch.put(store_key::expiring(self.shard, at, what), b"");
+        self.next_expiry = earliest(self.next_expiry, Some(at));
+    }
+
+    /// Adds what was kept in memory so far to the batch.
+    pub(super) fn complete(&mut self) {
+        for (id, lease) in &self.leases {
+            match lease {
+                Some(lease) => {
+                    self.batch.put(store_key::lease(self.shard, *id), codec::encode(lease))
+                }
+                None => self.batch.remove(store_key::lease(self.shard, *id)),
+            }
+        }
+        for id in &self.ended_sessions {
+            self.batch.remove(store_key::session(self.shard, *id));
+        }
+        if let Some((id, session)) = &self.session {
+            self.batch.put(store_key::session(self.shard, *id), codec::encode(session));
+        }
+        self.batch.put(store_key::kind(self.shard, store_key::INFO), codec::encode(&self.info));
+    }
+
+    /// Adds a change to the history.
+    fn remember(&mut self, key: &Bytes, old: Option<&[u8]>, is_delete: bool) {
+        let (revision, old) = (self.info.revision.next(), old.filter(|_| self.keeps_history));
+        if let Some(old) = old {
+            self.batch.put(store_key::old(self.shard, key, revision), old);
+        }
+        let event = Event {
+            key: key.clone(),
+            is_delete,
+            at: self.info.clock,
+            old_bytes: old.map_or(0, <[u8]>::len) as u64,
+        };
+        self.batch
+            .put(store_key::history(self.shard, revision, self.position), codec::encode(&event));
+        self.info.history.add(revision, &event);
+        self.position += 1;
+    }
+}

@@ -1,0 +1,222 @@
+//! The history of a shard: an event for each change of a key, and the value that it has replaced.
+//!
+//! Compacting only moves the oldest revision that may be read. Ticks then remove a limited number of events each, so
+//! no step takes long, and all replicas remove the same ones. Ticks also compact what is too old or too much. The
+//! last revision always stays, because clients watch from the revision that they have just read.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::draft::Draft;
+use super::{Failure, View};
+use crate::codec;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::auth::KeyRange;
+use crate::model::error::{Conflict, ReadFault};
+use crate::model::id::{Revision, ShardId};
+use crate::model::request::RECORD_BYTES;
+use crate::model::request::strong::{KeyChange, Record};
+use crate::model::time::{LogTime, Micros};
+use crate::storage::disk::Disk;
+use crate::storage::{Item, Scan, Store};
+use crate::strong::command::Retention;
+use crate::strong::store_key::{self, Stored};
+
+/// A limit divided by this is how much history is removed at once, so that ticks are rare.
+const SLACK: u64 = 8;
+
+const UNDECODABLE: ReadFault = ReadFault::Undecodable("the history of a shard");
+
+/// The extent of the history.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct History {
+    /// The oldest revision that can be read, and whose changes can be watched.
+    pub(super) oldest: Revision,
+    /// The revision and the time of the first event that is still stored.
+    first: Option<(Revision, LogTime)>,
+    /// The approximate size of all events with their old values.
+    bytes: u64,
+}
+
+/// A change of a key.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Event {
+    pub(super) key: Bytes,
+    pub(super) is_delete: bool,
+    pub(super) at: LogTime,
+    /// The size of the old value that is kept; 0 if none is.
+    pub(super) old_bytes: u64,
+}
+
+impl History {
+    pub(super) fn add(&mut self, revision: Revision, event: &Event) {
+        self.first.get_or_insert((revision, event.at));
+        self.bytes += event.bytes();
+    }
+
+    pub(super) fn compact(
+        &mut self,
+        revision: Revision,
+        current: Revision,
+    ) -> Result<(), Conflict> {
+        if revision <= self.oldest {
+            return Err(Conflict::Compacted { oldest: self.oldest });
+        }
+        if current < revision {
+            return Err(Conflict::FutureRevision { current });
+        }
+        self.oldest = revision;
+        Ok(())
+    }
+
+    /// Whether a tick is due to remove some of it.
+    pub(super) fn has_excess(
+        &self,
+        current: Revision,
+        Retention { age, bytes }: Retention,
+        now: LogTime,
+    ) -> bool {
+        let age = Micros(age.0 + age.0 / SLACK);
+        self.first.is_some_and(|first| self.exceeds(first, current, Retention { age, bytes }, now))
+    }
+
+    /// Whether its first event, of this revision and time, should go.
+    fn exceeds(
+        &self,
+        (revision, at): (Revision, LogTime),
+        current: Revision,
+        retention: Retention,
+        now: LogTime,
+    ) -> bool {
+        revision < self.oldest
+            || revision < current && (at + retention.age <= now || retention.bytes < self.bytes)
+    }
+}
+
+impl Event {
+    fn of(item: &Item<'_>) -> Result<(Revision, Self), ReadFault> {
+        let (revision, _) = store_key::parse_numbered(item.key).ok_or(UNDECODABLE)?;
+        Ok((Revision(revision), codec::decode(item.value).map_err(|_| UNDECODABLE)?))
+    }
+
+    fn bytes(&self) -> u64 {
+        let copies = if self.old_bytes > 0 { 2 } else { 1 };
+        copies * (RECORD_BYTES / 2 + self.key.len() as u64) + self.old_bytes
+    }
+}
+
+impl Draft {
+    /// Removes at most this many of the events that are compacted, too old or too many.
+    pub(super) fn remove_history<D: Disk>(
+        &mut self,
+        view: &View<'_, D>,
+        Retention { age, bytes }: Retention,
+        most: u32,
+    ) -> Result<(), ReadFault> {
+        let (retention, history) =
+            (Retention { age, bytes: bytes - bytes / SLACK }, &mut self.info.history);
+        let exceeds = |history: &History, first| {
+            history.exceeds(first, view.info.revision, retention, view.now)
+        };
+        let Some((from, _)) = history.first.filter(|first| exceeds(history, *first)) else {
+            return Ok(());
+        };
+        let (mut scan, mut removed) = (events(self.shard, from, view.store), 0);
+        history.first = None;
+        while let Some(item) = scan.next(view.disk)? {
+            let (revision, event) = Event::of(&item)?;
+            if removed == most || !exceeds(history, (revision, event.at)) {
+                history.first = Some((revision, event.at));
+                break;
+            }
+            self.batch.remove(item.key);
+            if event.old_bytes > 0 && !is_injected(Bug::OldValuesKept) {
+                self.batch.remove(store_key::old(self.shard, &event.key, revision));
+            }
+            history.oldest = history.oldest.max(revision.next());
+            history.bytes -= event.bytes();
+            self.removed_history += event.bytes();
+            removed += 1;
+        }
+        Ok(())
+    }
+}
+
+impl<D: Disk> View<'_, D> {
+    /// Refuses a watch of the changes after a revision if some of them are compacted.
+    pub(in crate::strong) fn check_watch(&self, after: Revision) -> Result<(), Conflict> {
+        let oldest = self.info.history.oldest;
+        if after.next() < oldest { Err(Conflict::Compacted { oldest }) } else { Ok(()) }
+    }
+
+    /// The changes of some keys after a revision, and the revision up to which they are complete. Stops after about
+    /// `limit` changes, `bytes_max` bytes or `patience` events, but never within a revision.
+    pub(in crate::strong) fn changes(
+        &mut self,
+        keys: &KeyRange,
+        after: Revision,
+        (limit, bytes_max, mut patience): (u32, u64, usize),
+    ) -> Result<(Vec<KeyChange>, Revision), Failure> {
+        self.check_watch(after)?;
+        let (mut found, mut upto, mut last) = (Vec::new(), self.info.revision, None);
+        let mut scan = events(self.shard, after.next(), self.store);
+        while let Some(item) = scan.next(self.disk)? {
+            let (revision, event) = Event::of(&item)?;
+            if let Some(last) = last.replace(revision)
+                && last < revision
+                && (limit as usize <= found.len() || patience == 0)
+            {
+                upto = last;
+                break;
+            }
+            patience = patience.saturating_sub(1);
+            found.extend(keys.contains(&event.key).then_some((revision, event)));
+        }
+        let (mut changes, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);
+        for (revision, Event { key, is_delete, at, .. }) in found {
+            if let Some(last) = changes
+                .last()
+                .map(|it| it.revision)
+                .filter(|last| *last < revision && bytes_max <= bytes)
+            {
+                return Ok((changes, last));
+            }
+            let record = match is_delete {
+                true => None,
+                false => Some(
+                    Stored::decode(&self.stored(&key, revision)?.ok_or(UNDECODABLE)?)?
+                        .record(at, true),
+                ),
+            };
+            bytes +=
+                RECORD_BYTES + (key.len() + record.as_ref().map_or(0, |it| it.value.len())) as u64;
+            changes.push(KeyChange { revision, key, record, previous: None });
+        }
+        Ok((changes, upto))
+    }
+
+    /// The record that a change has replaced, if there was one and it is still kept.
+    pub(in crate::strong) fn previous(
+        &mut self,
+        change: &KeyChange,
+    ) -> Result<Option<Box<Record>>, ReadFault> {
+        if change.record.as_ref().is_some_and(|record| record.version == 1) {
+            return Ok(None);
+        }
+        let (old, now) = (store_key::old(self.shard, &change.key, change.revision), self.now);
+        let decode =
+            |bytes: &[u8]| Stored::decode(bytes).map(|stored| Box::new(stored.record(now, true)));
+        self.store.get_with(&old, self.disk, decode)?.map(|(record, _)| record).transpose()
+    }
+}
+
+/// Scans the events from a revision on.
+fn events(shard: ShardId, from: Revision, store: &Store) -> Scan<'_> {
+    store.scan_prefix(
+        &store_key::kind(shard, store_key::HISTORY),
+        &store_key::history(shard, from, 0),
+    )
+}

@@ -1,0 +1,94 @@
+//! A scan that finds, for each key of a range, the first old value that was replaced after a revision.
+
+use alloc::vec::Vec;
+
+use crate::model::auth::KeyRange;
+use crate::model::error::ReadFault;
+use crate::model::id::{Revision, ShardId};
+use crate::storage::disk::Disk;
+use crate::storage::{Direction, Scan, Step, Store};
+use crate::strong::store_key;
+
+/// After this many values of one key, a new scan is faster than further steps.
+const STEPS_MAX: usize = 8;
+
+pub(super) struct Replaced<'a, D> {
+    shard: ShardId,
+    store: &'a Store,
+    disk: &'a D,
+    at: Revision,
+    /// The scan, with the end of its range.
+    scan: Option<(Scan<'a>, Vec<u8>)>,
+    ahead: Option<Old>,
+}
+
+/// An old value, or the place at which the scan has paused among removed ones.
+struct Old {
+    key: Vec<u8>,
+    replaced_at: Revision,
+    /// The encoded record, if it was replaced late enough.
+    encoded: Option<Vec<u8>>,
+}
+
+impl<'a, D: Disk> Replaced<'a, D> {
+    /// Without `keys`, it finds nothing.
+    pub(super) fn new(
+        shard: ShardId,
+        store: &'a Store,
+        disk: &'a D,
+        keys: Option<&KeyRange>,
+        at: Revision,
+    ) -> Result<Self, ReadFault> {
+        let bounds = keys.map(|keys| store_key::bounds(shard, store_key::OLD, keys));
+        let scan =
+            bounds.map(|(start, end)| (store.scan(&start, Some(&end), Direction::Forward), end));
+        let mut replaced = Self { shard, store, disk, at, scan, ahead: None };
+        replaced.advance()?;
+        Ok(replaced)
+    }
+
+    /// The next key that may have such a value.
+    pub(super) fn key(&self) -> Option<&[u8]> {
+        self.ahead.as_ref().map(|old| old.key.as_slice())
+    }
+
+    /// Returns the encoded record for a key that is not after [`Self::key`], and moves past that key.
+    pub(super) fn take(
+        &mut self,
+        key: &[u8],
+        patience: &mut usize,
+    ) -> Result<Option<Vec<u8>>, ReadFault> {
+        let (mut found, mut steps) = (None, 0);
+        while let Some(old) = self.ahead.take_if(|old| old.key == key) {
+            found = found.or(old.encoded);
+            steps += 1;
+            if STEPS_MAX <= steps && (found.is_some() || old.replaced_at < self.at) {
+                let from = if found.is_some() { Revision(u64::MAX) } else { self.at.next() };
+                self.seek(&store_key::old(self.shard, key, from));
+            }
+            self.advance()?;
+        }
+        *patience = patience.saturating_sub(steps);
+        Ok(found)
+    }
+
+    fn seek(&mut self, start: &[u8]) {
+        if let Some((scan, end)) = &mut self.scan {
+            *scan = self.store.scan(start, Some(end), Direction::Forward);
+        }
+    }
+
+    fn advance(&mut self) -> Result<(), ReadFault> {
+        let Some((scan, _)) = &mut self.scan else { return Ok(()) };
+        let (store_key, value) = match scan.step(self.disk, &mut { STEPS_MAX })? {
+            Some(Step::Found(item)) => (item.key, Some(item.value)),
+            Some(Step::Passed(key)) => (key, None),
+            None => return Ok(()),
+        };
+        let (key, replaced_at) = store_key::parse_old(store_key)
+            .ok_or(ReadFault::Undecodable("the key of an old value"))?;
+        let encoded = value.filter(|_| self.at < replaced_at).map(Vec::from);
+        self.ahead = Some(Old { key, replaced_at, encoded });
+        Ok(())
+    }
+}

@@ -1,0 +1,263 @@
+//! Carries out a transaction.
+//!
+//! Whether it is refused depends only on the replicated state, including the revisions that its reads ask for and the
+//! amount of data that it touches. So either all replicas apply it, or none does.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::draft::Draft;
+use super::view::list;
+use super::{Failure, View};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::auth::KeyRange;
+use crate::model::error::{Conflict, Invalid, RequestError};
+use crate::model::id::Revision;
+use crate::model::request::strong::{
+    Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, REVISION_KEYS_MAX,
+    Range, Scope, Step, Transaction,
+};
+use crate::storage::disk::Disk;
+use crate::strong::store_key::{End, Stored};
+
+/// The most bytes of records that a transaction may examine.
+const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
+
+/// The most entries of the store that the ranges of a transaction may pass, including deleted and later keys.
+const PASSED_MAX: usize = 500_000;
+
+/// A transaction in progress.
+struct Run<'a, 'v, D> {
+    draft: &'a mut Draft,
+    view: &'a mut View<'v, D>,
+    effects: Vec<Effect>,
+    cost: Cost,
+}
+
+#[derive(Default)]
+struct Cost {
+    examined_keys: u64,
+    examined_bytes: u64,
+    replaced_bytes: u64,
+    returned_bytes: u64,
+    largest_record: u64,
+}
+
+impl Draft {
+    /// Adds the changes of a transaction, as one revision.
+    pub(super) fn transact<D: Disk>(
+        &mut self,
+        view: &mut View<'_, D>,
+        transaction: &Transaction,
+        scope: &Scope,
+    ) -> Result<Outcome, Failure> {
+        let mut leases: Vec<_> = transaction.leases().collect();
+        crate::collections::sort(&mut leases);
+        leases.dedup();
+        leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
+        let mut run = Run { draft: self, view, effects: Vec::new(), cost: Cost::default() };
+        run.steps(&transaction.0)?;
+        let effects = run.effects;
+        self.end_revision();
+        Ok(Outcome { revision: self.info.revision, effects })
+    }
+}
+
+impl<D: Disk> View<'_, D> {
+    /// Carries out a transaction that cannot write.
+    pub(in crate::strong) fn transact(
+        &mut self,
+        transaction: &Transaction,
+    ) -> Result<Outcome, Failure> {
+        assert!(!transaction.writes(), "writes pass through the log");
+        self.check_effort(transaction)?;
+        Draft::new(self.shard, self.info, true, Vec::new()).transact(self, transaction, &Scope::ALL)
+    }
+
+    /// Refuses a transaction that would keep a node busy for long, although it may find few keys.
+    ///
+    /// Replicas drop deleted keys at different times, so this must be decided before the transaction is in the log.
+    pub(in crate::strong) fn check_effort(
+        &mut self,
+        transaction: &Transaction,
+    ) -> Result<(), Conflict> {
+        let (mut patience, current) = (PASSED_MAX, self.info.revision);
+        let mut pass = |keys: &KeyRange, revision: Option<Revision>| {
+            if keys.only_key().is_some() || patience == 0 {
+                return;
+            }
+            let (at, mut found) = (revision.unwrap_or(current), 0);
+            // Other faults show when the transaction is carried out, if it takes this branch.
+            let _ = self.walk(keys, at, &mut patience, &mut |_, _| {
+                found += 1;
+                Ok(found <= REVISION_KEYS_MAX)
+            });
+        };
+        for step in &transaction.0 {
+            match step {
+                Step::If { compares, .. } => compares.iter().for_each(|it| pass(&it.keys, None)),
+                Step::Read(range) => pass(&range.keys, range.revision),
+                Step::Delete { keys, .. } => pass(keys, None),
+                Step::Put { .. } => {}
+            }
+        }
+        if patience == 0 { Err(Conflict::TooMuchData) } else { Ok(()) }
+    }
+}
+
+impl<D: Disk> Run<'_, '_, D> {
+    fn steps(&mut self, mut steps: &[Step]) -> Result<(), Failure> {
+        while let Some((step, following)) = steps.split_first() {
+            let [first, second, rest] =
+                step.branches(following).ok_or_else(|| RequestError::from(Invalid::Nesting))?;
+            let effect = match step {
+                Step::If { compares, .. } => self.choose(compares)?,
+                Step::Read(range) => Effect::Read(self.read(range)?),
+                Step::Put { key, value, lifetime, previous } => {
+                    Effect::Put(self.put(key, value.as_ref(), *lifetime, *previous)?)
+                }
+                Step::Delete { keys, previous } => Effect::Delete(self.delete(keys, *previous)?),
+            };
+            let branch = if effect == Effect::Then { first } else { second };
+            self.effects.push(effect);
+            self.steps(branch)?;
+            steps = rest;
+        }
+        Ok(())
+    }
+
+    fn choose(&mut self, compares: &[Compare]) -> Result<Effect, Failure> {
+        let before =
+            Some(self.view.info.revision).filter(|_| !is_injected(Bug::CompareSeesOwnWrites));
+        for (number, compare) in (0..).zip(compares) {
+            let (mut is_empty, mut found, now) = (true, None, self.view.now);
+            self.each(&compare.keys, before, &mut |_, encoded, _| {
+                let stored = Stored::decode(encoded)?;
+                is_empty = false;
+                found = found.or_else(|| {
+                    (!compare.holds(Some(&stored.record(now, false)), stored.value))
+                        .then_some(stored.revision)
+                });
+                Ok(())
+            })?;
+            if found.is_some() || is_empty && !compare.holds(None, &[]) {
+                return Ok(Effect::Otherwise { compare: number, found });
+            }
+        }
+        Ok(Effect::Then)
+    }
+
+    fn read(&mut self, range: &Range) -> Result<Listing, Failure> {
+        let (mut listing, now) = (Listing::default(), self.view.now);
+        self.each(&range.keys, range.revision, &mut |key, encoded, cost| {
+            cost.returned_bytes += list(&mut listing, range, key, encoded, now)?;
+            Ok(())
+        })?;
+        Ok(listing.finished(range))
+    }
+
+    fn put(
+        &mut self,
+        key: &Bytes,
+        value: Option<&Bytes>,
+        lifetime: Lifetime,
+        previous: Detail,
+    ) -> Result<Listing, Failure> {
+        let old = self.view.stored(key, self.view.info.revision)?;
+        let kept =
+            || Ok::<_, Failure>(Stored::decode(old.as_deref().ok_or(Conflict::NothingToKeep)?)?);
+        let value = match value {
+            Some(value) => value.clone(),
+            None => Bytes::copy_from_slice(kept()?.value),
+        };
+        let end = match lifetime {
+            Lifetime::Unlimited => End::Never,
+            Lifetime::Ttl(ttl) => End::At(self.view.now + ttl),
+            Lifetime::Lease(lease) => End::With(lease),
+            Lifetime::Unchanged => kept()?.end,
+        };
+        let mut listing = Listing::default();
+        self.change(key, old.as_deref(), Some((value, end)), (&mut listing, previous))?;
+        Ok(listing)
+    }
+
+    fn delete(&mut self, keys: &KeyRange, previous: Detail) -> Result<Listing, Failure> {
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        self.each(keys, None, &mut |key, encoded, cost| {
+            bytes += encoded.len() as u64;
+            found.push((Bytes::copy_from_slice(key), Vec::from(encoded)));
+            Cost { replaced_bytes: cost.replaced_bytes + bytes, ..*cost }.check()
+        })?;
+        let mut listing = Listing::default();
+        for (key, old) in found {
+            self.change(&key, Some(&old), None, (&mut listing, previous))?;
+        }
+        Ok(listing)
+    }
+
+    /// Changes a key, and adds its old record to a listing.
+    fn change(
+        &mut self,
+        key: &Bytes,
+        old: Option<&[u8]>,
+        new: Option<(Bytes, End)>,
+        (listing, detail): (&mut Listing, Detail),
+    ) -> Result<(), Failure> {
+        if let Some(old) = old {
+            self.cost.replaced_bytes += old.len() as u64;
+            self.cost.largest_record = self.cost.largest_record.max(old.len() as u64);
+            self.cost.returned_bytes += list(
+                listing,
+                &Range { detail, ..Range::of(KeyRange::ALL) },
+                key,
+                old,
+                self.view.now,
+            )?;
+            self.cost.check()?;
+        }
+        self.draft.change(self.view, key, old, new)
+    }
+
+    /// Visits the encoded records of a range: at a revision, or else with the changes of this transaction so far.
+    fn each(
+        &mut self,
+        keys: &KeyRange,
+        revision: Option<Revision>,
+        visit: &mut Visitor<'_>,
+    ) -> Result<(), Failure> {
+        let (at, cost) = (self.view.readable(revision)?, &mut self.cost);
+        let mut visit = |key: &[u8], encoded: Option<&[u8]>| {
+            let Some(encoded) = encoded else { return Ok(()) };
+            cost.examined_keys += 1;
+            cost.largest_record = cost.largest_record.max(encoded.len() as u64);
+            cost.examined_bytes += encoded.len() as u64;
+            visit(key, encoded, cost).and_then(|()| cost.check())
+        };
+        let own = self.draft.written.range::<Bytes>(&keys.from..);
+        let mut own =
+            own.take_while(|(key, _)| revision.is_none() && keys.contains(key)).peekable();
+        self.view.walk(keys, at, &mut { usize::MAX }, &mut |key, encoded| {
+            let mut is_changed = false;
+            while let Some((changed, record)) = own.next_if(|(changed, _)| changed.as_ref() <= key)
+            {
+                visit(changed, record.as_deref())?;
+                is_changed = changed == key;
+            }
+            visit(key, (!is_changed).then_some(encoded)).map(|()| true)
+        })?;
+        own.try_for_each(|(key, record)| visit(key, record.as_deref()))
+    }
+}
+
+type Visitor<'a> = dyn FnMut(&[u8], &[u8], &mut Cost) -> Result<(), Failure> + 'a;
+
+impl Cost {
+    fn check(&self) -> Result<(), Failure> {
+        let fits = self.examined_keys <= REVISION_KEYS_MAX
+            && self.examined_bytes <= EXAMINED_BYTES_MAX + 4 * self.largest_record
+            && self.replaced_bytes.max(self.returned_bytes)
+                <= REVISION_BYTES_MAX + self.largest_record;
+        if fits { Ok(()) } else { Err(Conflict::TooMuchData.into()) }
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads the records of a shard, at the current revision or at an earlier one.
+//!
+//! At revision R, a key has the first old value that was replaced after R, or else its current one. If that value was
+//! itself written after R, the key did not exist.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::replaced::Replaced;
+use super::{Failure, Info};
+use crate::model::auth::KeyRange;
+use crate::model::error::{Conflict, ReadFault};
+use crate::model::id::{Revision, ShardId};
+use crate::model::request::RECORD_BYTES;
+use crate::model::request::strong::{Listing, Range, Record};
+use crate::model::time::LogTime;
+use crate::storage::disk::Disk;
+use crate::storage::{Direction, Step, Store};
+use crate::strong::store_key::{self, Stored};
+
+/// Reading this many bytes takes about as long as passing a key.
+const BYTES_PER_KEY: usize = 1 << 10;
+
+/// The state of a shard as of the last applied entry.
+pub(in crate::strong) struct View<'a, D> {
+    pub(super) shard: ShardId,
+    pub(super) info: Info,
+    /// The time from which lifetimes are counted.
+    pub(super) now: LogTime,
+    pub(super) store: &'a mut Store,
+    pub(super) disk: &'a D,
+}
+
+/// Gets a key with its encoded record, and returns whether to go on.
+pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, Failure> + 'a;
+
+impl<D: Disk> View<'_, D> {
+    /// The current record under a key.
+    pub(in crate::strong) fn get(&mut self, key: &[u8]) -> Result<Option<Record>, ReadFault> {
+        let now = self.now;
+        let decode = |bytes: &[u8]| Stored::decode(bytes).map(|stored| stored.record(now, true));
+        let found = self.store.get_with(&store_key::data(self.shard, key), self.disk, decode)?;
+        found.map(|(record, _)| record).transpose()
+    }
+
+    /// Reads the beginning of a range: about `bytes_max` bytes, from at most `patience` keys. If more may follow, also
+    /// returns the last key that was examined.
+    pub(in crate::strong) fn part(
+        &mut self,
+        range: &Range,
+        bytes_max: u64,
+        mut patience: usize,
+    ) -> Result<(Listing, Option<Bytes>), Failure> {
+        let (mut listing, mut bytes, now) = (Listing::default(), 0, self.now);
+        let next = self.walk(
+            &range.keys,
+            self.readable(range.revision)?,
+            &mut patience,
+            &mut |key, encoded| {
+                bytes += list(&mut listing, range, key, encoded, now)?;
+                Ok(bytes < bytes_max && !listing.is_complete(range))
+            },
+        )?;
+        let next = next.filter(|_| !listing.is_complete(range));
+        Ok((listing, next))
+    }
+
+    /// The revision to read, if it can be read.
+    pub(super) fn readable(&self, revision: Option<Revision>) -> Result<Revision, Conflict> {
+        let (current, oldest) = (self.info.revision, self.info.history.oldest);
+        match revision.unwrap_or(current) {
+            revision if current < revision => Err(Conflict::FutureRevision { current }),
+            revision if revision < oldest => Err(Conflict::Compacted { oldest }),
+            revision => Ok(revision),
+        }
+    }
+
+    /// The encoded record under a key at a revision.
+    pub(super) fn stored(&mut self, key: &[u8], at: Revision) -> Result<Option<Bytes>, ReadFault> {
+        let current =
+            self.store.get(&store_key::data(self.shard, key), self.disk)?.map(|(bytes, _)| bytes);
+        if at >= self.info.revision
+            || current.as_deref().map(|it| existed(it, at)).transpose()? == Some(true)
+        {
+            return Ok(current);
+        }
+        let (start, last) = (
+            store_key::old(self.shard, key, at.next()),
+            store_key::old(self.shard, key, Revision(u64::MAX)),
+        );
+        let mut scan = self.store.scan(&start, Some(&last), Direction::Forward);
+        match scan.next(self.disk)? {
+            Some(item) if existed(item.value, at)? => Ok(Some(Bytes::copy_from_slice(item.value))),
+            _ => Ok(None),
+        }
+    }
+
+    /// Visits the records of a range at a revision, in the order of their keys. If the visitor or the patience ends
+    /// that early, returns the last key that was examined. Replicas spend their patience differently.
+    pub(super) fn walk(
+        &mut self,
+        keys: &KeyRange,
+        at: Revision,
+        patience: &mut usize,
+        visit: &mut Visitor<'_>,
+    ) -> Result<Option<Bytes>, Failure> {
+        if let Some(key) = keys.only_key() {
+            return self
+                .stored(key, at)?
+                .map_or(Ok(None), |encoded| visit(key, &encoded).map(|_| None));
+        }
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        let (start, end) = store_key::bounds(self.shard, store_key::DATA, keys);
+        let mut scan = self.store.scan(&start, Some(&end), Direction::Forward);
+        let is_past = at < self.info.revision;
+        let mut replaced =
+            Replaced::new(self.shard, self.store, self.disk, is_past.then_some(keys), at)?;
+        let (mut last, mut goes_on) = (Vec::new(), true);
+        loop {
+            let (next, mut current) = match scan.step(self.disk, patience)? {
+                Some(Step::Found(item)) => (item.key.get(6..), Some(item.value)),
+                Some(Step::Passed(key)) => (key.get(6..), None),
+                None => (None, None),
+            };
+            // Keys that have been deleted since come first.
+            let mut has_reached_next = false;
+            while !has_reached_next {
+                let Some(key) = replaced.key().into_iter().chain(next).min() else {
+                    return Ok(None);
+                };
+                if !goes_on {
+                    return Ok(Some(last.into()));
+                }
+                last.clear();
+                last.extend_from_slice(key);
+                has_reached_next = next == Some(key);
+                let old = replaced.take(&last, patience)?;
+                let encoded = old.as_deref().or_else(|| current.take_if(|_| has_reached_next));
+                *patience =
+                    patience.saturating_sub(1 + encoded.map_or(0, <[u8]>::len) / BYTES_PER_KEY);
+                goes_on = 0 < *patience;
+                if let Some(encoded) = encoded
+                    && (!is_past || existed(encoded, at)?)
+                {
+                    goes_on &= visit(&last, encoded)?;
+                }
+            }
+        }
+    }
+}
+
+/// Adds the next record to a listing. Returns how many bytes that has added.
+pub(super) fn list(
+    listing: &mut Listing,
+    range: &Range,
+    key: &[u8],
+    encoded: &[u8],
+    now: LogTime,
+) -> Result<u64, ReadFault> {
+    let stored = Stored::decode(encoded)?;
+    if !listing.wants(range, stored.revision, stored.created) {
+        return Ok(0);
+    }
+    let record = stored.record(now, range.needs_values());
+    let bytes = RECORD_BYTES + (key.len() + record.value.len()) as u64;
+    listing.records.push((Bytes::copy_from_slice(key), record));
+    listing.shrink(range);
+    Ok(bytes)
+}
+
+fn existed(encoded: &[u8], at: Revision) -> Result<bool, ReadFault> {
+    Ok(Stored::decode(encoded)?.revision <= at)
+}

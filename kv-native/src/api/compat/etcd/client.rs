@@ -1,0 +1,150 @@
+//! The node on behalf of one client of the etcd API, and the parts of messages that all calls share.
+
+use axum::extract::{ConnectInfo, Request};
+use bytes::Bytes;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{LeaseId, Revision, ShardId};
+use kv_core::model::request::strong::{Freshness, Listing, Range, Record};
+use kv_core::model::time::Micros;
+use tonic::Status;
+
+use super::error::{self, failure};
+use super::proto::{KeyValue, ResponseHeader};
+use crate::api::http::app::App;
+use crate::server::connections::Peer;
+use crate::server::secure::Channel;
+use crate::service::strong::Strong;
+use crate::service::{Error, Service};
+
+/// The only shard of a cluster that serves this API.
+pub(super) const SHARD: ShardId = ShardId(0);
+
+/// How long a serializable read waits for the leader.
+const LEADER_WAIT: Micros = Micros::from_millis(500);
+
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) service: Service,
+    /// Whether it would rather fail than wait while the node knows no leader.
+    pub(super) needs_leader: bool,
+    pub(super) uses_tls: bool,
+}
+
+impl Client {
+    pub(super) fn of(app: App, request: &Request) -> Self {
+        let is_set = |name| request.headers().get(name).is_some_and(|value| value == "true");
+        let peer = request.extensions().get::<ConnectInfo<Peer>>();
+        Self {
+            service: app.service,
+            needs_leader: is_set("hasleader") || is_set("grpc-metadata-hasleader"),
+            uses_tls: peer.is_some_and(|peer| *peer.connection.channel() != Channel::Plain),
+        }
+    }
+
+    /// The same client for one step of a long call, whose memory is given back when it is dropped.
+    pub(super) fn for_step(&self) -> Self {
+        Self { service: self.service.for_step(32 << 10), ..*self }
+    }
+
+    /// The keyspace, if it can serve this client.
+    pub(super) fn strong(&self) -> Result<Strong<'_>, Status> {
+        let status = self.service.status();
+        match status.layout.as_ref().map_or(0, |layout| layout.shards.len()) {
+            1 if !(self.needs_leader && self.lacks_leader()) => Ok(self.service.strong()),
+            0 | 1 => Err(error::NO_LEADER.into()),
+            shards => Err(Status::failed_precondition(format!(
+                "this cluster has {shards} shards, but the revisions of etcd need a single one; found a cluster with --shards 1, or use /v1/strong"
+            ))),
+        }
+    }
+
+    /// Reads a range, and returns it with the current revision.
+    pub(super) async fn read(
+        &self,
+        range: &Range,
+        is_serializable: bool,
+    ) -> Result<(Listing, Revision), Status> {
+        let strong = self.strong()?;
+        let read = |freshness, timeout| strong.range(SHARD, range, freshness, timeout);
+        if is_serializable {
+            self.at_best(read).await
+        } else {
+            read(Freshness::Linearizable, None).await
+        }
+        .map_err(failure)
+    }
+
+    /// The current revision, or the latest one that this node knows if no leader answers.
+    pub(super) async fn revision(&self) -> Result<Revision, Status> {
+        let step = self.for_step();
+        let strong = step.strong()?;
+        self.at_best(|freshness, timeout| strong.revision(SHARD, freshness, timeout))
+            .await
+            .map_err(failure)
+    }
+
+    /// Makes a serializable read. A member of etcd has applied every write that it has answered, but this node may not
+    /// have. So it asks the leader first, and uses its own state only if none answers soon.
+    pub(super) async fn at_best<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        read: impl Fn(Freshness, Option<Micros>) -> F,
+    ) -> Result<T, Error> {
+        if !self.lacks_leader() {
+            match read(Freshness::Linearizable, Some(LEADER_WAIT)).await {
+                Err(Error::Request(RequestError::Unavailable(_) | RequestError::Unknown(_))) => {}
+                done => return done,
+            }
+        }
+        read(Freshness::Stale, None).await
+    }
+
+    /// The header of a response, as its field takes it.
+    #[expect(clippy::unnecessary_wraps, reason = "every message has it as an option")]
+    pub(super) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
+        let status = self.service.status();
+        Some(ResponseHeader {
+            cluster_id: status.layout.as_ref().map_or(0, |layout| layout.cluster.0),
+            member_id: status.hello.node.0,
+            revision: number(revision),
+            raft_term: status.first_shard.map_or(0, |(term, _)| term.0),
+        })
+    }
+
+    fn lacks_leader(&self) -> bool {
+        matches!(self.service.status().first_shard, Some((_, None)))
+    }
+}
+
+/// The keys that a key and a `range_end` stand for.
+pub(super) fn keys(from: Bytes, end: Bytes) -> KeyRange {
+    match &*end {
+        [] => KeyRange::of_key(&from),
+        [0] => KeyRange { from, to: None },
+        _ => KeyRange { from, to: Some(end) },
+    }
+}
+
+/// A revision in a request. Zero and negative numbers name none.
+pub(super) fn revision(number: i64) -> Option<Revision> {
+    (number > 0).then(|| Revision(number.cast_unsigned()))
+}
+
+pub(super) fn number(revision: Revision) -> i64 {
+    revision.0.cast_signed()
+}
+
+pub(super) fn lease(id: i64) -> LeaseId {
+    LeaseId(id.cast_unsigned())
+}
+
+pub(super) fn key_value((key, record): (Bytes, Record)) -> KeyValue {
+    KeyValue {
+        key,
+        create_revision: number(record.created),
+        mod_revision: number(record.revision),
+        version: record.version.cast_signed(),
+        value: record.value,
+        lease: record.lease.unwrap_or_default().0.cast_signed(),
+    }
+}

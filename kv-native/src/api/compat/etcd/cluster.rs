@@ -1,0 +1,178 @@
+//! The services Cluster, Maintenance and Auth, as far as kv has something to answer with.
+
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::{Conflict, RequestError};
+use kv_core::model::id::{NodeId, Revision};
+use kv_core::model::message::gossip::Condition;
+use kv_core::model::request::strong::{Detail, Freshness, Range};
+use kv_core::node::NodeView;
+use prost::Message;
+use tonic::Status;
+
+use super::client::{Client, SHARD, key_value, number, revision};
+use super::error::{self, failure};
+use super::proto::alarm_request::AlarmAction;
+use super::proto::{
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, AuthStatusResponse, AuthenticateRequest,
+    AuthenticateResponse, Done, Empty, HashKvRequest, HashKvResponse, Member, MemberListResponse,
+    MoveLeaderRequest, StatusResponse,
+};
+use crate::service::Error;
+
+/// The release of etcd whose answers kv was compared with. Clients decide by it what they may use.
+const VERSION: &str = "3.5.16";
+
+/// How many records are hashed at a time.
+const HASHED_AT_ONCE: u64 = 64;
+
+pub(super) async fn version() -> impl IntoResponse {
+    (
+        [(CONTENT_TYPE, "application/json")],
+        format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"3.5.0"}}"#),
+    )
+}
+
+/// Each member has one address, for clients and for other members.
+pub(super) async fn members(client: Client, _: Empty) -> Result<MemberListResponse, Status> {
+    let (status, scheme) =
+        (client.service.status(), if client.uses_tls { "https" } else { "http" });
+    let members =
+        status.layout.as_ref().ok_or(error::NO_LEADER)?.members.iter().map(|(id, member)| {
+            let urls = vec![format!("{scheme}://{}", member.address)];
+            Member {
+                id: id.0,
+                name: member.name.clone(),
+                peer_ur_ls: urls.clone(),
+                client_ur_ls: urls,
+            }
+        });
+    Ok(MemberListResponse { header: client.header(Revision(0)), members: members.collect() })
+}
+
+pub(super) async fn status(client: Client, _: Empty) -> Result<StatusResponse, Status> {
+    let (view, node) = (view(&client).await?, client.service.as_node());
+    let group = view.groups.iter().find(|group| group.group == SHARD.group());
+    let leader = node.strong().leader(&view, SHARD).await;
+    let revision = client
+        .at_best(|freshness, timeout| node.strong().revision(SHARD, freshness, timeout))
+        .await
+        .unwrap_or_default();
+    let bytes = (view.storage.table_bytes() + view.storage.log_bytes()).cast_signed();
+    let alarms = full_members(&view).map(|id| format!("memberID:{} alarm:NOSPACE ", id.0));
+    Ok(StatusResponse {
+        header: client.header(revision),
+        version: VERSION.into(),
+        db_size: bytes,
+        leader: leader.unwrap_or_default().0,
+        raft_index: group.map_or(0, |group| group.commit.0),
+        raft_term: group.map_or(0, |group| group.term.0),
+        raft_applied_index: group.map_or(0, |group| group.applied.0),
+        errors: leader
+            .is_none()
+            .then(|| "etcdserver: no leader".into())
+            .into_iter()
+            .chain(alarms)
+            .collect(),
+        db_size_in_use: bytes,
+    })
+}
+
+/// An alarm lasts as long as a disk is full, so it can be neither raised nor disarmed.
+pub(super) async fn alarm(client: Client, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+    let alarm = |id: NodeId| AlarmMember { member_id: id.0, alarm: AlarmType::Nospace.into() };
+    let alarms = match request.action() {
+        AlarmAction::Get => full_members(&view(&client).await?).map(alarm).collect(),
+        AlarmAction::Deactivate => Vec::new(),
+        AlarmAction::Activate => {
+            return Err(Status::unimplemented(
+                "kv raises its alarms by itself, while a disk is full",
+            ));
+        }
+    };
+    Ok(AlarmResponse { header: client.header(client.revision().await?), alarms })
+}
+
+/// Hashes the records of one revision.
+pub(super) async fn hash(client: Client, request: HashKvRequest) -> Result<HashKvResponse, Status> {
+    client.service.check_administrator().map_err(failure)?;
+    let current = client.revision().await?;
+    let at = Some(revision(request.revision).unwrap_or(current));
+    let mut range = Range {
+        revision: at,
+        limit: Some(HASHED_AT_ONCE),
+        counts: false,
+        ..Range::of(KeyRange::ALL)
+    };
+    let mut hasher = crc32fast::Hasher::new();
+    loop {
+        let step = client.for_step();
+        let (listing, _) = step.read(&range, true).await?;
+        let last = listing.records.last().filter(|_| listing.more).map(|(key, _)| key.clone());
+        listing
+            .records
+            .into_iter()
+            .for_each(|it| hasher.update(&key_value(it).encode_length_delimited_to_vec()));
+        let Some(last) = last else { break };
+        range.keys = range.keys.after(&last);
+    }
+    let first = Range {
+        revision: Some(Revision(0)),
+        detail: Detail::Count,
+        ..Range::of(KeyRange::of_key(&[]))
+    };
+    let compact_revision = match client.strong()?.range(SHARD, &first, Freshness::Stale, None).await
+    {
+        Err(Error::Request(RequestError::Conflict(Conflict::Compacted { oldest }))) => {
+            number(oldest)
+        }
+        other => other.map(|_| -1).map_err(failure)?,
+    };
+    Ok(HashKvResponse { header: client.header(current), hash: hasher.finalize(), compact_revision })
+}
+
+/// Frees the space of deleted data now. The node serves its clients meanwhile, and would also do so by itself.
+pub(super) async fn defragment(client: Client, _: Empty) -> Result<Done, Status> {
+    client.service.cluster().compact().await.map_err(failure)?;
+    Ok(Done::default())
+}
+
+pub(super) async fn move_leader(
+    client: Client,
+    request: MoveLeaderRequest,
+) -> Result<Done, Status> {
+    client.strong()?.move_leader(SHARD, NodeId(request.target_id)).await.map_err(failure)?;
+    Ok(Done::default())
+}
+
+pub(super) async fn authenticate(
+    client: Client,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Status> {
+    if !requires_tokens(&client) {
+        return Err(error::AUTH_OFF.into());
+    }
+    let token =
+        client.service.users().login(&request.name, request.password).await.map_err(failure)?;
+    Ok(AuthenticateResponse { header: client.header(Revision(0)), token })
+}
+
+pub(super) async fn auth_status(client: Client, _: Empty) -> Result<AuthStatusResponse, Status> {
+    Ok(AuthStatusResponse { header: client.header(Revision(0)), enabled: requires_tokens(&client) })
+}
+
+fn requires_tokens(client: &Client) -> bool {
+    client.service.status().layout.as_ref().is_some_and(|layout| layout.auth.enabled)
+}
+
+/// Every user may see these few facts about the node, because clients of etcd need them to start.
+async fn view(client: &Client) -> Result<NodeView, Status> {
+    client.service.as_node().view().await.map_err(failure)
+}
+
+fn full_members(view: &NodeView) -> impl Iterator<Item = NodeId> {
+    let peers =
+        view.peers.iter().filter(|peer| peer.condition == Condition::Full).map(|peer| peer.node);
+    view.storage.full.then_some(view.node).into_iter().chain(peers)
+}

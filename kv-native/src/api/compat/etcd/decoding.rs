@@ -1,0 +1,157 @@
+//! Decodes requests. An operation of two bytes takes hundreds once it is decoded, so they are counted first.
+
+use std::marker::PhantomData;
+
+use bytes::Buf;
+use kv_core::model::request::strong::STEPS_MAX;
+use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
+use prost::{Name, decode_length_delimiter};
+use prost_reflect::{DeserializeOptions, DynamicMessage};
+use serde_json::value::RawValue;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
+use tonic::{Code, Status};
+use tonic_prost::{ProstCodec, ProstEncoder};
+
+use super::error;
+use super::proto::TxnRequest;
+use super::transport::{Proto, descriptor};
+use crate::server::echo;
+
+/// The most objects, fields and items in a JSON body. No operation needs more than 16.
+const JSON_PARTS_MAX: usize = 16 * STEPS_MAX;
+
+/// The most messages in a JSON body.
+const JSON_MESSAGES_MAX: usize = 128;
+
+/// The numbers of the fields `compare`, `success` and `failure` in a transaction, and `request_txn` in an operation.
+const COMPARE: u32 = 1;
+const SUCCESS: u32 = 2;
+const FAILURE: u32 = 3;
+const NESTED: u32 = 4;
+
+/// The codec of a gRPC call.
+#[derive(Default)]
+pub(super) struct Protobuf<In, Out>(PhantomData<(In, Out)>);
+
+impl<In: Proto, Out: Proto> Codec for Protobuf<In, Out> {
+    type Encode = Out;
+    type Decode = In;
+    type Encoder = ProstEncoder<Out>;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self::Encoder {
+        ProstCodec::<Out, In>::raw_encoder(BufferSettings::default())
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self::default()
+    }
+}
+
+impl<In: Proto, Out> Decoder for Protobuf<In, Out> {
+    type Item = In;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<In>, Status> {
+        let bytes = buffer.copy_to_bytes(buffer.remaining());
+        if In::NAME == TxnRequest::NAME && has_too_many_steps(&bytes) {
+            return Err(error::TOO_MANY_OPERATIONS.into());
+        }
+        In::decode(bytes).map(Some).map_err(|error| refusal(Code::Internal, error.to_string()))
+    }
+}
+
+/// The messages of a JSON body.
+pub(super) fn json<T: Proto>(body: &[u8]) -> Result<Vec<T>, Status> {
+    // Keys and values are in base64, which has none of these characters.
+    if JSON_PARTS_MAX < body.iter().filter(|byte| matches!(byte, b'{' | b',')).count() {
+        return Err(error::TOO_MANY_OPERATIONS.into());
+    }
+    let parse = |(number, value): (usize, serde_json::Result<&RawValue>)| {
+        if JSON_MESSAGES_MAX <= number {
+            return Err(format!("a body may have at most {JSON_MESSAGES_MAX} messages").into());
+        }
+        let options = DeserializeOptions::new().deny_unknown_fields(false);
+        let mut text = serde_json::Deserializer::from_str(value?.get());
+        let message =
+            DynamicMessage::deserialize_with_options(descriptor::<T>(), &mut text, &options)?;
+        Ok::<T, Box<dyn std::error::Error>>(message.transcode_to()?)
+    };
+    let messages = serde_json::Deserializer::from_slice(body).into_iter().enumerate().map(parse);
+    messages
+        .collect::<Result<_, _>>()
+        .map_err(|error| refusal(Code::InvalidArgument, error.to_string()))
+}
+
+/// The error for a message that its decoder has refused with this text. Only transactions can be nested too deeply.
+fn refusal(code: Code, text: String) -> Status {
+    if text.contains("recursion limit") {
+        error::TOO_MANY_OPERATIONS.into()
+    } else {
+        Status::new(code, echo::message(text))
+    }
+}
+
+/// Whether an encoded transaction has more compares and operations than any may have.
+fn has_too_many_steps(transaction: &[u8]) -> bool {
+    let (mut unread, mut steps) = (vec![transaction], 0);
+    while let Some(transaction) = unread.pop() {
+        for (number, contents) in fields(transaction) {
+            steps += usize::from(matches!(number, COMPARE | SUCCESS | FAILURE));
+            if matches!(number, SUCCESS | FAILURE) {
+                let nested = fields(contents).filter(|(number, _)| *number == NESTED);
+                unread.extend(nested.map(|(_, nested)| nested).take(STEPS_MAX + 1));
+            }
+            if STEPS_MAX < steps.max(unread.len()) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// The number of each field in an encoded message, with its contents if it has a length. Ends where that is malformed.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        let (number, kind) = decode_key(&mut message).ok()?;
+        if kind != WireType::LengthDelimited {
+            skip_field(kind, number, &mut message, DecodeContext::default()).ok()?;
+            return Some((number, &[][..]));
+        }
+        let length = decode_length_delimiter(&mut message).ok()?;
+        Some((number, message.split_off(..length)?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::super::proto::RequestOp;
+    use super::super::proto::request_op::Request;
+    use super::*;
+
+    #[test]
+    fn the_operations_of_nested_transactions_are_counted() {
+        let around = |operations| {
+            let inner = TxnRequest {
+                failure: vec![RequestOp::default(); operations],
+                ..TxnRequest::default()
+            };
+            let success = vec![RequestOp { request: Some(Request::RequestTxn(inner)) }];
+            TxnRequest { success, ..TxnRequest::default() }.encode_to_vec()
+        };
+        assert!(!has_too_many_steps(&around(STEPS_MAX - 1)));
+        assert!(has_too_many_steps(&around(STEPS_MAX)));
+        assert!(!has_too_many_steps(&around(STEPS_MAX)[..100]));
+    }
+
+    #[test]
+    fn a_json_body_has_few_messages() {
+        assert_eq!(
+            json::<TxnRequest>(&b"{}".repeat(JSON_MESSAGES_MAX)).unwrap().len(),
+            JSON_MESSAGES_MAX
+        );
+        assert!(json::<TxnRequest>(&b"{}".repeat(JSON_MESSAGES_MAX + 1)).is_err());
+    }
+}

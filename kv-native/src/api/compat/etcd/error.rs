@@ -1,0 +1,157 @@
+//! The errors of etcd. Its clients compare whole texts, so kv's own explanations go to the log.
+
+use axum::Json;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use kv_core::model::error::{Code as KvCode, Conflict, Invalid, RequestError, Unavailable};
+use serde_json::json;
+use tonic::{Code, Status};
+
+use crate::api::http::body::ReadError;
+use crate::api::http::caller;
+use crate::api::http::error::Failure;
+use crate::api::http::grpc::http_status;
+use crate::service::Error;
+
+/// An error with its text after `etcdserver: `.
+#[derive(Clone, Copy)]
+pub(super) struct Known(Code, &'static str);
+
+pub(super) const COMPACTED: Known =
+    Known(Code::OutOfRange, "mvcc: required revision has been compacted");
+pub(super) const EMPTY_KEY: Known = Known(Code::InvalidArgument, "key is not provided");
+pub(super) const VALUE_PROVIDED: Known = Known(Code::InvalidArgument, "value is provided");
+pub(super) const LEASE_PROVIDED: Known = Known(Code::InvalidArgument, "lease is provided");
+pub(super) const TOO_MANY_OPERATIONS: Known =
+    Known(Code::InvalidArgument, "too many operations in txn request");
+pub(super) const INVALID_SORT: Known = Known(Code::InvalidArgument, "invalid sort option");
+pub(super) const KEY_NOT_FOUND: Known = Known(Code::InvalidArgument, "key not found");
+pub(super) const TTL_TOO_LARGE: Known = Known(Code::OutOfRange, "too large lease TTL");
+pub(super) const AUTH_OFF: Known = Known(Code::FailedPrecondition, "authentication is not enabled");
+pub(super) const NO_LEADER: Known = Known(Code::Unavailable, "no leader");
+pub(super) const STOPPED: Known = Known(Code::Unavailable, "server stopped");
+const TOO_LARGE: Known = Known(Code::InvalidArgument, "request is too large");
+pub(super) const BUSY: Known = Known(Code::ResourceExhausted, "too many requests");
+const NO_USER: Known = Known(Code::InvalidArgument, "user name is empty");
+const INVALID_TOKEN: Known = Known(Code::Unauthenticated, "invalid auth token");
+
+/// What decides how a request is refused before it reaches its call.
+pub(crate) struct Caller {
+    is_grpc: bool,
+    has_token: bool,
+}
+
+impl Caller {
+    pub(crate) fn of(request: &Request) -> Self {
+        Self {
+            is_grpc: !request.uri().path().starts_with("/v3/")
+                && !request.uri().path().starts_with("/v3beta/"),
+            has_token: caller::token(request.headers()).is_some(),
+        }
+    }
+
+    pub(crate) fn refusal(&self, failure: &Failure) -> Response {
+        let status = match failure.body().code {
+            KvCode::Busy => BUSY.into(),
+            KvCode::Unauthenticated if self.has_token => INVALID_TOKEN.into(),
+            KvCode::Unauthenticated => NO_USER.into(),
+            KvCode::UnknownPath if !self.is_grpc => Status::not_found(failure.message()),
+            KvCode::UnknownPath | KvCode::MethodNotAllowed => {
+                Status::unimplemented(failure.message())
+            }
+            _ if failure.status() == StatusCode::FORBIDDEN => {
+                Status::permission_denied(failure.message())
+            }
+            _ => Status::invalid_argument(failure.message()),
+        };
+        if self.is_grpc { status.into_http() } else { json(status) }
+    }
+}
+
+impl From<Known> for Status {
+    fn from(Known(code, text): Known) -> Self {
+        Self::new(code, format!("etcdserver: {text}"))
+    }
+}
+
+/// The error of a failed call.
+pub(super) fn failure(error: impl Into<Error>) -> Status {
+    let error = error.into();
+    tracing::debug!("a call of the etcd API fails: {error}");
+    let known = match &error {
+        Error::Request(RequestError::Invalid(Invalid::WrittenTwice)) => {
+            Known(Code::InvalidArgument, "duplicate key given in txn request")
+        }
+        Error::Request(RequestError::Invalid(
+            Invalid::TransactionLength { .. } | Invalid::Nesting,
+        )) => TOO_MANY_OPERATIONS,
+        Error::Request(RequestError::Invalid(
+            Invalid::KeySize { .. }
+            | Invalid::ValueSize { .. }
+            | Invalid::BatchSize { .. }
+            | Invalid::EntrySize,
+        )) => TOO_LARGE,
+        Error::Request(RequestError::Conflict(Conflict::NotVoter)) => {
+            Known(Code::FailedPrecondition, "bad leader transferee")
+        }
+        Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })) => {
+            return Status::resource_exhausted(error.to_string());
+        }
+        Error::Request(RequestError::Unknown(_)) => Known(Code::Unavailable, "request timed out"),
+        Error::LoginFailed => {
+            Known(Code::InvalidArgument, "authentication failed, invalid user ID or password")
+        }
+        _ => match error.code() {
+            KvCode::Compacted => COMPACTED,
+            KvCode::FutureRevision => {
+                Known(Code::OutOfRange, "mvcc: required revision is a future revision")
+            }
+            KvCode::KeyNotFound => KEY_NOT_FOUND,
+            KvCode::LeaseNotFound => Known(Code::NotFound, "requested lease not found"),
+            KvCode::LeaseExists => Known(Code::FailedPrecondition, "lease already exists"),
+            KvCode::PermissionDenied => Known(Code::PermissionDenied, "permission denied"),
+            KvCode::TokenEnded => INVALID_TOKEN,
+            KvCode::DiskFull => Known(Code::ResourceExhausted, "mvcc: database space exceeded"),
+            KvCode::Busy | KvCode::TooManyLogins | KvCode::TooManyWatches => BUSY,
+            KvCode::NodeStopped => STOPPED,
+            KvCode::DataUnreadable => return Status::unavailable(error.to_string()),
+            KvCode::Internal => return Status::unknown(error.to_string()),
+            _ if matches!(error, Error::Request(RequestError::Unavailable(_))) => NO_LEADER,
+            _ => return Status::invalid_argument(error.to_string()),
+        },
+    };
+    known.into()
+}
+
+/// The error for a body that was not read.
+pub(super) fn unread(error: ReadError) -> Status {
+    match error {
+        ReadError::TooLarge | ReadError::OverBudget(_) => TOO_LARGE.into(),
+        ReadError::NoRoom(_) => BUSY.into(),
+        ReadError::Broken(message) | ReadError::Stalled(message) => {
+            Status::invalid_argument(message)
+        }
+    }
+}
+
+/// An error as the answer to a JSON request.
+#[expect(clippy::needless_pass_by_value, reason = "it is applied to results")]
+pub(super) fn json(status: Status) -> Response {
+    let text = json!(status.message());
+    // Clients of etcd expect the fields in this order.
+    let body =
+        format!("{{\"error\":{text},\"code\":{},\"message\":{text}}}", i32::from(status.code()));
+    (
+        http_status(status.code()),
+        Json(serde_json::value::RawValue::from_string(body).unwrap_or_default()),
+    )
+        .into_response()
+}
+
+/// An error as the last line of a JSON stream.
+pub(super) fn json_line(status: &Status) -> String {
+    let http = http_status(status.code());
+    let error = json!({"grpc_code": i32::from(status.code()), "http_code": http.as_u16(), "message": status.message(), "http_status": http.canonical_reason()});
+    format!("{}\n", json!({ "error": error }))
+}

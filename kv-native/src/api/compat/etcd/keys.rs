@@ -1,0 +1,271 @@
+//! The service KV: ranges, puts, deletes, transactions and compaction.
+
+use std::vec::IntoIter;
+
+use bytes::Bytes;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::id::Revision;
+use kv_core::model::request::strong::{
+    Compare, Detail, Effect, Freshness, Lifetime, Listing, Operand, Order, Outcome, Range,
+    Relation, Step, Transaction,
+};
+use tonic::Status;
+
+use super::client::{Client, SHARD, key_value, keys, lease, number, revision};
+use super::error::{self, failure};
+use super::proto::compare::{CompareResult, CompareTarget, TargetUnion};
+use super::proto::range_request::{SortOrder, SortTarget};
+use super::proto::request_op::Request;
+use super::proto::response_op::Response;
+use super::proto::{
+    self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest,
+    TxnResponse,
+};
+
+/// The most compares or operations in a list. Those of a nested transaction count together with those around it.
+const OPERATIONS_MAX: usize = 128;
+
+/// The memory that a step or compare takes, with its copies and its result.
+const STEP_BYTES: u64 = 1_024;
+
+type Header = Option<ResponseHeader>;
+
+pub(super) async fn range(client: Client, request: RangeRequest) -> Result<RangeResponse, Status> {
+    let is_serializable = request.serializable;
+    let (listing, current) = client.read(&range_of(request)?, is_serializable).await?;
+    Ok(listed(client.header(current), listing))
+}
+
+pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutResponse, Status> {
+    let (header, replaced) = change(&client, put_of(request)?).await?;
+    Ok(written(header, replaced))
+}
+
+pub(super) async fn delete(
+    client: Client,
+    request: DeleteRangeRequest,
+) -> Result<DeleteRangeResponse, Status> {
+    let (header, removed) = change(&client, delete_of(request)?).await?;
+    Ok(deleted(header, removed))
+}
+
+pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnResponse, Status> {
+    let transaction = transaction_of(request, OPERATIONS_MAX)?;
+    // Waiting for this memory would not help, because the steps already take a part of it.
+    let reservation = client.service.reservation();
+    if reservation.try_grow(STEP_BYTES * transaction.length() as u64).is_err() {
+        reservation.count_refusal();
+        return Err(error::BUSY.into());
+    }
+    let Outcome { revision, effects } = transact(&client, transaction.clone()).await?;
+    let before = if effects.iter().any(is_change) { revision.previous() } else { revision };
+    let mut results = Results { effects: effects.into_iter(), seen: before, revision };
+    match results.of(&transaction.0).pop().and_then(|it| it.response) {
+        Some(Response::ResponseTxn(response)) => {
+            Ok(TxnResponse { header: client.header(revision), ..response })
+        }
+        _ => Err(failure(crate::service::Error::UnexpectedReply)),
+    }
+}
+
+pub(super) async fn compact(client: Client, request: CompactionRequest) -> Result<Done, Status> {
+    let oldest = revision(request.revision).ok_or(error::COMPACTED)?;
+    Ok(Done {
+        header: client.header(client.strong()?.compact(SHARD, oldest).await.map_err(failure)?),
+    })
+}
+
+pub(super) async fn transact(client: &Client, transaction: Transaction) -> Result<Outcome, Status> {
+    client
+        .strong()?
+        .transact(transaction, None, Freshness::Linearizable, None)
+        .await
+        .map_err(failure)
+}
+
+/// Carries out one step, and returns what it has replaced.
+pub(super) async fn change(client: &Client, step: Step) -> Result<(Header, Listing), Status> {
+    let Outcome { revision, mut effects } = transact(client, Transaction(vec![step])).await?;
+    match effects.pop() {
+        Some(Effect::Put(listing) | Effect::Delete(listing)) => {
+            Ok((client.header(revision), listing))
+        }
+        _ => Err(failure(crate::service::Error::UnexpectedReply)),
+    }
+}
+
+fn transaction_of(request: TxnRequest, most: usize) -> Result<Transaction, Status> {
+    let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
+    let left = most.checked_sub(longest).ok_or(error::TOO_MANY_OPERATIONS)?;
+    let steps = |operations: Vec<RequestOp>| {
+        let mut steps = Vec::with_capacity(operations.len());
+        for operation in operations {
+            match operation.request.ok_or(error::KEY_NOT_FOUND)? {
+                Request::RequestRange(request) => steps.push(Step::Read(range_of(request)?)),
+                Request::RequestPut(request) => steps.push(put_of(request)?),
+                Request::RequestDeleteRange(request) => steps.push(delete_of(request)?),
+                Request::RequestTxn(request) => steps.extend(transaction_of(request, left)?.0),
+            }
+        }
+        Ok::<_, Status>(Transaction(steps))
+    };
+    let compares = request.compare.into_iter().map(compare_of).collect::<Result<_, _>>()?;
+    Ok(Transaction::branch(compares, steps(request.success)?, steps(request.failure)?))
+}
+
+fn compare_of(compare: proto::Compare) -> Result<Compare, Status> {
+    let relation = match compare.result() {
+        CompareResult::Equal => Relation::Equal,
+        CompareResult::Greater => Relation::Greater,
+        CompareResult::Less => Relation::Less,
+        CompareResult::NotEqual => Relation::NotEqual,
+    };
+    // An operand for another target counts as zero.
+    let operand = match (compare.target(), compare.target_union) {
+        (CompareTarget::Version, Some(TargetUnion::Version(it))) => Operand::Version(it),
+        (CompareTarget::Version, _) => Operand::Version(0),
+        (CompareTarget::Create, Some(TargetUnion::CreateRevision(it))) => Operand::Created(it),
+        (CompareTarget::Create, _) => Operand::Created(0),
+        (CompareTarget::Mod, Some(TargetUnion::ModRevision(it))) => Operand::Revision(it),
+        (CompareTarget::Mod, _) => Operand::Revision(0),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(it))) => Operand::Lease(it),
+        (CompareTarget::Lease, _) => Operand::Lease(0),
+        (CompareTarget::Value, Some(TargetUnion::Value(it))) => Operand::Value(it),
+        (CompareTarget::Value, _) => Operand::Value(Bytes::new()),
+    };
+    Ok(Compare { keys: given_keys(compare.key, compare.range_end)?, relation, operand })
+}
+
+fn range_of(request: RangeRequest) -> Result<Range, Status> {
+    let keys = given_keys(request.key, request.range_end)?;
+    let order = match SortTarget::try_from(request.sort_target).map_err(|_| error::INVALID_SORT)? {
+        SortTarget::Key => Order::Key,
+        SortTarget::Version => Order::Version,
+        SortTarget::Create => Order::Created,
+        SortTarget::Mod => Order::Revision,
+        SortTarget::Value => Order::Value,
+    };
+    let bounds = |min, max| {
+        (
+            revision(min).unwrap_or_default(),
+            if max == 0 { Range::ALWAYS.1 } else { revision(max).unwrap_or_default() },
+        )
+    };
+    Ok(Range {
+        keys,
+        revision: revision(request.revision),
+        limit: u64::try_from(request.limit).ok().filter(|limit| *limit > 0),
+        detail: if request.count_only {
+            Detail::Count
+        } else if request.keys_only {
+            Detail::Keys
+        } else {
+            Detail::Values
+        },
+        order,
+        descending: SortOrder::try_from(request.sort_order).map_err(|_| error::INVALID_SORT)?
+            == SortOrder::Descend,
+        written: bounds(request.min_mod_revision, request.max_mod_revision),
+        created: bounds(request.min_create_revision, request.max_create_revision),
+        counts: true,
+    })
+}
+
+fn put_of(request: PutRequest) -> Result<Step, Status> {
+    let lifetime = match request {
+        _ if request.key.is_empty() => return Err(error::EMPTY_KEY.into()),
+        PutRequest { ignore_value: true, .. } if !request.value.is_empty() => {
+            return Err(error::VALUE_PROVIDED.into());
+        }
+        PutRequest { ignore_lease: true, lease: 0, .. } => Lifetime::Unchanged,
+        PutRequest { ignore_lease: true, .. } => return Err(error::LEASE_PROVIDED.into()),
+        PutRequest { lease: 0, .. } => Lifetime::Unlimited,
+        _ => Lifetime::Lease(lease(request.lease)),
+    };
+    Ok(Step::Put {
+        key: request.key,
+        value: (!request.ignore_value).then_some(request.value),
+        lifetime,
+        previous: previous(request.prev_kv),
+    })
+}
+
+fn delete_of(request: DeleteRangeRequest) -> Result<Step, Status> {
+    Ok(Step::Delete {
+        keys: given_keys(request.key, request.range_end)?,
+        previous: previous(request.prev_kv),
+    })
+}
+
+fn given_keys(key: Bytes, end: Bytes) -> Result<KeyRange, Status> {
+    if key.is_empty() { Err(error::EMPTY_KEY.into()) } else { Ok(keys(key, end)) }
+}
+
+fn previous(is_wanted: bool) -> Detail {
+    if is_wanted { Detail::Values } else { Detail::Count }
+}
+
+/// Turns the flat effects of a transaction into nested responses.
+struct Results {
+    effects: IntoIter<Effect>,
+    /// The revision that the next step sees, and that of the whole transaction.
+    seen: Revision,
+    revision: Revision,
+}
+
+impl Results {
+    fn of(&mut self, mut steps: &[Step]) -> Vec<ResponseOp> {
+        let mut responses = Vec::new();
+        while let Some((step, following)) = steps.split_first()
+            && let Some(([first, second, rest], effect)) =
+                step.branches(following).zip(self.effects.next())
+        {
+            if is_change(&effect) {
+                self.seen = self.revision;
+            }
+            let header =
+                Some(ResponseHeader { revision: number(self.seen), ..ResponseHeader::default() });
+            let mut branch = |succeeded, steps| TxnResponse {
+                header: Some(ResponseHeader::default()),
+                succeeded,
+                responses: self.of(steps),
+            };
+            let response = match effect {
+                Effect::Then => Response::ResponseTxn(branch(true, first)),
+                Effect::Otherwise { .. } => Response::ResponseTxn(branch(false, second)),
+                Effect::Read(listing) => Response::ResponseRange(listed(header, listing)),
+                Effect::Put(listing) => Response::ResponsePut(written(header, listing)),
+                Effect::Delete(listing) => Response::ResponseDeleteRange(deleted(header, listing)),
+            };
+            responses.push(ResponseOp { response: Some(response) });
+            steps = rest;
+        }
+        responses
+    }
+}
+
+fn is_change(effect: &Effect) -> bool {
+    matches!(effect, Effect::Put(_) | Effect::Delete(Listing { count: 1.., .. }))
+}
+
+fn listed(header: Header, Listing { records, count, more }: Listing) -> RangeResponse {
+    RangeResponse {
+        header,
+        kvs: records.into_iter().map(key_value).collect(),
+        more,
+        count: count.cast_signed(),
+    }
+}
+
+fn written(header: Header, mut replaced: Listing) -> PutResponse {
+    PutResponse { header, prev_kv: replaced.records.pop().map(key_value) }
+}
+
+fn deleted(header: Header, Listing { records, count, .. }: Listing) -> DeleteRangeResponse {
+    DeleteRangeResponse {
+        header,
+        deleted: count.cast_signed(),
+        prev_kvs: records.into_iter().map(key_value).collect(),
+    }
+}

@@ -1,0 +1,103 @@
+//! The service Lease. Times are whole seconds.
+
+use futures_util::{StreamExt, TryStreamExt};
+use kv_core::model::error::Code;
+use kv_core::model::request::strong::{LEASE_TTL_MAX, LeaseAction};
+use kv_core::model::time::Micros;
+use tonic::Status;
+
+use super::client::{Client, SHARD, lease};
+use super::error::{self, failure};
+use super::proto::{Done, Empty, LeaseGrantRequest, LeaseLeasesResponse, LeaseName, LeaseResponse};
+use super::transport::Messages;
+
+/// The shortest time to live, which is that of etcd with its usual timers.
+const TTL_MIN: i64 = 2;
+
+/// How many leases of one stream are renewed at once.
+const RENEWALS_AT_ONCE: usize = 16;
+
+pub(super) async fn grant(
+    client: Client,
+    request: LeaseGrantRequest,
+) -> Result<LeaseResponse, Status> {
+    let (strong, ttl) = (client.strong()?, request.ttl.max(TTL_MIN));
+    if seconds(LEASE_TTL_MAX) < ttl {
+        return Err(error::TTL_TOO_LARGE.into());
+    }
+    let id = if request.id == 0 {
+        strong.new_lease_id(SHARD).map_err(failure)?
+    } else {
+        lease(request.id)
+    };
+    let action = LeaseAction::Grant(Micros::from_millis(1_000 * ttl.cast_unsigned()));
+    let (_, revision) = strong.lease(id, action).await.map_err(failure)?;
+    Ok(LeaseResponse {
+        header: client.header(revision),
+        id: id.0.cast_signed(),
+        ttl,
+        ..LeaseResponse::default()
+    })
+}
+
+pub(super) async fn revoke(client: Client, request: LeaseName) -> Result<Done, Status> {
+    let (_, revision) =
+        client.strong()?.lease(lease(request.id), LeaseAction::Revoke).await.map_err(failure)?;
+    Ok(Done { header: client.header(revision) })
+}
+
+pub(super) fn keep_alive(client: Client, requests: Messages<LeaseName>) -> Messages<LeaseResponse> {
+    let renew = move |LeaseName { id, .. }| {
+        let client = client.for_step();
+        async move {
+            Ok(LeaseResponse {
+                granted_ttl: 0,
+                ..describe(&client, id, LeaseAction::Renew, 0).await?
+            })
+        }
+    };
+    requests.map_ok(renew).try_buffered(RENEWALS_AT_ONCE).boxed()
+}
+
+pub(super) async fn time_to_live(
+    client: Client,
+    LeaseName { id, keys }: LeaseName,
+) -> Result<LeaseResponse, Status> {
+    describe(&client, id, LeaseAction::Inspect { keys }, -1).await
+}
+
+pub(super) async fn list(client: Client, _: Empty) -> Result<LeaseLeasesResponse, Status> {
+    let (ids, revision) = client.strong()?.leases(SHARD).await.map_err(failure)?;
+    let leases =
+        ids.into_iter().map(|id| LeaseName { id: id.0.cast_signed(), keys: false }).collect();
+    Ok(LeaseLeasesResponse { header: client.header(revision), leases })
+}
+
+/// The state of a lease after an action. One that is gone is no error, but has a special time to live.
+async fn describe(
+    client: &Client,
+    id: i64,
+    action: LeaseAction,
+    ttl_if_gone: i64,
+) -> Result<LeaseResponse, Status> {
+    match client.strong()?.lease(lease(id), action).await {
+        Ok((lease, revision)) => Ok(LeaseResponse {
+            header: client.header(revision),
+            id,
+            ttl: seconds(lease.ttl),
+            granted_ttl: seconds(lease.granted),
+            keys: lease.keys,
+        }),
+        Err(error) if error.code() == Code::LeaseNotFound => Ok(LeaseResponse {
+            header: client.header(client.revision().await?),
+            id,
+            ttl: ttl_if_gone,
+            ..LeaseResponse::default()
+        }),
+        Err(error) => Err(failure(error)),
+    }
+}
+
+fn seconds(span: Micros) -> i64 {
+    (span.as_millis() / 1_000).cast_signed()
+}

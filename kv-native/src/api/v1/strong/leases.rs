@@ -1,0 +1,154 @@
+//! `/v1/strong/leases`: lifetimes that several keys of one shard share.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use kv_core::model::error::Code;
+use kv_core::model::id::LeaseId;
+use kv_core::model::request::strong::LeaseAction;
+use kv_core::model::time::Micros;
+use utoipa_axum::routes;
+
+use super::options::Options;
+use super::{header, invalid_body, parse_body, shard};
+use crate::api::http::app::App;
+use crate::api::http::body;
+use crate::api::http::error::Failure;
+use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors};
+use crate::api::http::query::NoOptions;
+use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
+use crate::api::v1::params;
+use crate::service::{Error, decimal};
+
+/// The memory that an id takes in a list, as a string and in the answer.
+const LISTED_BYTES: u64 = 96;
+
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(list, grant))
+        .routes(routes!(inspect, revoke))
+        .routes(routes!(renew))
+}
+
+/// Lists the leases of one shard, or of all.
+#[utoipa::path(
+    get, path = "/v1/strong/leases", operation_id = "strong_list_leases", tag = "strong",
+    params(params::OnlyShard),
+    responses(ReadErrors, (status = 200, body = LeaseList, description = "Their ids")),
+)]
+async fn list(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseList>, Failure> {
+    header::refuse(&headers, &header::OF_READS)?;
+    let shards = match Options::of(&uri, &["shard"])?.shard {
+        None => app.service.strong().shards()?,
+        number => vec![shard::numbered(&app, number)?],
+    };
+    let mut leases = Vec::new();
+    for shard in shards {
+        let (ids, _) = app.service.strong().leases(shard).await?;
+        let bytes = LISTED_BYTES * ids.len() as u64;
+        app.service.reservation().grow(bytes).await.map_err(Error::from)?;
+        leases.extend(ids.iter().map(|id| id.0.to_string()));
+    }
+    Ok(Json(LeaseList { leases }))
+}
+
+/// Grants a lease. When it expires or is revoked, its keys are deleted together.
+#[utoipa::path(
+    post, path = "/v1/strong/leases", operation_id = "strong_grant_lease", tag = "strong",
+    request_body(content = NewLease, example = json!({"ttl_ms": 60000})),
+    responses(WriteErrors, (status = 200, body = LeaseState, description = "The new lease")),
+)]
+async fn grant(
+    app: App,
+    _: NoOptions,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<LeaseState>, Failure> {
+    header::refuse(&headers, &[])?;
+    let new: NewLease = parse_body(&body::small(&headers, body).await?, r#"{"ttl_ms": 60000}"#)?;
+    let shard = match (new.shard, new.key) {
+        (number, None) => shard::numbered(&app, number)?,
+        (None, Some(key)) => shard::of_key(&app, &key.0)?,
+        _ => return Err(invalid_body("a lease may name a shard or a key, but not both")),
+    };
+    let id = app.service.strong().new_lease_id(shard)?;
+    carry_out(&app, id, LeaseAction::Grant(Micros::from_millis(new.ttl_ms))).await
+}
+
+/// Reads the remaining lifetime of a lease, and its keys.
+#[utoipa::path(
+    get, path = "/v1/strong/leases/{id}", operation_id = "strong_get_lease", tag = "strong",
+    params(params::LeaseId, params::LeaseKeys),
+    responses(
+        ReadErrors,
+        (status = 200, body = LeaseState, description = "The lease"),
+        (status = 404, description = "There is no such lease; it may have expired"),
+    ),
+)]
+async fn inspect(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseState>, Failure> {
+    header::refuse(&headers, &header::OF_READS)?;
+    let Options { keys, .. } = Options::of(&uri, &["keys"])?;
+    carry_out(&app, id_in(&uri)?, LeaseAction::Inspect { keys }).await
+}
+
+/// Gives a lease its whole lifetime again.
+#[utoipa::path(
+    post, path = "/v1/strong/leases/{id}/renew", operation_id = "strong_renew_lease", tag = "strong",
+    params(params::LeaseId),
+    responses(
+        WriteErrors,
+        (status = 200, body = LeaseState, description = "The renewed lease"),
+        (status = 404, description = "There is no such lease; it may have expired"),
+    ),
+)]
+async fn renew(
+    app: App,
+    _: NoOptions,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Json<LeaseState>, Failure> {
+    header::refuse(&headers, &[])?;
+    carry_out(&app, id_in(&uri)?, LeaseAction::Renew).await
+}
+
+/// Ends a lease, and deletes its keys in one revision.
+#[utoipa::path(
+    delete, path = "/v1/strong/leases/{id}", operation_id = "strong_revoke_lease", tag = "strong",
+    params(params::LeaseId),
+    responses(
+        WriteErrors,
+        (status = 200, body = LeaseState, description = "The lease and its keys are gone"),
+        (status = 404, description = "There is no such lease; it may have expired"),
+    ),
+)]
+async fn revoke(
+    app: App,
+    _: NoOptions,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Json<LeaseState>, Failure> {
+    header::refuse(&headers, &[])?;
+    carry_out(&app, id_in(&uri)?, LeaseAction::Revoke).await
+}
+
+/// Parses the id of a lease.
+pub(super) fn id_of(text: &str) -> Result<LeaseId, String> {
+    decimal::parse(text)
+        .map(LeaseId)
+        .ok_or_else(|| format!("the id of a lease must be a decimal number, not {text:?}"))
+}
+
+fn id_in(uri: &Uri) -> Result<LeaseId, Failure> {
+    id_of(uri.path().split('/').nth(4).unwrap_or_default())
+        .map_err(|message| Failure::new(Code::InvalidRequest, message + "; nothing was changed"))
+}
+
+async fn carry_out(
+    app: &App,
+    id: LeaseId,
+    action: LeaseAction,
+) -> Result<Json<LeaseState>, Failure> {
+    let (lease, revision) = app.service.strong().lease(id, action).await?;
+    Ok(Json(LeaseState::new(lease, revision, action == LeaseAction::Inspect { keys: true })))
+}

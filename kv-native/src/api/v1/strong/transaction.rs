@@ -1,0 +1,251 @@
+//! `/v1/strong/transaction`: conditions, reads and writes on one shard, which take effect together or not at all.
+
+use std::vec::IntoIter;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::Code;
+use kv_core::model::id::Revision;
+use kv_core::model::request::strong::{
+    Compare, Detail, Effect, Freshness, Lifetime, Operand, Range, Relation, STEPS_MAX, Step,
+    Transaction,
+};
+use kv_core::model::time::Micros;
+use utoipa_axum::routes;
+
+use super::options::Options;
+use super::{header, invalid_body, leases, parse_body, session};
+use crate::api::http::app::App;
+use crate::api::http::body;
+use crate::api::http::error::Failure;
+use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::v1::batch::value_of;
+use crate::api::v1::bodies::EncodedKey;
+use crate::api::v1::bodies::transaction::{
+    StrongCompare, StrongDeleteStep, StrongGetStep, StrongOutcome, StrongPutStep, StrongRelation,
+    StrongResult, StrongStep, StrongTransaction,
+};
+use crate::api::v1::params;
+use crate::service::Error;
+
+/// The most objects and lists in a body. No step needs more than five.
+const PARTS_MAX: usize = 5 * STEPS_MAX;
+
+/// The memory that each of them may take once it is parsed.
+const PART_BYTES: u64 = 1_024;
+
+const EXAMPLE: &str = r#"{"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}], "else": []}"#;
+
+/// The operations of this module.
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(transact))
+}
+
+/// Tests keys of one shard, and then carries out one of two lists of steps atomically.
+#[utoipa::path(
+    post, path = "/v1/strong/transaction", operation_id = "strong_transaction", tag = "strong",
+    params(params::Session, params::Freshness, params::Timeout),
+    request_body(content = StrongTransaction, example = json!({
+        "if": [{"key": "{cart7}paid", "version": 0}],
+        "then": [
+            {"put": {"key": "{cart7}items", "value": "tea", "previous": true}},
+            {"delete": {"prefix": "{cart7}coupon"}},
+        ],
+        "else": [{"get": {"prefix": "{cart7}"}}],
+    })),
+    responses(
+        WriteErrors,
+        (status = 200, body = StrongOutcome, description = "One branch was carried out, and a majority has its changes on disk"),
+        (status = 400, description = "The body is malformed, writes a key twice, or uses several shards; nothing was changed"),
+        (status = 404, description = "A lease does not exist; nothing was changed"),
+        (status = 409, description = "It touches too much data, reads a future revision, or its session refuses it; this request changed nothing"),
+        (status = 410, description = "It reads a revision that has been compacted; nothing was changed"),
+        (status = 413, description = "A value is larger than `value_bytes_max`"),
+    ),
+)]
+async fn transact(
+    app: App,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<StrongOutcome>, Failure> {
+    header::refuse(&headers, &[header::SESSION, header::SEQ, header::ACK])?;
+    let Options { freshness, timeout, .. } = Options::of(&uri, &["read", "timeout_ms"])?;
+    let session = session::of(&app, &headers)?;
+    let transaction = parse(&app, &body::batch(&app, &headers, body).await?).await?;
+    if freshness == Freshness::Stale && transaction.writes() {
+        let message = "a transaction that may write cannot be stale; nothing was changed. Send it without read=stale";
+        return Err(Failure::new(Code::InvalidOption, message));
+    }
+    let branches: Vec<_> = transaction.0.iter().map(branches_of).collect();
+    let outcome = app.service.strong().transact(transaction, session, freshness, timeout).await?;
+    let whole = results(&branches, &mut outcome.effects.into_iter()).pop().unwrap_or_default();
+    Ok(Json(StrongOutcome {
+        revision: outcome.revision.0,
+        succeeded: whole.succeeded.unwrap_or_default(),
+        results: whole.results.unwrap_or_default(),
+    }))
+}
+
+/// Parses a body. Short steps take far more memory than their text, so that memory is reserved first.
+async fn parse(app: &App, body: &[u8]) -> Result<Transaction, Failure> {
+    let parts = count_parts(body);
+    if PARTS_MAX < parts {
+        let message = format!(
+            "a transaction may have at most {STEPS_MAX} steps and compares; nothing was changed. Split it"
+        );
+        return Err(Failure::new(Code::InvalidBatch, message));
+    }
+    app.service.reservation().grow(PART_BYTES * parts as u64).await.map_err(Error::from)?;
+    transaction_of(parse_body(body, EXAMPLE)?).map_err(|message| invalid_body(&message))
+}
+
+/// The number of objects and lists in JSON.
+fn count_parts(json: &[u8]) -> usize {
+    let (mut bytes, mut is_in_string, mut count) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b'{' | b'[' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+fn transaction_of(body: StrongTransaction) -> Result<Transaction, String> {
+    let compares = body.compares.into_iter().map(compare_of).collect::<Result<_, _>>()?;
+    Ok(Transaction::branch(compares, steps_of(body.then)?, steps_of(body.otherwise)?))
+}
+
+fn steps_of(steps: Vec<StrongStep>) -> Result<Transaction, String> {
+    let mut all = Vec::new();
+    for StrongStep { get, put, delete, transaction } in steps {
+        match (get, put, delete, transaction) {
+            (Some(get), None, None, None) => all.push(get_of(get)?),
+            (None, Some(put), None, None) => all.push(put_of(put)?),
+            (None, None, Some(StrongDeleteStep { key, prefix, start, end, previous }), None) => {
+                let keys = keys_of(key, prefix, start, end)?;
+                all.push(Step::Delete { keys, previous: detail(previous) });
+            }
+            (None, None, None, Some(nested)) => all.extend(transaction_of(nested)?.0),
+            _ => return Err("a step needs exactly one of get, put, delete and transaction".into()),
+        }
+    }
+    Ok(Transaction(all))
+}
+
+fn compare_of(compare: StrongCompare) -> Result<Compare, String> {
+    let StrongCompare { key, is, revision, created, version, lease, value, value_base64 } = compare;
+    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    let has_value = value.is_some() || value_base64.is_some();
+    let operand = match (revision, created, version, lease, has_value) {
+        (Some(number), None, None, None, false) => Operand::Revision(signed(number)),
+        (None, Some(number), None, None, false) => Operand::Created(signed(number)),
+        (None, None, Some(number), None, false) => Operand::Version(signed(number)),
+        (None, None, None, Some(id), false) => Operand::Lease(leases::id_of(&id)?.0.cast_signed()),
+        (None, None, None, None, true) if value.is_none() || value_base64.is_none() => {
+            Operand::Value(value_of(value, value_base64)?)
+        }
+        _ => {
+            return Err("a compare needs exactly one of revision, created, version, lease, value and value_base64".into());
+        }
+    };
+    let relation = match is {
+        None | Some(StrongRelation::Equal) => Relation::Equal,
+        Some(StrongRelation::NotEqual) => Relation::NotEqual,
+        Some(StrongRelation::Less) => Relation::Less,
+        Some(StrongRelation::Greater) => Relation::Greater,
+    };
+    Ok(Compare { keys: KeyRange::of_key(&key.0), relation, operand })
+}
+
+fn get_of(get: StrongGetStep) -> Result<Step, String> {
+    let StrongGetStep { key, prefix, start, end, revision, limit } = get;
+    if revision == Some(0) {
+        return Err("a revision must be at least 1".into());
+    }
+    let keys = keys_of(key, prefix, start, end)?;
+    Ok(Step::Read(Range { revision: revision.map(Revision), limit, ..Range::of(keys) }))
+}
+
+fn put_of(put: StrongPutStep) -> Result<Step, String> {
+    let lifetime = match (put.ttl_ms, put.lease) {
+        (None, None) => Lifetime::Unlimited,
+        (Some(ttl_ms), None) => Lifetime::Ttl(Micros::from_millis(ttl_ms)),
+        (None, Some(id)) => Lifetime::Lease(leases::id_of(&id)?),
+        _ => return Err("a put may have ttl_ms or lease, but not both".into()),
+    };
+    let value = Some(value_of(put.value, put.value_base64)?);
+    Ok(Step::Put { key: put.key.0, value, lifetime, previous: detail(put.previous) })
+}
+
+fn keys_of(
+    key: Option<EncodedKey>,
+    prefix: Option<EncodedKey>,
+    start: Option<EncodedKey>,
+    end: Option<EncodedKey>,
+) -> Result<KeyRange, String> {
+    match (key, prefix, start, end) {
+        (Some(key), None, None, None) => Ok(KeyRange::of_key(&key.0)),
+        (None, Some(prefix), None, None) => Ok(KeyRange::of_prefix(&prefix.0)),
+        (None, None, Some(start), Some(end)) if end.0 < start.0 => {
+            Err("the end of a range must not be before its start".into())
+        }
+        (None, None, Some(start), end) => Ok(KeyRange { from: start.0, to: end.map(|end| end.0) }),
+        _ => Err("a get or delete needs a key, a prefix, or a start with an optional end".into()),
+    }
+}
+
+fn detail(has_records: bool) -> Detail {
+    if has_records { Detail::Values } else { Detail::Count }
+}
+
+/// The lengths of the two branches that follow a step.
+fn branches_of(step: &Step) -> (usize, usize) {
+    match step {
+        Step::If { then, otherwise, .. } => (*then as usize, *otherwise as usize),
+        Step::Read(_) | Step::Put { .. } | Step::Delete { .. } => (0, 0),
+    }
+}
+
+/// Nests the effects as their steps were nested. `steps` has [`branches_of`] each step.
+fn results(mut steps: &[(usize, usize)], effects: &mut IntoIter<Effect>) -> Vec<StrongResult> {
+    let mut all = Vec::new();
+    while let Some((&(then, otherwise), following)) = steps.split_first()
+        && let Some(effect) = effects.next()
+    {
+        let (first, rest) = following.split_at(then);
+        let (second, rest) = rest.split_at(otherwise);
+        let succeeded = effect == Effect::Then;
+        all.push(match effect {
+            Effect::Then | Effect::Otherwise { .. } => StrongResult {
+                succeeded: Some(succeeded),
+                results: Some(results(if succeeded { first } else { second }, effects)),
+                ..StrongResult::default()
+            },
+            Effect::Read(listing) | Effect::Put(listing) | Effect::Delete(listing) => {
+                StrongResult {
+                    count: Some(listing.count),
+                    records: Some(listing.records.into_iter().map(Into::into).collect()),
+                    ..StrongResult::default()
+                }
+            }
+        });
+        steps = rest;
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn braces_in_strings_are_not_counted() {
+        assert_eq!(count_parts(br#"{"then": [{"get": {"key": "{a}\"[\\"}}, {}]}"#), 5);
+    }
+}

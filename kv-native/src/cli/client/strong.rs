@@ -1,0 +1,153 @@
+//! `kv txn`, `kv lease` and `kv history`: the commands that only the `strong` keyspace has.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, Read};
+use std::path::Path;
+
+use clap::{Subcommand, value_parser};
+use kv_core::model::request::strong::LEASE_TTL_MAX;
+use serde_json::Value;
+use ureq::http::Method;
+
+use super::args::{AtArgs, lease_id};
+use super::scan::printed;
+use super::{Client, Request};
+use crate::api::v1::bodies::EncodedKey;
+use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
+use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
+use crate::cli::{Exit, confirm, json_line, report};
+
+const LEASES: &str = "/v1/strong/leases";
+const HISTORY: &str = "/v1/strong/history";
+
+/// The subcommands of `kv lease`.
+#[derive(Subcommand, Debug)]
+pub(crate) enum LeaseCommand {
+    /// Create a lease, and print its id for kv put --lease
+    Grant {
+        /// Lifetime of the lease, unless it is renewed
+        #[arg(value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=LEASE_TTL_MAX.0 / 1_000_000))]
+        ttl: u64,
+        /// Shard whose keys can have the lease; needed if there are several
+        #[arg(long, value_name = "NUMBER")]
+        shard: Option<u32>,
+        /// Any key of that shard, instead of its number
+        #[arg(long, conflicts_with = "shard")]
+        key: Option<OsString>,
+    },
+    /// Print the ids of all leases
+    List,
+    /// Print the remaining lifetime of a lease
+    Show {
+        /// Id of the lease
+        #[arg(value_parser = lease_id)]
+        id: u64,
+        /// Also print its keys, one per line
+        #[arg(long)]
+        keys: bool,
+    },
+    /// Give a lease its whole lifetime again
+    Renew {
+        /// Id of the lease
+        #[arg(value_parser = lease_id)]
+        id: u64,
+    },
+    /// End a lease, and delete its keys
+    Revoke {
+        /// Id of the lease
+        #[arg(value_parser = lease_id)]
+        id: u64,
+    },
+}
+
+/// The subcommands of `kv history`. Without one it prints the current revision.
+#[derive(Subcommand, Debug)]
+pub(crate) enum HistoryCommand {
+    /// Discard the history before a revision
+    Compact {
+        /// Oldest revision that can still be read
+        revision: u64,
+    },
+    /// Raise the revision, for clients that remember the revisions of another store
+    Advance {
+        /// Least revision that the shard has afterwards; it can never be lowered again
+        revision: u64,
+    },
+}
+
+/// Runs `kv txn`.
+pub(crate) fn txn(at: &AtArgs, file: &Path) -> Result<(), Exit> {
+    let mut body = Vec::new();
+    let read = match file == Path::new("-") {
+        true => io::stdin().read_to_end(&mut body),
+        false => fs::File::open(file).and_then(|mut file| file.read_to_end(&mut body)),
+    };
+    read.map_err(|error| {
+        Exit::misuse(format!("the transaction cannot be read from {}: {error}", file.display()))
+    })?;
+    let request = Request::new(Method::POST, "/v1/strong/transaction").body(body);
+    Client::run(at, |client| {
+        let outcome: Value = client.fetch(&request)?;
+        report(&outcome, &json_line(&outcome))
+    })
+}
+
+/// Runs `kv lease`.
+pub(crate) fn lease(at: &AtArgs, command: &LeaseCommand) -> Result<(), Exit> {
+    Client::run(at, |client| match command {
+        LeaseCommand::Grant { ttl, shard, key } => {
+            let key = key.as_ref().map(|key| EncodedKey(key.as_encoded_bytes().to_vec().into()));
+            let new = NewLease { ttl_ms: ttl.saturating_mul(1_000), shard: *shard, key };
+            let lease: LeaseState = client.fetch(&Request::new(Method::POST, LEASES).json(&new))?;
+            report(&lease, &format!("{}\n", lease.id))
+        }
+        LeaseCommand::List => {
+            let list: LeaseList = client.fetch(&Request::get(LEASES))?;
+            report(&list, &list.leases.iter().map(|id| id.clone() + "\n").collect::<String>())
+        }
+        LeaseCommand::Show { id, keys } => {
+            let request = Request::get(format!("{LEASES}/{id}")).option("keys", keys.then_some(1));
+            let lease: LeaseState = client.fetch(&request)?;
+            let keys: String =
+                lease.keys.iter().flatten().map(|key| printed(&key.0) + "\n").collect();
+            report(&lease, &format!("{} of {} ms left\n{keys}", lease.ttl_ms, lease.granted_ms))
+        }
+        LeaseCommand::Renew { id } => {
+            let request = Request::new(Method::POST, format!("{LEASES}/{id}/renew"));
+            let lease: LeaseState = client.fetch(&request)?;
+            confirm(&lease, &format!("renewed lease {id} for {} ms", lease.ttl_ms))
+        }
+        LeaseCommand::Revoke { id } => {
+            let request = Request::new(Method::DELETE, format!("{LEASES}/{id}"));
+            let lease: LeaseState = client.fetch(&request)?;
+            confirm(&lease, &format!("revoked lease {id}, and deleted its keys"))
+        }
+    })
+}
+
+/// Runs `kv history`.
+pub(crate) fn history(
+    at: &AtArgs,
+    shard: Option<u32>,
+    command: Option<&HistoryCommand>,
+) -> Result<(), Exit> {
+    let change = |name: &str, revision: u64| {
+        Request::new(Method::POST, format!("{HISTORY}/{name}"))
+            .json(&HistoryChange { revision, shard })
+    };
+    Client::run(at, |client| match command {
+        None => {
+            let now: ShardRevision = client.fetch(&Request::get(HISTORY).option("shard", shard))?;
+            report(&now, &format!("{}\n", now.revision))
+        }
+        Some(HistoryCommand::Compact { revision }) => {
+            let now: ShardRevision = client.fetch(&change("compact", *revision))?;
+            confirm(&now, &format!("discarded the history before revision {revision}"))
+        }
+        Some(HistoryCommand::Advance { revision }) => {
+            let now: ShardRevision = client.fetch(&change("advance", *revision))?;
+            confirm(&now, &format!("shard {} has revision {}", now.shard, now.revision))
+        }
+    })
+}

@@ -1,0 +1,77 @@
+//! Leases. Each belongs to one shard, and only keys of that shard can have it.
+
+use kv_core::model::id::{LeaseId, Revision, ShardId};
+use kv_core::model::request::strong::{
+    Freshness, Lease, LeaseAction, Lifetime, PAGE_MAX, SessionSeq, Step, StrongReply,
+    StrongRequest, Transaction, WriteOperation,
+};
+use kv_core::model::time::Micros;
+
+use super::{Strong, Written};
+use crate::service::Error;
+
+impl Strong<'_> {
+    /// A random id for a new lease of a shard. It has at most 53 bits, so that JSON numbers hold it.
+    pub(crate) fn new_lease_id(self, shard: ShardId) -> Result<LeaseId, Error> {
+        let shards = self.shards()?.len().max(1) as u64;
+        let random = getrandom::u64().map_err(|error| {
+            Error::System(format!("cannot get random bytes from the OS: {error}"))
+        })?;
+        Ok(LeaseId((1 + random % ((1 << 53) / shards - 1)) * shards + u64::from(shard.0)))
+    }
+
+    /// Grants, renews, revokes or inspects a lease. Returns its state, and the revision of its shard.
+    pub(crate) async fn lease(
+        self,
+        id: LeaseId,
+        action: LeaseAction,
+    ) -> Result<(Lease, Revision), Error> {
+        let only_reads = matches!(action, LeaseAction::Inspect { .. });
+        let scope = self.0.handle.scope(|grant| if only_reads { grant.read } else { grant.write });
+        match self.request(StrongRequest::Lease { id, action, scope }, None).await? {
+            StrongReply::Lease { lease, revision } => Ok((lease, revision)),
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+
+    /// Like [`Self::write`], and gives the values a lease. The caller must also be allowed to read the keys.
+    pub(crate) async fn write_leased(
+        self,
+        operations: Vec<WriteOperation>,
+        lease: LeaseId,
+        session: Option<SessionSeq>,
+        timeout: Option<Micros>,
+    ) -> Result<Written, Error> {
+        let mut transaction = Transaction::of_batch(&operations);
+        for step in &mut transaction.0 {
+            if let Step::Put { lifetime, .. } = step {
+                *lifetime = Lifetime::Lease(lease);
+            }
+        }
+        let outcome = self.transact(transaction, session, Freshness::Linearizable, timeout).await?;
+        match outcome.of_batch(&operations) {
+            StrongReply::Written { revision, replaced } => Ok(Written { revision, replaced }),
+            StrongReply::Unmet { operation, found } => {
+                Err(Error::ConditionNotMet { operation, found })
+            }
+            other => Err(Error::unexpected(&other)),
+        }
+    }
+
+    /// All leases of a shard in ascending order, and its revision.
+    pub(crate) async fn leases(self, shard: ShardId) -> Result<(Vec<LeaseId>, Revision), Error> {
+        let mut all = Vec::new();
+        loop {
+            match self
+                .request(StrongRequest::Leases { shard, after: all.last().copied() }, None)
+                .await?
+            {
+                StrongReply::Leases { ids, revision } if ids.len() < PAGE_MAX as usize => {
+                    return Ok(([all, ids].concat(), revision));
+                }
+                StrongReply::Leases { ids, .. } => all.extend(ids),
+                other => return Err(Error::unexpected(&other)),
+            }
+        }
+    }
+}

@@ -1,0 +1,114 @@
+"""Uses kv through aetcd, a client library for etcd that knows nothing of kv.
+
+The arguments are a scenario and its arguments. The program exits with an error at the first wrong response.
+"""
+
+import asyncio
+import sys
+from pathlib import Path
+
+import aetcd
+import grpc
+from aetcd import rpc
+
+TIMEOUT = 30
+
+
+def expect(seen, wanted):
+    if seen != wanted:
+        sys.exit(f"{seen!r} instead of {wanted!r}")
+
+
+def client(address):
+    host, port = address.split(":")
+    # The node does not know this name, as if it were that of a load balancer.
+    options = {"default_authority": "etcd.example:2379", "enable_http_proxy": 0, "max_receive_message_length": -1}
+    return aetcd.Client(host, int(port), timeout=TIMEOUT, options={f"grpc.{it}": options[it] for it in options})
+
+
+async def keys(first, second):
+    created = (await first.put(b"app/a", b"1")).header.revision
+    await second.put(b"app/a", b"2")
+    found = await first.get(b"app/a")
+    expect((found.value, found.create_revision, found.version), (b"2", created, 2))
+    steps = second.transactions
+    for wanted in [True, False]:
+        compare = [steps.mod(b"app/a") == found.mod_revision]
+        succeeded, _ = await second.transaction(compare, [steps.put(b"app/b", b"3"), steps.delete(b"app/a")], [])
+        expect(succeeded, wanted)
+    expect([it.key for it in await first.get_prefix(b"app/")], [b"app/b"])
+    return created
+
+
+async def watches(first, second, since):
+    """A watch begins in the history, and continues with what happens, here the end of a lease."""
+    events = await second.watch_prefix(b"app/", start_revision=since, prev_kv=True)
+    await first.put(b"app/c", b"4", lease=await first.lease(2))
+    seen = []
+    async for event in events:
+        seen.append((event.kind, event.kv.key, event.prev_kv.value))
+        if len(seen) == 6:
+            break
+    past = [("PUT", b"app/a", b""), ("PUT", b"app/a", b"1"), ("PUT", b"app/b", b""), ("DELETE", b"app/a", b"2")]
+    expect(seen, [*past, ("PUT", b"app/c", b""), ("DELETE", b"app/c", b"4")])
+
+
+async def large_answers(first, second):
+    """A list may exceed the usual limit of gRPC for one message."""
+    for number in range(5):
+        await first.put(b"large/%d" % number, bytes(1_000_000))
+    expect([len(it.value) for it in await second.get_prefix(b"large/")], [1_000_000] * 5)
+
+
+async def frequent_progress_requests(store):
+    """Kubernetes repeats the request until it gets an answer, which must not put that answer off."""
+
+    all_created = asyncio.Event()
+
+    async def requests():
+        for number in range(100):
+            yield rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"idle/%d" % number))
+        await all_created.wait()
+        while True:
+            yield rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
+            await asyncio.sleep(0.002)
+
+    revision = (await store.put(b"app/d", b"5")).header.revision
+    call = rpc.WatchStub(store.channel).Watch(requests())
+    async for response in call:
+        if not response.created:
+            expect((response.watch_id, response.header.revision), (-1, revision))
+            return call.cancel()
+        if response.watch_id == 99:
+            all_created.set()
+
+
+async def cluster(*addresses):
+    async with client(addresses[0]) as first, client(addresses[1]) as second:
+        await watches(first, second, await keys(first, second))
+        async with first.lock(b"lock"):
+            expect(await second.lock(b"lock").acquire(timeout=0), False)
+        expect(len([member async for member in second.members()]), len(addresses))
+        expect((await second.status()).version, "3.5.16")
+        await large_answers(first, second)
+        await frequent_progress_requests(first)
+
+
+async def certificates(address, folder):
+    """The user `reader` is known by its certificate, and by nothing else."""
+
+    async def answers(*identity):
+        files = [Path(folder, name).read_bytes() for name in ["node.pem", *identity]]
+        credentials = grpc.ssl_channel_credentials(*files)
+        async with grpc.aio.secure_channel(address, credentials, [("grpc.enable_http_proxy", 0)]) as channel:
+            store = rpc.KVStub(channel)
+            calls = [store.Range(rpc.RangeRequest(key=key)) for key in [b"app/a", b"other"]]
+            return [await call.details() for call in [*calls, store.Put(rpc.PutRequest(key=b"app/a"))]]
+
+    denied = "etcdserver: permission denied"
+    expect(await answers("other.key", "reader.pem"), ["", denied, denied])
+    expect(await answers(), ["etcdserver: user name is empty"] * 3)
+
+
+scenario = {"cluster": cluster, "certificates": certificates}[sys.argv[1]]
+asyncio.run(asyncio.wait_for(scenario(*sys.argv[2:]), 2 * TIMEOUT))

@@ -1,0 +1,134 @@
+//! Refusals. Clients of etcd compare their codes and whole texts.
+
+use kv_tests::cluster::Cluster;
+use kv_tests::etcd::Etcd;
+use serde_json::{Value, json};
+
+use super::{cluster, lease, put};
+
+#[test]
+fn each_refusal_has_the_code_and_text_of_etcd_and_changes_nothing() {
+    let cluster = cluster(1, &[]);
+    let etcd = Etcd::at(&cluster.nodes[0]);
+    let current = ["1", "2"].map(|value| put(etcd, "a", value))[1];
+    etcd.call("kv/compaction", json!({ "revision": current })).unwrap();
+    lease(etcd, 1);
+    let write = json!({ "request_put": { "key": "b" } });
+    let after_write = |step: Value| json!({ "success": [write, step] });
+    let read_at = |revision| json!({ "request_range": { "key": "a", "revision": revision } });
+    let (compacted, future) = (
+        "mvcc: required revision has been compacted",
+        "mvcc: required revision is a future revision",
+    );
+    let (no_lease, twice) = ("requested lease not found", "duplicate key given in txn request");
+    for (path, request, code, text) in [
+        ("kv/range", json!({}), 3, "key is not provided"),
+        ("kv/range", json!({ "key": "a", "revision": 2 }), 11, compacted),
+        ("kv/range", json!({ "key": "a", "revision": 9 }), 11, future),
+        ("kv/compaction", json!({ "revision": current }), 11, compacted),
+        ("kv/compaction", json!({ "revision": 9 }), 11, future),
+        ("kv/put", json!({ "key": "b", "ignore_value": true }), 3, "key not found"),
+        (
+            "kv/put",
+            json!({ "key": "a", "value": "v", "ignore_value": true }),
+            3,
+            "value is provided",
+        ),
+        ("kv/put", json!({ "key": "a", "lease": 1, "ignore_lease": true }), 3, "lease is provided"),
+        ("kv/put", json!({ "key": "a", "lease": 2 }), 5, no_lease),
+        ("kv/put", json!({ "key": "k".repeat(2_000) }), 3, "request is too large"),
+        ("kv/txn", after_write(read_at(2)), 11, compacted),
+        ("kv/txn", after_write(read_at(9)), 11, future),
+        ("kv/txn", after_write(json!({ "request_put": { "key": "c", "lease": 2 } })), 5, no_lease),
+        ("kv/txn", after_write(write.clone()), 3, twice),
+        (
+            "kv/txn",
+            after_write(json!({ "request_delete_range": { "key": "a", "range_end": "c" } })),
+            3,
+            twice,
+        ),
+        (
+            "kv/txn",
+            json!({ "failure": vec![read_at(0); 129] }),
+            3,
+            "too many operations in txn request",
+        ),
+        ("lease/grant", json!({ "ID": 1 }), 9, "lease already exists"),
+        ("lease/grant", json!({ "TTL": 9_000_000_001_u64 }), 11, "too large lease TTL"),
+        ("lease/revoke", json!({ "ID": 2 }), 5, no_lease),
+        ("auth/authenticate", json!({ "name": "root" }), 9, "authentication is not enabled"),
+    ] {
+        assert_eq!(
+            etcd.call(path, request.clone()),
+            Err(format!("{code} etcdserver: {text}")),
+            "{request}"
+        );
+    }
+    assert_eq!(put(etcd, "a", "3"), current + 1);
+}
+
+#[test]
+fn strange_requests_get_a_short_answer() {
+    let cluster = cluster(1, &[]);
+    let (node, etcd) = (&cluster.nodes[0], Etcd::at(&cluster.nodes[0]));
+    put(etcd, "b", "v");
+    let reversed = json!({ "key": "c", "range_end": "a" });
+    assert_eq!(etcd.call("kv/range", reversed.clone()).unwrap()["count"], Value::Null);
+    let refused = etcd.stream("watch", "", json!({ "create_request": reversed })).next().unwrap();
+    assert_eq!(refused["result"]["cancel_reason"], "mvcc: watcher range is empty");
+    assert_eq!(etcd.call("lease/timetolive", json!({ "ID": 2 })).unwrap()["TTL"], "-1");
+    assert_eq!(
+        etcd.call("lease/keepalive", json!({ "ID": 2 })).unwrap()["result"]["TTL"],
+        Value::Null
+    );
+    let nest = |depth| {
+        [r#"{"success":[{"request_txn":"#.repeat(depth), "{}".into(), "}]}".repeat(depth)].concat()
+    };
+    node.post("/v3/kv/txn", nest(40).as_bytes()).is(200).unwrap();
+    let nested = nest(10_000);
+    assert!(node.post("/v3/kv/txn", nested.as_bytes()).text().contains("too many operations"));
+    for body in [&*nested, "[", r#"{"key":"%"}"#, r#"{"key":"YQ==","limit":1e99}"#] {
+        let answer =
+            node.post(if body == nested { "/v3/kv/txn" } else { "/v3/kv/range" }, body.as_bytes());
+        assert!(answer.status == 400 && answer.body.len() < 1_000, "{}", answer.text());
+    }
+}
+
+#[test]
+fn a_range_that_exceeds_the_memory_budget_is_refused_and_can_be_read_in_pages() {
+    let cluster = cluster(1, &["--memory", "256MiB"]);
+    let (node, etcd) = (&cluster.nodes[0], Etcd::at(&cluster.nodes[0]));
+    for number in 0..40 {
+        let path = format!("/v1/strong/keys/{number}");
+        kv_tests::process::eventually("the value is stored", || {
+            node.put(&path, &vec![0; 2 << 20]).is(200)
+        });
+    }
+    let error = etcd.call("kv/range", json!({ "key": "0", "range_end": "a" })).unwrap_err();
+    assert!(error.starts_with("8 ") && error.contains("memory budget"), "{error}");
+    let page = etcd.call("kv/range", json!({ "key": "0", "range_end": "a", "limit": 1 })).unwrap();
+    assert_eq!(page["count"], "40");
+}
+
+#[test]
+fn what_kv_does_differently_names_its_own_command() {
+    let cluster = cluster(1, &[]);
+    for (path, command) in [
+        ("cluster/member/add", "kv members"),
+        ("auth/user/add", "kv auth"),
+        ("maintenance/snapshot", "kv backup"),
+    ] {
+        let error = Etcd::at(&cluster.nodes[0]).call(path, json!({})).unwrap_err();
+        assert!(error.starts_with("12 ") && error.ends_with(command), "{error}");
+    }
+}
+
+#[test]
+fn a_cluster_with_several_shards_says_why_it_cannot_serve() {
+    let cluster = Cluster::start_with(&[0], &["--shards", "2"]);
+    let error = Etcd::at(&cluster.nodes[0]).call("kv/put", json!({ "key": "a" })).unwrap_err();
+    assert!(
+        error.starts_with("9 this cluster has 2 shards") && error.contains("--shards 1"),
+        "{error}"
+    );
+}
