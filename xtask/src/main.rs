@@ -10,6 +10,7 @@
 )]
 
 mod bench;
+mod compat;
 mod dist;
 mod lint;
 mod no_std;
@@ -75,6 +76,13 @@ enum Command {
     Sim(sim::Options),
     /// Break real nodes under load, again and again, and check what clients saw and what is stored.
     Torture(torture::Options),
+    /// Test kv with programs that were written for etcd: Kubernetes, Patroni, and the suites of clients.
+    Compat(compat::Options),
+    /// Start Kubernetes or Patroni on three nodes, to try it.
+    Example {
+        #[arg(value_enum)]
+        name: compat::Example,
+    },
     /// Install only the tools, and print the line that adds them to a shell's PATH.
     Setup,
     /// Install the Python packages for tests, and print the path of the interpreter that has them.
@@ -106,6 +114,8 @@ fn main() -> ExitCode {
         Command::Bench { what } => bench::run(what),
         Command::Sim(options) => sim::run(&options),
         Command::Torture(options) => torture::run(&options),
+        Command::Compat(options) => compat::run(&options),
+        Command::Example { name } => compat::example(name),
         Command::Setup => setup::run(),
         Command::Python => setup::ensure_python().map(|python| println!("{}", python.display())),
     };
