@@ -21,6 +21,12 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
+    /// Messages, syncs, bytes and allocations per operation in the simulator, compared with bench/counts.md.
+    Counts {
+        /// Write the results to that file.
+        #[arg(long)]
+        update: bool,
+    },
     /// The eventual keyspace compared with etcd and Redis, with three nodes each on this machine.
     Eventual {
         /// Take only about two minutes, instead of 20.
@@ -85,6 +91,7 @@ pub(crate) enum Bench {
 pub(crate) fn run(what: Bench) -> Result<()> {
     match what {
         Bench::Causal { quick, options } => clusters("causal", quick, &options),
+        Bench::Counts { update } => counts(update),
         Bench::Eventual { quick, options } => clusters("eventual", quick, &options),
         Bench::Overload { quick, mut options } => {
             options.push("--overload".to_owned());
@@ -108,6 +115,16 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         }
         Bench::Storage { options } => storage(&options),
     }
+}
+
+fn counts(update: bool) -> Result<()> {
+    shell::step("count the work per operation", "it is the same on every machine", || {
+        let mut cargo = workspace::cargo();
+        cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
+        cargo.args(["--package", "kv-bench-memory", "--bin", "kv-bench-counts", "--"]);
+        cargo.env("CARGO_TARGET_DIR", workspace::target_folder()?.join("bench"));
+        shell::run(cargo.args(update.then_some("--update")))
+    })
 }
 
 fn raft() -> Result<()> {
@@ -150,6 +167,12 @@ fn simulator() -> Result<()> {
 /// Compares a keyspace with other systems.
 fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
     let kv = page::kv(Profile::Release)?;
+    let peers: &[&str] = match keyspace {
+        "eventual" => &["etcd", "redis"],
+        "strong" => &["etcd"],
+        _ => &[],
+    };
+    let peers: Vec<String> = peers.iter().filter_map(|name| install_peer(name, options)).collect();
     shell::step("measure clusters", "all systems take turns", || {
         let target = workspace::target_folder()?.join("bench");
         let mut cargo = workspace::cargo();
@@ -159,8 +182,24 @@ fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
         if quick {
             cargo.arg("--quick");
         }
-        shell::run(cargo.args(options).env("CARGO_TARGET_DIR", &target))
+        shell::run(cargo.args(&peers).args(options).env("CARGO_TARGET_DIR", &target))
     })
+}
+
+/// Installs a system to compare with, unless the user has named its program. Returns the option that names it.
+fn install_peer(name: &str, options: &[String]) -> Option<String> {
+    let option = format!("--{name}");
+    if options.iter().any(|it| it.starts_with(&option)) {
+        return None;
+    }
+    let mut python = shell::command("python3", workspace::root());
+    match shell::output(python.args(["-B", "tests/compat/tools.py", name])) {
+        Ok(output) => Some(format!("{option}={}", output.lines().last()?)),
+        Err(error) => {
+            println!("{name} cannot be installed, so the one on the PATH is used: {error:#}");
+            None
+        }
+    }
 }
 
 fn storage(options: &[String]) -> Result<()> {

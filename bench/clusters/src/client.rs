@@ -14,7 +14,7 @@ use crate::load::keys_from;
 use crate::servers::{CERTIFICATE, NODES, System};
 use crate::{Keyspace, Via};
 
-/// The size of every value.
+/// The usual size of a value.
 pub(crate) const VALUE_BYTES: usize = 256;
 
 /// Creates clients. It contains the addresses of the nodes, and the connections that clients share.
@@ -58,7 +58,9 @@ impl Connector {
                 Ok(Self::Http(keyspace, addresses.to_vec(), Some(http::trusting(CERTIFICATE)?)))
             }
             (System::Kv, Via::Grpc) => Ok(Self::Grpc(channels(addresses).await?)),
-            (System::Etcd, _) => Ok(Self::Etcd(channels(addresses).await?)),
+            (System::Kv, Via::Etcd) | (System::Etcd, _) => {
+                Ok(Self::Etcd(channels(addresses).await?))
+            }
             (System::Redis, _) => {
                 let primary = &addresses[0];
                 redis::Client::connect(primary).await?.check_replicas(NODES - 1).await?;
@@ -100,7 +102,7 @@ impl Connector {
     }
 }
 
-async fn channels(addresses: &[String]) -> Result<Vec<Channel>> {
+pub(crate) async fn channels(addresses: &[String]) -> Result<Vec<Channel>> {
     let mut channels = Vec::new();
     for address in addresses {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?.tcp_nodelay(true);
@@ -119,6 +121,23 @@ impl Clients {
             Client::Http(client) => client.put(key, value, is_new).await,
             Client::Pairs(client, keys) => client.put_pairs(&keys_from(key, *keys), value).await,
             Client::Redis(client) => client.put(key, value).await,
+        }
+    }
+
+    /// The next client, which must speak the API of etcd.
+    pub(crate) fn etcd(&mut self) -> Result<&mut etcd::Client> {
+        match self.next_client() {
+            Client::Etcd(client) => Ok(client),
+            _ => anyhow::bail!("this measurement needs --via etcd"),
+        }
+    }
+
+    /// Reads up to `limit` keys with their values, from a key on.
+    pub(crate) async fn scan(&mut self, from: &str, limit: u64) -> Result<()> {
+        match self.next_client() {
+            Client::Etcd(client) => client.scan(from, limit).await,
+            Client::Http(client) => client.scan(from, limit).await,
+            _ => anyhow::bail!("this client cannot scan"),
         }
     }
 

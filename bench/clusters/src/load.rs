@@ -13,8 +13,9 @@ use tokio::task::LocalSet;
 
 use crate::client::{Clients, Connector, VALUE_BYTES};
 use crate::measure::processor_micros;
+use crate::mixes;
 
-/// The number of keys.
+/// The usual number of keys.
 pub(crate) const KEYS: u64 = 100_000;
 /// How long the clients run before the measurement begins.
 const WARM_UP: Duration = Duration::from_millis(300);
@@ -30,8 +31,47 @@ pub(crate) enum Operation {
     Put,
     /// Store a value under a new key.
     PutNew,
+    /// Read a value, and replace it unless it has changed, as Kubernetes does.
+    Update,
     /// Read a value.
     Read,
+    /// YCSB's mix A: half reads, half puts.
+    MixA,
+    /// YCSB's mix B: 95 % reads, 5 % puts.
+    MixB,
+    /// YCSB's mix C: only reads.
+    MixC,
+    /// YCSB's mix E: 95 % short scans, 5 % puts of new keys.
+    MixE,
+}
+
+/// What a cluster holds during the measurements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Data {
+    pub(crate) keys: u64,
+    pub(crate) value_bytes: usize,
+}
+
+impl Data {
+    pub(crate) const USUAL: Self = Self { keys: KEYS, value_bytes: VALUE_BYTES };
+}
+
+/// What the clients of one measurement do.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Load {
+    pub(crate) operation: Operation,
+    pub(crate) data: Data,
+    pub(crate) clients: usize,
+    pub(crate) time: Duration,
+    pub(crate) seed: u64,
+}
+
+/// A client with its own sequence of keys and values.
+pub(crate) struct Worker {
+    client: Clients,
+    load: Load,
+    random: Random,
+    value: Vec<u8>,
 }
 
 /// The results of one measurement.
@@ -61,33 +101,37 @@ struct Shared {
     last_failure: RefCell<Option<anyhow::Error>>,
 }
 
-/// Runs `count` clients, and measures them for `time`.
+/// Runs `clients` clients on the usual data, and measures them for `time`.
 pub(crate) async fn run(
     connector: &Connector,
     servers: &[u32],
     operation: Operation,
-    count: usize,
+    clients: usize,
     time: Duration,
     seed: u64,
 ) -> Result<Numbers> {
+    measure(connector, servers, Load { operation, data: Data::USUAL, clients, time, seed }).await
+}
+
+/// Measures a load.
+pub(crate) async fn measure(connector: &Connector, servers: &[u32], load: Load) -> Result<Numbers> {
     let shared = Rc::new(Shared {
         measuring: Cell::new(false),
         stopped: Cell::new(false),
-        latencies: RefCell::new(Histogram::new_with_bounds(1, LONGEST, 3)?),
+        latencies: RefCell::new(latencies()?),
         failed: Cell::new(0),
         last_failure: RefCell::new(None),
     });
     let tasks = LocalSet::new();
-    for (number, client) in (1..).zip(connector.clients(count).await?) {
-        let keys = Random(seed.wrapping_mul(1_000_003).wrapping_add(number));
-        tasks.spawn_local(one_client(client, operation, keys, Rc::clone(&shared)));
+    for worker in load.workers(connector).await? {
+        tasks.spawn_local(one_client(worker, Rc::clone(&shared)));
     }
     let own = [std::process::id()];
     let measure = async {
         tokio::time::sleep(WARM_UP).await;
         let before = (processor_micros(servers)?, processor_micros(&own)?, Instant::now());
         shared.measuring.set(true);
-        tokio::time::sleep(time).await;
+        tokio::time::sleep(load.time).await;
         shared.measuring.set(false);
         let took = before.2.elapsed().as_secs_f64();
         let servers = processor_micros(servers)? - before.0;
@@ -113,25 +157,65 @@ pub(crate) async fn run(
     })
 }
 
-async fn one_client(
-    mut client: Clients,
-    operation: Operation,
-    mut random: Random,
-    shared: Rc<Shared>,
-) {
-    let mut value = [0; VALUE_BYTES];
-    while !shared.stopped.get() {
-        let is_new = operation == Operation::PutNew;
-        let random_key = random.next();
-        let key = if is_new { format!("new{random_key:016x}") } else { key(random_key % KEYS) };
-        let start = Instant::now();
-        let done = match operation {
-            Operation::Put | Operation::PutNew => {
-                random.fill(&mut value);
-                client.put(&key, &value, is_new).await
-            }
-            Operation::Read => client.read(&key).await,
+/// An empty histogram of latencies in microseconds.
+pub(crate) fn latencies() -> Result<Histogram<u64>> {
+    Ok(Histogram::new_with_bounds(1, LONGEST, 3)?)
+}
+
+impl Load {
+    /// Connects the clients.
+    pub(crate) async fn workers(self, connector: &Connector) -> Result<Vec<Worker>> {
+        let worker = |(number, client)| Worker {
+            client,
+            load: self,
+            random: Random(Random(self.seed).next().wrapping_add(Random(number).next())),
+            value: vec![0; self.data.value_bytes],
         };
+        Ok((1..).zip(connector.clients(self.clients).await?).map(worker).collect())
+    }
+}
+
+impl Worker {
+    /// Carries out the next operation.
+    pub(crate) async fn work(&mut self) -> Result<()> {
+        let Self { client, load, random, value } = self;
+        let (step, number) = match load.operation {
+            Operation::Put => (Step::Put, random.next() % load.data.keys),
+            Operation::PutNew => (Step::PutNew, 0),
+            Operation::Update => (Step::Update, random.next() % load.data.keys),
+            Operation::Read => (Step::Read, random.next() % load.data.keys),
+            Operation::MixA => mixes::next(random, 50, Step::Read, Step::Put),
+            Operation::MixB => mixes::next(random, 95, Step::Read, Step::Put),
+            Operation::MixC => mixes::next(random, 100, Step::Read, Step::Put),
+            Operation::MixE => mixes::next(random, 95, Step::Scan, Step::PutNew),
+        };
+        if !matches!(step, Step::Read | Step::Scan) {
+            random.fill(value);
+        }
+        match step {
+            Step::Put => client.put(&key(number), value, false).await,
+            Step::PutNew => client.put(&format!("new{:016x}", random.next()), value, true).await,
+            Step::Update => client.etcd()?.update(&key(number), value).await,
+            Step::Read => client.read(&key(number)).await,
+            Step::Scan => client.scan(&key(number), 1 + random.next() % mixes::SCAN_MAX).await,
+        }
+    }
+}
+
+/// What one operation does.
+#[derive(Clone, Copy)]
+pub(crate) enum Step {
+    Put,
+    PutNew,
+    Update,
+    Read,
+    Scan,
+}
+
+async fn one_client(mut worker: Worker, shared: Rc<Shared>) {
+    while !shared.stopped.get() {
+        let start = Instant::now();
+        let done = worker.work().await;
         let took = u64::try_from(start.elapsed().as_micros()).unwrap_or(LONGEST);
         match done {
             Ok(()) if shared.measuring.get() => {
@@ -149,18 +233,18 @@ async fn one_client(
 }
 
 /// Writes every key once. This also warms up the servers.
-pub(crate) async fn fill(connector: &Connector) -> Result<()> {
+pub(crate) async fn fill(connector: &Connector, data: Data) -> Result<()> {
     let tasks = LocalSet::new();
     let next = Rc::new(Cell::new(0));
     let mut all = Vec::new();
     for mut client in connector.clients(FILLERS).await? {
         let next = Rc::clone(&next);
         all.push(tasks.spawn_local(async move {
-            let mut random = Random(next.get() + 1);
-            let mut value = [0; VALUE_BYTES];
+            let mut random = Random(next.get() << 32);
+            let mut value = vec![0; data.value_bytes];
             loop {
                 let number = next.replace(next.get() + 1);
-                if number >= KEYS {
+                if number >= data.keys {
                     return Ok::<_, anyhow::Error>(());
                 }
                 random.fill(&mut value);
@@ -192,17 +276,20 @@ pub(crate) fn key(number: u64) -> String {
     format!("key{number:08}")
 }
 
+pub(crate) fn number_of(key: &str) -> u64 {
+    key.trim_start_matches("key").parse().unwrap_or(0)
+}
+
 /// This key and the ones after it, `count` keys in all.
 pub(crate) fn keys_from(first: &str, count: usize) -> Vec<String> {
-    let number = first.trim_start_matches("key").parse().unwrap_or(0);
-    (number..).take(count).map(|number| key(number % KEYS)).collect()
+    (number_of(first)..).take(count).map(|number| key(number % KEYS)).collect()
 }
 
 /// A fast random generator: SplitMix64 (Steele, Lea, Flood 2014).
 pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
-    fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

@@ -24,7 +24,12 @@
 //! | `servers.rs` | starts and stops the nodes |
 //! | `client.rs` | clients for etcd over gRPC, for Redis, and for kv over HTTP or gRPC |
 //! | `load.rs` | runs many clients and measures them |
+//! | `fixed_rate.rs` | runs clients on a schedule |
+//! | `mixes.rs` | chooses keys as YCSB does |
+//! | `delay.rs` | delays the traffic between nodes |
+//! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
+//! | `capacity.rs` | fills one node far beyond its memory |
 //! | `causal.rs` | compares kv's causal keyspace with its other two |
 //! | `overload.rs` | overloads each keyspace, the proxy and etcd |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
@@ -37,11 +42,17 @@
 //! Clients and servers share the processors. All clients run in one thread. Their processor time is shown,
 //! but counts for none of the systems.
 
+mod capacity;
 mod causal;
 mod client;
+mod delay;
+mod fixed_rate;
+mod latency;
 mod load;
 mod measure;
+mod mixes;
 mod overload;
+mod plot;
 mod proxy;
 mod repair;
 mod rounds;
@@ -58,7 +69,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum};
 
-use load::Operation;
+use load::{Data, Operation};
 use servers::System;
 
 /// A keyspace of kv.
@@ -96,6 +107,8 @@ enum Via {
     Https,
     /// gRPC, with one connection to each node that all clients share, as for etcd.
     Grpc,
+    /// The API of etcd, with the very same client.
+    Etcd,
 }
 
 #[derive(Clone, Parser)]
@@ -128,7 +141,7 @@ struct Options {
     /// Measure only overload, for all keyspaces and the proxy
     #[arg(long)]
     overload: bool,
-    /// With --overload: the memory budget of kv's processes
+    /// With --overload or --mixes: the memory budget of kv's processes
     #[arg(long, value_name = "MIB", default_value_t = 256)]
     memory: u32,
     /// With --overload: measure only these
@@ -137,9 +150,24 @@ struct Options {
     /// With --overload: measure only values of this size, 256 or 524288
     #[arg(long)]
     bytes: Option<usize>,
-    /// How clients connect to kv; only HTTP serves the eventual keyspace
-    #[arg(long, value_enum, default_value = "http")]
-    via: Via,
+    /// How clients connect to the strong keyspace [default: etcd]
+    #[arg(long, value_enum)]
+    via: Option<Via>,
+    /// Measure only memory, restart and free space of one node with this much data in the strong keyspace
+    #[arg(long)]
+    gigabytes: Option<u64>,
+    /// Measure YCSB's mixes A, B, C and E, with more data than the smallest memory budget
+    #[arg(long, conflicts_with_all = ["plots", "tail"])]
+    mixes: bool,
+    /// Add this much time to each round trip between nodes
+    #[arg(long, value_name = "MS", conflicts_with_all = ["plots", "tail"])]
+    round_trip: Option<u64>,
+    /// Measure only latency against throughput, and draw it into this folder
+    #[arg(long, value_name = "FOLDER")]
+    plots: Option<PathBuf>,
+    /// Measure only the latency of puts at half of etcd's peak rate, for this long on each system
+    #[arg(long, value_name = "SECONDS")]
+    tail: Option<u64>,
     /// Measure only anti-entropy, with a million keys in the eventual keyspace
     #[arg(long)]
     repair: bool,
@@ -185,6 +213,26 @@ impl Options {
         }
     }
 
+    /// How clients connect to kv. Only the strong keyspace has a choice.
+    fn via(&self) -> Via {
+        let is_compared = self.keyspace == Keyspace::Strong && !self.secure && !self.overload;
+        self.via.unwrap_or(if is_compared { Via::Etcd } else { Via::Http })
+    }
+
+    /// What the clusters are filled with. Over a long distance, the usual data would take minutes.
+    fn data(&self) -> Data {
+        match (self.mixes, self.round_trip) {
+            (true, _) => mixes::DATA,
+            (false, Some(_)) => Data { keys: 10_000, ..Data::USUAL },
+            (false, None) => Data::USUAL,
+        }
+    }
+
+    /// Whether the conditions are those for which there are goals.
+    fn is_usual(&self) -> bool {
+        self.data() == Data::USUAL
+    }
+
     fn is_scaling(&self) -> bool {
         !self.nodes.is_empty() || !self.keys.is_empty()
     }
@@ -199,11 +247,23 @@ impl Options {
             Keyspace::Causal | Keyspace::EventualOfOne => {
                 (vec![System::Kv], vec![Operation::Put, Operation::Read])
             }
+            Keyspace::Strong if self.via() == Via::Etcd => (
+                vec![System::Kv, System::Etcd],
+                vec![Operation::Put, Operation::Update, Operation::Read],
+            ),
             Keyspace::Strong => {
                 (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
             }
         };
-        let only = if self.secure || self.proxy || self.overload || self.is_scaling() {
+        let mixes = [Operation::MixA, Operation::MixB, Operation::MixC, Operation::MixE];
+        let operations = if self.mixes { mixes.into() } else { operations };
+        let only = if self.secure
+            || self.proxy
+            || self.overload
+            || self.is_scaling()
+            || self.repair
+            || self.gigabytes.is_some()
+        {
             Some(System::Kv)
         } else {
             self.only
@@ -221,21 +281,19 @@ impl Options {
         }
     }
 
-    /// Whether a system can be started. If not, says how to install it.
+    /// Whether a system can be started. Prints its version, or else that it is left out.
     fn is_installed(&self, system: System) -> bool {
-        let package = match system {
-            System::Kv => return true,
-            System::Etcd => "etcd-server",
-            System::Redis => "redis-server",
-        };
-        let is_installed = Command::new(self.program(system)).arg("--version").output().is_ok();
-        if !is_installed {
-            println!(
-                "skipping {}, because it is not installed; on Debian, run `apt-get install {package}`",
-                system.name()
-            );
+        let output = Command::new(self.program(system)).arg("--version").output();
+        match &output {
+            Ok(output) => println!(
+                "{}",
+                String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default()
+            ),
+            Err(error) => {
+                println!("skipping {}, because it cannot be started: {error}", system.name())
+            }
         }
-        is_installed
+        output.is_ok()
     }
 }
 
@@ -251,13 +309,15 @@ fn main() -> ExitCode {
 
 fn run(options: &Options) -> Result<()> {
     anyhow::ensure!(
-        options.keyspace == Keyspace::Strong || (!options.secure && options.via == Via::Http),
+        options.keyspace == Keyspace::Strong || (!options.secure && options.via.is_none()),
         "--secure and --via are options for the strong keyspace; leave them out"
     );
     anyhow::ensure!(
         options.keyspace == Keyspace::Eventual || !options.proxy,
         "--proxy is an option for the eventual keyspace; leave it out"
     );
+    let is_mix = options.operation.is_some_and(|operation| Operation::MixA <= operation);
+    anyhow::ensure!(options.mixes || !is_mix, "this operation needs --mixes");
     let plan = options.plan();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -273,6 +333,9 @@ fn run(options: &Options) -> Result<()> {
 }
 
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
+    if let Some(gigabytes) = options.gigabytes {
+        return capacity::run(gigabytes, options).await;
+    }
     if options.overload {
         return overload::run(options, options.memory).await;
     }
@@ -298,11 +361,20 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     if plan.systems.is_empty() {
         return Ok(());
     }
+    if let Some(folder) = &options.plots {
+        return latency::curves(plan, options, folder).await;
+    }
+    if let Some(seconds) = options.tail {
+        return latency::tail(plan, options, Duration::from_secs(seconds)).await;
+    }
     let results = rounds::run(plan, options).await?;
     print!("{}", table::text(plan, &results));
-    if options.keyspace == Keyspace::Strong {
-        print!("{}", table::goals(&results));
-        if plan.systems.contains(&System::Kv) && plan.operations.contains(&Operation::Put) {
+    if options.is_usual() {
+        print!("{}", table::goals(options.keyspace, &results));
+        if options.keyspace == Keyspace::Strong
+            && options.operation.is_none()
+            && plan.systems.contains(&System::Kv)
+        {
             print!("{}", watchers::run(plan, options).await?);
         }
     }

@@ -33,6 +33,11 @@ pub(crate) fn memory_mib(processes: &[u32]) -> Result<f64> {
     Ok(processes.iter().map(kib).sum::<Result<f64>>()? / 1_024.0)
 }
 
+/// The most resident memory that a process has had, in MiB.
+pub(crate) fn peak_mib(process: u32) -> Result<f64> {
+    Ok(number_after(&format!("/proc/{process}/status"), "VmHWM:")? / 1_024.0)
+}
+
 /// The bytes that all programs have sent over the loopback interface so far, with the headers of TCP and IP.
 pub(crate) fn loopback_bytes() -> Result<f64> {
     number_after("/proc/net/dev", "lo:")

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use crate::client::Connector;
-use crate::load::{self, Operation};
+use crate::load::{self, Data, Operation};
 use crate::rounds;
 use crate::servers::{Cluster, NODES, Protection, System};
 use crate::watchers::median;
@@ -42,7 +42,7 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
         // Clients without the proxy must find every key on every node.
         let node = Connector::Pairs(vec![address.clone(); NODES], 1);
         wait_for(&node).await?;
-        load::fill(&node).await?;
+        load::fill(&node, Data::USUAL).await?;
     }
     let standalone = text(in_front_of(nodes, plan, options).await?);
     Ok(format!(
@@ -57,7 +57,7 @@ async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Resu
         [1, LIST].map(|keys| Connector::Pairs(vec![address.clone(); NODES], keys));
     wait_for(&single).await?;
     // All values must be text, because other values are shown in a longer form.
-    load::fill(&single).await?;
+    load::fill(&single, Data::USUAL).await?;
     let mut results = Results::new();
     for round in 0..plan.rounds {
         for operation in [Operation::Put, Operation::Read] {

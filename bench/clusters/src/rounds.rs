@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use crate::client::Connector;
-use crate::load::{self, Numbers, Operation};
+use crate::load::{self, Load, Numbers, Operation};
 use crate::measure::syncs_per_second;
-use crate::servers::{Cluster, Protection, System};
+use crate::servers::{Cluster, NODES, Protection, System};
 use crate::{Options, Plan, Via};
 
 /// The time limit for starting a cluster.
@@ -20,6 +20,8 @@ const START_WAIT: Duration = Duration::from_secs(30);
 const SYNC_TIME: Duration = Duration::from_millis(200);
 /// The factor by which the sync rate can change within a comparison that still counts.
 const CHANGE_MAX: f64 = 2.0;
+/// The number of keys in a page of a list.
+const PAGE: i64 = 500;
 
 /// A row of the table: an operation, and the number of clients.
 pub(crate) type Row = (Operation, usize);
@@ -29,6 +31,8 @@ pub(crate) type Row = (Operation, usize);
 pub(crate) struct Results {
     /// The results of each row, one comparison for each round.
     pub(crate) rows: BTreeMap<Row, Vec<Comparison>>,
+    /// The seconds that each system took to list all keys, in each round.
+    pub(crate) listings: BTreeMap<System, Vec<f64>>,
 }
 
 /// The measurements of a row with all systems, one right after the other.
@@ -60,17 +64,14 @@ impl Comparison {
 
 /// A cluster and the connector for its clients.
 pub(crate) struct Side {
-    system: System,
+    pub(crate) system: System,
     pub(crate) cluster: Cluster,
     pub(crate) connector: Connector,
 }
 
 /// Runs all planned measurements.
 pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<Results> {
-    let mut sides = Vec::new();
-    for &system in &plan.systems {
-        sides.push(start(system, Protection::None, options).await?);
-    }
+    let mut sides = start_all(plan, options).await?;
     let mut results = Results::default();
     for round in 0..plan.rounds {
         for &operation in &plan.operations {
@@ -78,9 +79,37 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<Results> {
                 compare(plan, options, &mut sides, round, (operation, count), &mut results).await?;
             }
         }
+        if options.via() == Via::Etcd
+            && options.is_usual()
+            && plan.operations.contains(&Operation::Read)
+        {
+            for side in &sides {
+                results.listings.entry(side.system).or_default().push(list(side).await?);
+            }
+        }
         sides.reverse();
     }
     Ok(results)
+}
+
+/// Lists all keys in pages as Kubernetes does, through each node. Returns the mean time in seconds.
+async fn list(side: &Side) -> Result<f64> {
+    let mut clients = side.connector.clients(NODES).await?;
+    let start = Instant::now();
+    for client in &mut clients {
+        let count = client.etcd()?.list("key", "kez", PAGE).await?;
+        anyhow::ensure!(count == load::KEYS, "{} lists {count} keys", side.system.name());
+    }
+    Ok(start.elapsed().as_secs_f64() / NODES as f64)
+}
+
+/// Starts and fills the clusters of all planned systems.
+pub(crate) async fn start_all(plan: &Plan, options: &Options) -> Result<Vec<Side>> {
+    let mut sides = Vec::new();
+    for &system in &plan.systems {
+        sides.push(start(system, Protection::None, options).await?);
+    }
+    Ok(sides)
 }
 
 /// Starts a cluster and writes every key once.
@@ -89,8 +118,7 @@ pub(crate) async fn start(
     protection: Protection,
     options: &Options,
 ) -> Result<Side> {
-    let program = options.program(system);
-    let mut cluster = Cluster::start(system, protection, program, &options.folder)?;
+    let mut cluster = Cluster::start(system, protection, options)?;
     let started = Instant::now();
     let connector = loop {
         cluster.check().with_context(|| format!("{} cannot start", system.name()))?;
@@ -103,7 +131,7 @@ pub(crate) async fn start(
         }
     };
     let begin = Instant::now();
-    load::fill(&connector).await?;
+    load::fill(&connector, options.data()).await?;
     eprintln!("{}: filled in {:.1} s", system.name(), begin.elapsed().as_secs_f64());
     Ok(Side { system, cluster, connector })
 }
@@ -115,7 +143,7 @@ async fn reach(
     options: &Options,
     cluster: &Cluster,
 ) -> Result<Connector> {
-    let via = if protection == Protection::Tls { Via::Https } else { options.via };
+    let via = if protection == Protection::Tls { Via::Https } else { options.via() };
     let connector = Connector::new(system, options.keyspace, via, &cluster.addresses).await?;
     for client in &mut connector.clients(cluster.addresses.len()).await? {
         client.put("ready", b"yes", false).await?;
@@ -133,12 +161,15 @@ async fn compare(
 ) -> Result<()> {
     let (operation, count) = row;
     let mut comparison = Comparison { systems: BTreeMap::new(), syncs: Vec::new() };
-    for side in sides.iter_mut() {
+    // Redis cannot scan keys in order.
+    for side in
+        sides.iter_mut().filter(|it| (it.system, operation) != (System::Redis, Operation::MixE))
+    {
         let syncs = syncs_per_second(&options.folder, SYNC_TIME)?;
         let processes = side.cluster.processes();
         let seed = (round * 1_000 + count) as u64;
-        let numbers =
-            load::run(&side.connector, &processes, operation, count, plan.time, seed).await;
+        let load = Load { operation, data: options.data(), clients: count, time: plan.time, seed };
+        let numbers = load::measure(&side.connector, &processes, load).await;
         side.cluster.check()?;
         let numbers = numbers.with_context(|| format!("cannot measure {}", side.system.name()))?;
         eprintln!(
@@ -166,7 +197,10 @@ mod tests {
             let comparison =
                 |syncs: &[f64; 2]| Comparison { systems: BTreeMap::new(), syncs: syncs.to_vec() };
             let row = (Operation::Put, 1);
-            let results = Results { rows: [(row, all.iter().map(comparison).collect())].into() };
+            let results = Results {
+                rows: [(row, all.iter().map(comparison).collect())].into(),
+                ..Results::default()
+            };
             results.counted(row).len()
         };
         assert_eq!(counted(&[[100.0, 190.0], [100.0, 210.0], [300.0, 200.0]]), 2);

@@ -5,9 +5,12 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+
+use crate::{Options, delay};
 
 /// The number of nodes of each cluster.
 pub(crate) const NODES: usize = 3;
@@ -73,18 +76,18 @@ pub(crate) struct Cluster {
     children: Vec<Child>,
     /// The memory budget of each of kv's processes in MiB, unless they have the default.
     budget: Option<u32>,
+    /// The time that is added to each round trip between nodes.
+    round_trip: Option<Duration>,
 }
 
 impl Cluster {
     /// Starts a cluster with empty data folders.
-    pub(crate) fn start(
-        system: System,
-        protection: Protection,
-        program: &Path,
-        folder: &Path,
-    ) -> Result<Self> {
-        Self::prepare(folder.join(format!("{} {}", system.name(), protection.name())))?
-            .launch(system, protection, program)
+    pub(crate) fn start(system: System, protection: Protection, options: &Options) -> Result<Self> {
+        let mut cluster =
+            Self::prepare(options.folder.join(format!("{} {}", system.name(), protection.name())))?;
+        cluster.budget = options.mixes.then_some(options.memory);
+        cluster.round_trip = options.round_trip.map(Duration::from_millis);
+        cluster.launch(system, protection, options.program(system))
     }
 
     /// Starts a cluster without protection. Each of kv's processes has a memory budget of this many MiB.
@@ -121,6 +124,36 @@ impl Cluster {
         nodes.run(commands)
     }
 
+    /// Starts one node of kv with a memory budget in MiB.
+    pub(crate) fn start_single(budget: u32, program: &Path, folder: &Path) -> Result<Self> {
+        let mut node = Self::prepare(folder.join("single"))?;
+        node.addresses.truncate(1);
+        node.budget = Some(budget);
+        node.launch(System::Kv, Protection::None, program)
+    }
+
+    /// Kills the nodes of kv, and starts them again with their data.
+    pub(crate) fn restart(mut self, program: &Path) -> Result<Self> {
+        for mut child in std::mem::take(&mut self.children) {
+            child.kill()?;
+            child.wait()?;
+        }
+        self.launch(System::Kv, Protection::None, program)
+    }
+
+    /// The disk space of all nodes, in bytes.
+    pub(crate) fn disk_bytes(&self) -> Result<u64> {
+        let output = Command::new("du")
+            .args(["--summarize", "--block-size=1"])
+            .arg(&self.folder)
+            .output()?;
+        let text = String::from_utf8(output.stdout)?;
+        text.split_whitespace()
+            .next()
+            .and_then(|it| it.parse().ok())
+            .context("du has printed no size")
+    }
+
     /// Empties the folder, and chooses the addresses.
     fn prepare(folder: PathBuf) -> Result<Self> {
         if folder.exists() {
@@ -128,7 +161,13 @@ impl Cluster {
                 .with_context(|| format!("cannot remove {}", folder.display()))?;
         }
         fs::create_dir_all(&folder)?;
-        Ok(Self { folder, addresses: free_addresses(NODES)?, children: Vec::new(), budget: None })
+        Ok(Self {
+            folder,
+            addresses: free_addresses(NODES)?,
+            children: Vec::new(),
+            budget: None,
+            round_trip: None,
+        })
     }
 
     fn run(mut self, commands: Vec<Command>) -> Result<Self> {
@@ -139,19 +178,26 @@ impl Cluster {
         Ok(self)
     }
 
+    /// The addresses under which other nodes reach those that listen on these.
+    fn as_dialled(&self, addresses: &[String]) -> Result<Vec<String>> {
+        let Some(round_trip) = self.round_trip else { return Ok(addresses.to_vec()) };
+        addresses.iter().map(|address| delay::relay(address, round_trip)).collect()
+    }
+
     fn kv(&self, program: &Path, protection: Protection) -> Result<Vec<Command>> {
         let secret = self.folder.join("secret");
         if protection != Protection::None {
             let made = Command::new(program).arg("secret").arg(&secret).output()?;
             anyhow::ensure!(made.status.success(), "`kv secret` failed");
         }
-        let entries = (1..).zip(&self.addresses);
+        let dialled = self.as_dialled(&self.addresses)?;
+        let entries = (1..).zip(&dialled);
         let list: Vec<String> =
             entries.clone().map(|(number, address)| format!("n{number}@{address}")).collect();
         let node = |number: usize| {
             let mut command = Command::new(program);
             command.args(["node", "--log", "warn", "--name", &format!("n{number}")]);
-            command.args(["--cluster", &list.join(",")]);
+            command.args(["--cluster", &list.join(","), "--listen", &self.addresses[number - 1]]);
             command.args(self.budget.map(|mib| format!("--memory={mib}")));
             command.arg("--data").arg(self.folder.join(number.to_string()));
             if protection != Protection::None {
@@ -167,8 +213,9 @@ impl Cluster {
 
     fn etcd(&self, program: &Path) -> Result<Vec<Command>> {
         let peers = free_addresses(NODES)?;
+        let dialled = self.as_dialled(&peers)?;
         let list: Vec<String> =
-            (1..).zip(&peers).map(|(number, peer)| format!("n{number}=http://{peer}")).collect();
+            (1..).zip(&dialled).map(|(number, peer)| format!("n{number}=http://{peer}")).collect();
         let node = |(number, (client, peer)): (usize, (&String, &String))| {
             let (client, peer) = (format!("http://{client}"), format!("http://{peer}"));
             let mut command = Command::new(program);
@@ -176,7 +223,11 @@ impl Cluster {
             command.args(["--log-level", "warn", "--log-outputs", "stderr"]);
             command.arg("--data-dir").arg(self.folder.join(number.to_string()));
             command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-            command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+            command.args(["--listen-peer-urls", &peer]);
+            command.args([
+                "--initial-advertise-peer-urls",
+                &format!("http://{}", dialled[number - 1]),
+            ]);
             command.args(["--initial-cluster", &list.join(","), "--initial-cluster-state", "new"]);
             command.args(["--heartbeat-interval", &HEARTBEAT_MS.to_string()]);
             command.args(["--election-timeout", &ELECTION_MS.to_string()]);
@@ -192,6 +243,7 @@ impl Cluster {
     fn redis(&self, program: &Path) -> Result<Vec<Command>> {
         let ports: Vec<&str> =
             self.addresses.iter().filter_map(|address| address.rsplit(':').next()).collect();
+        let primary = self.as_dialled(&self.addresses[..1])?.remove(0);
         let node = |(number, port): (usize, &str)| -> Result<Command> {
             let folder = self.folder.join(number.to_string());
             fs::create_dir(&folder)?;
@@ -201,7 +253,7 @@ impl Cluster {
             command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
             command.args(["--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0"]);
             if number > 1 {
-                command.args(["--replicaof", "127.0.0.1", ports[0]]);
+                command.arg("--replicaof").args(primary.split(':'));
             }
             Ok(command)
         };

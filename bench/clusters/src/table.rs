@@ -1,12 +1,12 @@
 //! The table of results: the medians over all rounds, the ratios between kv and the other systems, and the
-//! goals for the strong keyspace.
+//! goals.
 
 use std::fmt::Write as _;
 
-use crate::Plan;
 use crate::load::{Numbers, Operation};
 use crate::rounds::{Results, Row};
 use crate::servers::System;
+use crate::{Keyspace, Plan, watchers};
 
 type Pick = fn(&Numbers) -> f64;
 
@@ -20,9 +20,10 @@ const VALUES: [(&str, Pick); 6] = [
     ("failed, share", |it| it.failed),
 ];
 
-/// A goal for the ratio between kv's strong keyspace and etcd.
+/// A goal for the ratio between a keyspace of kv and another system.
 struct Goal {
     name: &'static str,
+    peer: System,
     row: Row,
     pick: Pick,
     limit: Limit,
@@ -35,17 +36,31 @@ enum Limit {
 
 use Limit::{AtLeast, AtMost};
 
-const GOALS: [Goal; 6] = [
-    goal("puts, 64 clients", (Operation::Put, 64), |it| it.per_second, AtLeast(2.0)),
-    goal("reads, 64 clients", (Operation::Read, 64), |it| it.per_second, AtLeast(2.5)),
-    goal("puts, 1 client", (Operation::Put, 1), |it| it.per_second, AtLeast(1.2)),
-    goal("p99 of puts, 64 clients", (Operation::Put, 64), |it| it.p99, AtMost(0.6)),
-    goal("p99 of reads, 64 clients", (Operation::Read, 64), |it| it.p99, AtMost(0.6)),
-    goal("processor time per put", (Operation::Put, 64), |it| it.server_processor, AtMost(0.5)),
+const STRONG: [Goal; 7] = [
+    rate("puts, 64 clients", System::Etcd, (Operation::Put, 64), 3.0),
+    rate("updates, 64 clients", System::Etcd, (Operation::Update, 64), 2.0),
+    rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 2.7),
+    rate("puts, 1 client", System::Etcd, (Operation::Put, 1), 1.2),
+    cost("p99 of puts, 64 clients", (Operation::Put, 64), |it| it.p99, 0.6),
+    cost("p99 of reads, 64 clients", (Operation::Read, 64), |it| it.p99, 0.6),
+    cost("processor time per put", (Operation::Put, 64), |it| it.server_processor, 0.5),
 ];
 
-const fn goal(name: &'static str, row: Row, pick: Pick, limit: Limit) -> Goal {
-    Goal { name, row, pick, limit }
+const EVENTUAL: [Goal; 3] = [
+    rate("overwrites, 64 clients", System::Redis, (Operation::Put, 64), 1.0),
+    rate("new keys, 64 clients", System::Redis, (Operation::PutNew, 64), 1.1),
+    rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 3.0),
+];
+
+/// The goal for the time to list all keys in pages, relative to that of etcd.
+const LISTING_MAX: f64 = 1.5;
+
+const fn rate(name: &'static str, peer: System, row: Row, least: f64) -> Goal {
+    Goal { name, peer, row, pick: |it| it.per_second, limit: AtLeast(least) }
+}
+
+const fn cost(name: &'static str, row: Row, pick: Pick, most: f64) -> Goal {
+    Goal { name, peer: System::Etcd, row, pick, limit: AtMost(most) }
 }
 
 /// Returns the table as text.
@@ -71,18 +86,28 @@ pub(crate) fn text(plan: &Plan, results: &Results) -> String {
     text
 }
 
-/// Compares the results of the strong keyspace with the goals, as text. Goals for rows that were not measured
+/// Compares the results of a keyspace with its goals, as text. Goals for rows that were not measured
 /// are left out.
-pub(crate) fn goals(results: &Results) -> String {
+pub(crate) fn goals(keyspace: Keyspace, results: &Results) -> String {
     let mut text = String::new();
-    for goal in &GOALS {
-        let Some(ratio) = ratio(results, goal.row, System::Etcd, goal.pick) else { continue };
+    for goal in if keyspace == Keyspace::Strong { &STRONG[..] } else { &EVENTUAL } {
+        let Some(ratio) = ratio(results, goal.row, goal.peer, goal.pick) else { continue };
         let (met, limit) = match goal.limit {
             AtLeast(least) => (ratio >= least, format!("at least {least}")),
             AtMost(most) => (ratio <= most, format!("at most {most}")),
         };
         let result = if met { "met" } else { "MISSED" };
-        let _ = writeln!(text, "{:<28} kv/etcd {ratio:>6.2}, goal {limit:<12} {result}", goal.name);
+        let (name, peer) = (goal.name, goal.peer.name());
+        let _ = writeln!(text, "{name:<28} kv/{peer:<5}{ratio:>6.2}, goal {limit:<12} {result}");
+    }
+    let seconds = |system| results.listings.get(&system).cloned().map(watchers::median);
+    if let (Some(kv), Some(etcd)) = (seconds(System::Kv), seconds(System::Etcd)) {
+        let (ratio, name) = (kv / etcd, "time to list all keys");
+        let result = if ratio <= LISTING_MAX { "met" } else { "MISSED" };
+        let _ = writeln!(
+            text,
+            "{name:<28} kv/etcd {ratio:>6.2}, goal at most {LISTING_MAX}  {result} ({kv:.2} s, {etcd:.2} s)"
+        );
     }
     text
 }
@@ -92,7 +117,12 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
     let what = match operation {
         Operation::Put => "puts (overwrite)",
         Operation::PutNew => "puts (new key)",
+        Operation::Update => "updates (read, then txn)",
         Operation::Read => "reads",
+        Operation::MixA => "YCSB A",
+        Operation::MixB => "YCSB B",
+        Operation::MixC => "YCSB C",
+        Operation::MixE => "YCSB E",
     };
     let others = || systems.iter().copied().filter(|system| *system != System::Kv);
     let title = format!("{what}, {count} clients ({} rounds)", results.counted(row).len());
@@ -161,14 +191,20 @@ mod tests {
             ];
             Comparison { systems: systems.into(), syncs: vec![100.0, 100.0] }
         };
-        Results { rows: [(ROW, rounds.iter().map(comparison).collect())].into() }
+        Results {
+            rows: [(ROW, rounds.iter().map(comparison).collect())].into(),
+            ..Results::default()
+        }
     }
 
     #[test]
     fn goals_compare_the_ratio_of_medians() {
-        let text = goals(&results(&[[10.0, 10.0, 1.0], [30.0, 10.0, 1.0], [900.0, 1.0, 1.0]]));
+        let text = goals(
+            Keyspace::Strong,
+            &results(&[[10.0, 10.0, 1.0], [30.0, 10.0, 1.0], [900.0, 1.0, 1.0]]),
+        );
         let of = |what: &str| text.lines().find(|it| it.starts_with(what)).unwrap().to_owned();
-        assert!(of("puts, 64 clients   ").contains("3.00, goal at least 2"), "{text}");
+        assert!(of("puts, 64 clients   ").contains("3.00, goal at least 3"), "{text}");
         assert!(of("puts, 64 clients   ").ends_with("met"), "{text}");
         assert!(of("p99 of puts").ends_with("MISSED"), "{text}");
         assert!(

@@ -18,7 +18,7 @@ const WATCHERS: usize = 1_000;
 /// The number of clients that write meanwhile.
 const WRITERS: usize = 64;
 /// The goal: the maximum cost of a put with watchers, relative to its cost without them.
-const RATIO_MAX: f64 = 1.2;
+const RATIO_MAX: f64 = 1.1;
 
 /// Runs the measurements, and returns the results as text.
 pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
@@ -84,16 +84,21 @@ fn allow_files() -> Result<()> {
     Ok(())
 }
 
-/// Opens `count` watches, spread evenly over the nodes. Each has received the id of its beginning.
+/// Opens `count` watches, spread evenly over the nodes. Each has been confirmed.
 async fn open(addresses: &[String], count: usize) -> Result<Vec<TcpStream>> {
     let mut all = Vec::with_capacity(count);
     for (number, address) in addresses.iter().cycle().take(count).enumerate() {
         let mut stream = TcpStream::connect(address).await?;
-        let path = format!("/v1/strong/watch?prefix=idle{number:04}");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\n\r\n");
+        // Any eight letters and digits are the base64 of some key.
+        let body =
+            format!(r#"{{"create_request":{{"key":"idle{number:04}","progress_notify":true}}}}"#);
+        let request = format!(
+            "POST /v3/watch HTTP/1.1\r\nhost: {address}\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
         stream.write_all(request.as_bytes()).await?;
         let mut answer = Vec::new();
-        while !answer.windows(4).any(|bytes| bytes == b"\nid:") {
+        while !answer.windows(7).any(|bytes| bytes == b"created") {
             if stream.read_buf(&mut answer).await? == 0 {
                 bail!("a node refuses a watch: {}", String::from_utf8_lossy(&answer));
             }
@@ -109,7 +114,7 @@ fn check_open(stream: &TcpStream) -> Result<()> {
     loop {
         match stream.try_read(&mut received) {
             Ok(0) => bail!("a node has ended a watch"),
-            Ok(length) if received[..length].windows(10).any(|bytes| bytes == b"event: end") => {
+            Ok(length) if received[..length].windows(5).any(|bytes| bytes == b"error") => {
                 bail!("a node has ended a watch: {}", String::from_utf8_lossy(&received[..length]));
             }
             Ok(_) => {}
@@ -126,8 +131,8 @@ mod tests {
     #[test]
     fn the_goal_compares_the_medians() {
         let cost = |numbers: &[f64]| median(numbers.to_vec());
-        let text = text([cost(&[100.0, 900.0, 90.0]), cost(&[119.0, 1.0, 500.0])]);
-        assert!(text.contains("1.19, goal at most 1.2  met"), "{text}");
-        assert!(super::text([100.0, 121.0]).ends_with("MISSED\n"));
+        let text = text([cost(&[100.0, 900.0, 90.0]), cost(&[109.0, 1.0, 500.0])]);
+        assert!(text.contains("1.09, goal at most 1.1  met"), "{text}");
+        assert!(super::text([100.0, 111.0]).ends_with("MISSED\n"));
     }
 }

@@ -1,14 +1,15 @@
-//! A client of etcd's gRPC service `etcdserverpb.KV`.
+//! A client of etcd's gRPC service `etcdserverpb.KV`, which kv serves too.
 //!
 //! The messages contain only the fields that the benchmark needs. Their numbers come from etcd's `rpc.proto`
 //! and `kv.proto`.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use prost::Message;
 use tonic::transport::Channel;
 
 use super::grpc::Caller;
+use crate::load;
 
 #[derive(Clone, PartialEq, Message)]
 struct PutRequest {
@@ -19,34 +20,93 @@ struct PutRequest {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct PutResponse {
+struct Done {
     #[prost(message, optional, tag = "1")]
     header: Option<Header>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 struct Header {
+    #[prost(int64, tag = "3")]
+    revision: i64,
     #[prost(uint64, tag = "4")]
     raft_term: u64,
 }
 
-/// A read. It is linearizable by default.
+/// A read, or a delete. Reads are linearizable by default.
 #[derive(Clone, PartialEq, Message)]
 struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    range_end: Bytes,
+    #[prost(int64, tag = "3")]
+    limit: i64,
+    #[prost(int64, tag = "4")]
+    revision: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
 struct RangeResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<Header>,
     #[prost(message, repeated, tag = "2")]
     kvs: Vec<KeyValue>,
+    #[prost(bool, tag = "3")]
+    more: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
 struct KeyValue {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
+    #[prost(int64, tag = "3")]
+    mod_revision: i64,
     #[prost(bytes = "bytes", tag = "5")]
     value: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, optional, tag = "1")]
+    compare: Option<Compare>,
+    #[prost(message, optional, tag = "2")]
+    success: Option<RequestOp>,
+    #[prost(message, optional, tag = "3")]
+    failure: Option<RequestOp>,
+}
+
+/// A test for equality.
+#[derive(Clone, PartialEq, Message)]
+struct Compare {
+    #[prost(int32, tag = "2")]
+    target: i32,
+    #[prost(bytes = "bytes", tag = "3")]
+    key: Bytes,
+    #[prost(int64, optional, tag = "6")]
+    mod_revision: Option<i64>,
+}
+
+const TARGET_MOD_REVISION: i32 = 2;
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "1")]
+    range: Option<RangeRequest>,
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnResponse {
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct CompactionRequest {
+    #[prost(int64, tag = "1")]
+    revision: i64,
 }
 
 pub(crate) struct Client(Caller);
@@ -60,14 +120,82 @@ impl Client {
     pub(crate) async fn put(&mut self, key: &str, value: &[u8]) -> Result<u64> {
         let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value));
         let request = PutRequest { key, value };
-        let done: PutResponse = self.0.call("/etcdserverpb.KV/Put", request).await?;
+        let done: Done = self.0.call("/etcdserverpb.KV/Put", request).await?;
         Ok(done.header.unwrap_or_default().raft_term)
     }
 
     /// Reads a key. The value of an absent one is empty.
     pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
-        let request = RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()) };
-        let found: RangeResponse = self.0.call("/etcdserverpb.KV/Range", request).await?;
-        Ok(found.kvs.first().map(|it| it.value.clone()).unwrap_or_default())
+        Ok(self.range(range_of(key)).await?.kvs.pop().unwrap_or_default().value)
     }
+
+    /// Replaces a value as Kubernetes does: reads it, and writes it only if nobody else has meanwhile.
+    pub(crate) async fn update(&mut self, key: &str, value: &[u8]) -> Result<()> {
+        let (range, value) = (range_of(key), Bytes::copy_from_slice(value));
+        loop {
+            let KeyValue { key, mod_revision, .. } =
+                self.range(range.clone()).await?.kvs.pop().context("the key is missing")?;
+            let request = TxnRequest {
+                compare: Some(Compare {
+                    target: TARGET_MOD_REVISION,
+                    key: key.clone(),
+                    mod_revision: Some(mod_revision),
+                }),
+                success: Some(RequestOp {
+                    range: None,
+                    put: Some(PutRequest { key, value: value.clone() }),
+                }),
+                failure: Some(RequestOp { range: Some(range.clone()), put: None }),
+            };
+            if self.0.call::<_, TxnResponse>("/etcdserverpb.KV/Txn", request).await?.succeeded {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads a range at one revision, in pages of this size. Returns the number of its keys.
+    pub(crate) async fn list(&mut self, from: &str, to: &str, limit: i64) -> Result<u64> {
+        let mut request = RangeRequest { range_end: range_of(to).key, limit, ..range_of(from) };
+        let mut count = 0;
+        loop {
+            let page = self.range(request.clone()).await?;
+            count += page.kvs.len() as u64;
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(count) };
+            request.key = [&last.key[..], &[0]].concat().into();
+            if request.revision == 0 {
+                request.revision = page.header.unwrap_or_default().revision;
+            }
+        }
+    }
+
+    /// Reads some keys from this one on. Answers count all keys in their range, so it ends where those keys do.
+    pub(crate) async fn scan(&mut self, from: &str, limit: u64) -> Result<()> {
+        let end = load::key(load::number_of(from) + limit);
+        let request = RangeRequest { range_end: range_of(&end).key, ..range_of(from) };
+        anyhow::ensure!(!self.range(request).await?.kvs.is_empty(), "{from} is missing");
+        Ok(())
+    }
+
+    /// Deletes a range, and returns the revision afterwards.
+    pub(crate) async fn delete(&mut self, from: &str, to: &str) -> Result<i64> {
+        let request = RangeRequest { range_end: range_of(to).key, ..range_of(from) };
+        let done: Done = self.0.call("/etcdserverpb.KV/DeleteRange", request).await?;
+        Ok(done.header.unwrap_or_default().revision)
+    }
+
+    /// Gives up the history before a revision.
+    pub(crate) async fn compact(&mut self, revision: i64) -> Result<()> {
+        self.0
+            .call::<_, Done>("/etcdserverpb.KV/Compact", CompactionRequest { revision })
+            .await
+            .map(drop)
+    }
+
+    async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse> {
+        self.0.call("/etcdserverpb.KV/Range", request).await
+    }
+}
+
+fn range_of(key: &str) -> RangeRequest {
+    RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..RangeRequest::default() }
 }

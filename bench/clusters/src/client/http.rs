@@ -117,6 +117,12 @@ impl Client {
         self.call().await
     }
 
+    /// Reads some keys that follow this one.
+    pub(crate) async fn scan(&mut self, after: &str, limit: u64) -> Result<()> {
+        let path = format!("/v1/{}/keys?after={after}&limit={limit}", self.keyspace.name());
+        self.text_of(&path).await.map(drop)
+    }
+
     /// Reads a key, whatever the client has seen before. The value of an absent one is empty.
     pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
         self.context.clear();

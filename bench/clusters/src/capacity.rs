@@ -1,0 +1,97 @@
+//! Fills one node far beyond its memory through the API of etcd, kills it, and deletes everything again.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tokio::task::LocalSet;
+use tokio::time::sleep;
+
+use crate::Options;
+use crate::client::{channels, etcd};
+use crate::load::{Random, key};
+use crate::measure::peak_mib;
+use crate::servers::Cluster;
+
+/// The size of each value. It is random, so it cannot be compressed.
+const VALUE_BYTES: usize = 8_000;
+const WRITERS: u64 = 64;
+const BUDGET_MIB: u32 = 768;
+/// How many keys one request deletes.
+const DELETED_AT_ONCE: usize = 1_000;
+/// The time limit for each state that the benchmark waits for.
+const WAIT: Duration = Duration::from_secs(900);
+
+/// Runs the measurement, and prints each result as soon as it has it.
+pub(crate) async fn run(gigabytes: u64, options: &Options) -> Result<()> {
+    let keys = gigabytes * 1_000_000_000 / VALUE_BYTES as u64;
+    let node = Cluster::start_single(BUDGET_MIB, &options.kv, &options.folder)?;
+    let start = Instant::now();
+    fill(&node, keys).await?;
+    let (full, peak) = (node.disk_bytes()?, peak_mib(node.processes()[0])?);
+    println!("wrote {keys} values of {VALUE_BYTES} bytes in {:.0?}", start.elapsed());
+    println!("disk {:.1} GB; peak memory {peak:.0} MiB, goal at most 1024", full as f64 / 1e9);
+
+    let start = Instant::now();
+    let node = node.restart(&options.kv)?;
+    let mut client = connect(&node).await?;
+    ensure!(client.value(&key(keys - 1)).await?.len() == VALUE_BYTES, "the last key is missing");
+    println!("first read {:.2?} after a kill, goal under 5 s", start.elapsed());
+
+    let (start, mut revision) = (Instant::now(), 0);
+    for first in (0..keys).step_by(DELETED_AT_ONCE) {
+        let (from, to) = (key(first), key(first + DELETED_AT_ONCE as u64));
+        revision = patiently(async || client.delete(&from, &to).await).await?;
+    }
+    println!("deleted all keys in {:.0?}", start.elapsed());
+    let start = Instant::now();
+    patiently(async || client.compact(revision).await).await?;
+    while full / 10 < node.disk_bytes()? {
+        ensure!(start.elapsed() < WAIT, "{} bytes are still in use", node.disk_bytes()?);
+        sleep(Duration::from_secs(1)).await;
+    }
+    println!("90 % of the space was free {:.0?} after the history was compacted", start.elapsed());
+    println!("peak memory since the restart {:.0} MiB", peak_mib(node.processes()[0])?);
+    Ok(())
+}
+
+/// Waits until the node answers a read.
+async fn connect(node: &Cluster) -> Result<etcd::Client> {
+    let attempt = async || {
+        let mut client = etcd::Client::new(channels(&node.addresses).await?.remove(0));
+        client.value("any").await.map(|_| client)
+    };
+    patiently(attempt).await
+}
+
+/// Repeats a request, because the node refuses it while it starts, or while its disk is behind.
+async fn patiently<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let start = Instant::now();
+    loop {
+        match attempt().await {
+            Err(_) if start.elapsed() < WAIT => sleep(Duration::from_millis(20)).await,
+            done => return done,
+        }
+    }
+}
+
+async fn fill(node: &Cluster, keys: u64) -> Result<()> {
+    let (tasks, next, mut writers) = (LocalSet::new(), Rc::new(Cell::new(0)), Vec::new());
+    for seed in 0..WRITERS {
+        let (mut client, next) = (connect(node).await?, Rc::clone(&next));
+        writers.push(tasks.spawn_local(async move {
+            let (mut random, mut value) = (Random(seed << 48), vec![0; VALUE_BYTES]);
+            while let Some(number) = Some(next.replace(next.get() + 1)).filter(|it| *it < keys) {
+                random.fill(&mut value);
+                patiently(async || client.put(&key(number), &value).await).await?;
+            }
+            anyhow::Ok(())
+        }));
+    }
+    tasks.await;
+    for writer in writers {
+        writer.await??;
+    }
+    Ok(())
+}
