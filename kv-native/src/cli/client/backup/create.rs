@@ -108,20 +108,47 @@ fn save_keys(
 /// Gives each key with a lease the time that this has left, so that a restored lock still ends.
 fn replace_leases(client: &Client, records: &mut [Record], stale: bool) -> Result<(), Exit> {
     let mut known = BTreeMap::new();
-    for record in records {
-        let Record::Strong { lease: Some(id), ttl_ms, .. } = record else { continue };
-        if !known.contains_key(id) {
-            let left = match client
-                .fetch::<LeaseState>(&Request::get(format!("/v1/strong/leases/{id}")))
-            {
-                Ok(lease) => lease.ttl_ms.min(TTL_MAX.as_millis()),
-                Err(exit) if exit.kind() == Kind::NotFound => 0,
-                Err(exit) if stale && exit.kind() == Kind::Unavailable => UNKNOWN_LEASE_MS,
+    let mut time_left = |id: &str| {
+        if let Some(left) = known.get(id) {
+            return Ok(*left);
+        }
+        let left =
+            match client.fetch::<LeaseState>(&Request::get(format!("/v1/strong/leases/{id}"))) {
+                Ok(lease) => Some(lease.ttl_ms.min(TTL_MAX.as_millis())),
+                Err(exit) if exit.kind() == Kind::NotFound => None,
+                Err(exit) if stale && exit.kind() == Kind::Unavailable => Some(UNKNOWN_LEASE_MS),
                 Err(exit) => return Err(exit),
             };
-            known.insert(id.clone(), left);
+        known.insert(id.to_owned(), left);
+        Ok(left)
+    };
+    let read_again = |key: &str| {
+        let request =
+            Request::get("/v1/strong/keys").option("prefix", Some(key)).option("limit", Some(1));
+        let page = client.call_with_retries(&request)?.parse::<Page>()?;
+        Ok(page.records.into_iter().find(|record| record.key() == key))
+    };
+    records.iter_mut().try_for_each(|record| replace_lease(record, &mut time_left, read_again))
+}
+
+/// If the lease of a record has ended meanwhile, its key may have moved to another one before, and must not be lost.
+fn replace_lease(
+    record: &mut Record,
+    mut time_left: impl FnMut(&str) -> Result<Option<u64>, Exit>,
+    mut read_again: impl FnMut(&str) -> Result<Option<Record>, Exit>,
+) -> Result<(), Exit> {
+    while let Record::Strong { key, lease, ttl_ms, .. } = record
+        && let Some(id) = lease.take()
+    {
+        let left = time_left(&id)?;
+        *ttl_ms = Some(left.unwrap_or(0));
+        let has_moved =
+            |it: &Record| !matches!(it, Record::Strong { lease: Some(other), .. } if *other == id);
+        if left.is_none()
+            && let Some(current) = read_again(key)?.filter(has_moved)
+        {
+            *record = current;
         }
-        *ttl_ms = known.get(id).copied();
     }
     Ok(())
 }
@@ -136,4 +163,33 @@ struct Page {
 
 fn cannot_write(path: &Path, error: &io::Error) -> Exit {
     Exit::misuse(format!("{} cannot be written: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// What is saved of a key whose lease 1 has ended, if this is its record now. Lease 2 has 500 ms left.
+    fn saved(current_lease: Option<Value>) -> Value {
+        let record = |lease: Value| {
+            let fields = json!({ "key": "k", "value_base64": "", "revision": 2, "lease": lease });
+            serde_json::from_str::<Record>(&fields.to_string()).unwrap()
+        };
+        let mut scanned = record(json!("1"));
+        let time_left = |id: &str| Ok((id == "2").then_some(500));
+        assert!(
+            replace_lease(&mut scanned, time_left, |_| Ok(current_lease.clone().map(record)))
+                .is_ok()
+        );
+        serde_json::to_value(scanned).unwrap()["ttl_ms"].take()
+    }
+
+    #[test]
+    fn a_key_that_has_left_its_lease_is_saved_although_the_lease_has_ended() {
+        assert_eq!(saved(Some(json!("2"))), 500);
+        assert_eq!(saved(Some(Value::Null)), Value::Null);
+        assert_eq!(saved(None), 0);
+    }
 }
