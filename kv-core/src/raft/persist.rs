@@ -231,12 +231,12 @@ impl Group {
             batch.remove_range(entry_key(core.group, first), key(core.group, ENTRY + 1));
         }
         if let Some(first) = unwritten.entries {
-            let bytes = core.log.get(first).map_or(0, Entry::bytes);
-            let mut value = Vec::with_capacity(bytes as usize);
+            batch.reserve(core.log.from(first).map(Entry::bytes).sum::<u64>() as usize);
             for entry in core.log.from(first) {
-                value.clear();
-                codec::encode_onto(&(entry.id.term, &entry.payload), &mut value);
-                batch.put(entry_key(core.group, entry.id.index), &value);
+                batch.put_encoded(
+                    entry_key(core.group, entry.id.index),
+                    &(entry.id.term, &entry.payload),
+                );
             }
         }
         if unwritten.forget || unwritten.incoming.is_some() {

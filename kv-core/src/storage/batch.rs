@@ -6,7 +6,10 @@
 
 use alloc::vec::Vec;
 
+use serde::Serialize;
+
 use super::varint;
+use crate::codec;
 
 /// A group of changes that is applied atomically. If two changes affect the same key, the later one wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +25,17 @@ impl Batch {
         self.payload.reserve(PUT_HEAD_MAX + key.len() + value.len());
         self.change(PUT, key);
         varint::put_bytes(&mut self.payload, value);
+    }
+
+    /// Sets a key to the [encoding](codec) of a value, without a copy in between.
+    pub fn put_encoded(&mut self, key: impl AsRef<[u8]>, value: &impl Serialize) {
+        self.change(PUT, key.as_ref());
+        varint::put_written(&mut self.payload, |payload| codec::encode_onto(value, payload));
+    }
+
+    /// Makes room for changes of about this many bytes, so that the batch need not grow step by step.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.payload.reserve(bytes);
     }
 
     /// Removes a key. The key does not have to exist.

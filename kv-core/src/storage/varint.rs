@@ -23,6 +23,16 @@ pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Like [`put_bytes`], for the bytes that `write` appends.
+pub(super) fn put_written(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = out.len();
+    write(out);
+    let length = out.len() - start;
+    put(out, length as u64);
+    let number = out.len() - start - length;
+    out[start..].rotate_right(number);
+}
+
 /// Decodes a number and removes it from the front.
 pub(super) fn take(rest: &mut &[u8]) -> Option<u64> {
     let (&byte, remaining) = rest.split_first()?;

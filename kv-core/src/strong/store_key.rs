@@ -39,6 +39,9 @@ pub(super) const LEASES: u8 = b'l';
 pub(super) const OLD: u8 = b'o';
 pub(super) const EXPIRING: u8 = b'x';
 
+/// The most bytes of an encoded [`Stored`] besides its value.
+const STORED_HEAD_BYTES: usize = 46;
+
 /// What the store keeps under a client's key.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Stored<'a> {
@@ -76,7 +79,9 @@ impl Stored<'_> {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        codec::encode(self)
+        let mut bytes = Vec::with_capacity(STORED_HEAD_BYTES + self.value.len());
+        codec::encode_onto(self, &mut bytes);
+        bytes
     }
 
     /// The record as a client sees it at this time of the log. Without `has_value`, its value is left empty.

@@ -1,10 +1,11 @@
 //! The index of a table: the position of each block, and a separator for finding the block of a key.
 //!
 //! For each block, the encoding contains the separator, preceded by its length, and the length of the
-//! block's section. In memory, the first eight bytes of each separator are stored separately, so a search
-//! rarely reads the separators themselves.
+//! block's section. In memory, the separators form groups, and eight bytes of each are stored separately: those
+//! after the prefix that its group shares. So a search rarely reads the separators themselves.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::Bytes;
 
@@ -43,15 +44,17 @@ pub(super) fn separator<'a>(last: &'a [u8], next: &'a [u8]) -> &'a [u8] {
     if last < cut && cut < next { cut } else { last }
 }
 
-/// The number of prefixes per sample.
-const SAMPLE: usize = 64;
+/// The number of separators in a group.
+const GROUP: usize = 32;
 
 /// An index that was read from a table.
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Index {
-    prefixes: Vec<u64>,
-    /// Every [`SAMPLE`]th prefix. These are few enough to stay in the processor's cache.
-    samples: Vec<u64>,
+    /// The last separator of each group, one after the other. These are few enough to stay in the processor's cache.
+    bounds: Vec<u8>,
+    groups: Vec<Group>,
+    /// For each separator, the eight bytes after the prefix of its group.
+    heads: Vec<u64>,
     bytes: Bytes,
     /// The offset and length of each separator in `bytes`.
     keys: Vec<(u32, u32)>,
@@ -59,6 +62,15 @@ pub(in super::super) struct Index {
     offsets: Vec<u64>,
     /// The length of the largest block, in bytes.
     pub(in super::super) largest_block: u64,
+}
+
+/// Consecutive separators.
+#[derive(Clone, Debug)]
+struct Group {
+    /// Where its last separator is in [`Index::bounds`].
+    bound: Range<usize>,
+    /// How many bytes all keys share that are greater than the bound of the previous group, and not than its own.
+    shared: usize,
 }
 
 impl Index {
@@ -71,14 +83,29 @@ impl Index {
             let from = bytes.len() - rest.len() - key.len();
             let length = varint::take(&mut rest)?;
             offset = offset.checked_add(length).filter(|end| *end <= blocks_end)?;
-            index.prefixes.push(prefix(key));
             index.keys.push((u32::try_from(from).ok()?, u32::try_from(key.len()).ok()?));
             index.offsets.push(offset);
             index.largest_block = index.largest_block.max(length);
         }
         index.bytes = bytes;
-        index.samples = index.prefixes.iter().copied().step_by(SAMPLE).collect();
+        index.form_groups();
         (offset == blocks_end).then_some(index)
+    }
+
+    fn form_groups(&mut self) {
+        let (mut bounds, mut groups, mut heads) =
+            (Vec::new(), Vec::new(), Vec::with_capacity(self.len()));
+        let mut previous: &[u8] = &[];
+        for first in (0..self.len()).step_by(GROUP) {
+            let blocks = first..self.len().min(first + GROUP);
+            let last = self.separator(blocks.end - 1);
+            let shared = common(previous, last);
+            heads.extend(blocks.map(|block| head(self.separator(block), shared)));
+            groups.push(Group { bound: bounds.len()..bounds.len() + last.len(), shared });
+            bounds.extend_from_slice(last);
+            previous = last;
+        }
+        (self.bounds, self.groups, self.heads) = (bounds, groups, heads);
     }
 
     /// The number of blocks.
@@ -88,16 +115,15 @@ impl Index {
 
     /// The first block that may contain the key, or the number of blocks if none can.
     pub(in super::super) fn seek(&self, key: &[u8]) -> usize {
-        let target = prefix(key);
-        let sample = self.samples.partition_point(|sample| *sample < target).saturating_sub(1);
-        let (start, end) = (sample * SAMPLE, (sample + 1) * SAMPLE + 1);
-        let near = self.prefixes.get(start..end.min(self.prefixes.len())).unwrap_or_default();
-        let from = start + near.partition_point(|prefix| *prefix < target);
-        if self.prefixes.get(from) != Some(&target) {
-            return from;
-        }
-        let same = self.prefixes[from..].partition_point(|prefix| *prefix == target);
-        let (mut low, mut high) = (from, from + same);
+        let number = self.groups.partition_point(|group| self.bounds[group.bound.clone()] < *key);
+        let Some(group) = self.groups.get(number) else { return self.len() };
+        let (first, target) = (number * GROUP, head(key, group.shared));
+        let heads = &self.heads[first..self.len().min(first + GROUP)];
+        // Counting lets the processor load all heads at once, whereas a binary search waits for each.
+        let count = |is_before: fn(&u64, &u64) -> bool| {
+            heads.iter().filter(|it| is_before(it, &target)).count()
+        };
+        let (mut low, mut high) = (first + count(u64::lt), first + count(u64::le));
         while low < high {
             let middle = usize::midpoint(low, high);
             match self.separator(middle) < key {
@@ -128,12 +154,13 @@ impl Index {
 
     /// The approximate memory use in bytes.
     pub(in super::super) fn bytes(&self) -> u64 {
-        (self.bytes.len() + self.keys.len() * 24) as u64
+        (self.bytes.len() + self.bounds.len() + (self.keys.len() + self.groups.len()) * 24) as u64
     }
 }
 
-fn prefix(key: &[u8]) -> u64 {
-    let mut first = [0; 8];
+/// The eight bytes of a key that follow a prefix of this length, padded with zeros.
+fn head(key: &[u8], shared: usize) -> u64 {
+    let (key, mut first) = (key.get(shared..).unwrap_or_default(), [0; 8]);
     let length = key.len().min(8);
     first[..length].copy_from_slice(&key[..length]);
     u64::from_be_bytes(first)
@@ -181,14 +208,18 @@ mod tests {
 
     #[test]
     fn a_search_among_many_blocks_agrees_with_a_linear_search() {
+        // Long prefixes, which change within groups and between them.
+        let key_of = |at: u64| {
+            alloc::format!("/registry/{:02}/objects-of-it/{:03}", at / 150, at % 150).into_bytes()
+        };
         let mut builder = Builder::default();
-        let separators: Vec<_> = (0..1_000_u64).map(|at| (at / 3 * 7).to_be_bytes()).collect();
+        let separators: Vec<_> = (0..1_000).map(|at| key_of(at / 3 * 7)).collect();
         for separator in &separators {
             builder.add(separator, 1);
         }
         let index = Index::decode(Bytes::from(builder.finish()), 1_000).unwrap();
-        for key in 0..2_400_u64 {
-            let key = key.to_be_bytes();
+        for key in 0..2_400 {
+            let key = key_of(key);
             let expected = separators.iter().take_while(|separator| **separator < key).count();
             assert_eq!(index.seek(&key), expected);
         }

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use super::history::Event;
 use super::leases::StoredLease;
 use super::{Failure, Info, View};
-use crate::codec;
 use crate::collections::Map;
 use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
@@ -18,6 +17,9 @@ use crate::storage::disk::Disk;
 use crate::strong::sessions::Session;
 use crate::strong::store_key::{self, End, Expiring, Stored};
 use crate::timers::earliest;
+
+/// About what the event of a change and the position of the shard add to a batch, besides the key.
+const BOOKKEEPING_BYTES: usize = 160;
 
 #[derive(Debug)]
 pub(super) struct Draft {
@@ -92,6 +94,7 @@ impl Draft {
         let encoded = stored.as_ref().map(Stored::encode);
         let size = |encoded: Option<&[u8]>| encoded.map_or(0, |it| (data.len() + it.len()) as u64);
         let (size_before, size_after) = (size(old), size(encoded.as_deref()));
+        self.batch.reserve((size_before + size_after) as usize + key.len() + BOOKKEEPING_BYTES);
         match before.map(|it| it.end) {
             Some(End::At(at)) => {
                 self.batch.remove(store_key::expiring(self.shard, at, Expiring::Key(key)))
@@ -137,9 +140,7 @@ impl Draft {
     pub(super) fn complete(&mut self) {
         for (id, lease) in &self.leases {
             match lease {
-                Some(lease) => {
-                    self.batch.put(store_key::lease(self.shard, *id), codec::encode(lease))
-                }
+                Some(lease) => self.batch.put_encoded(store_key::lease(self.shard, *id), lease),
                 None => self.batch.remove(store_key::lease(self.shard, *id)),
             }
         }
@@ -147,9 +148,9 @@ impl Draft {
             self.batch.remove(store_key::session(self.shard, *id));
         }
         if let Some((id, session)) = &self.session {
-            self.batch.put(store_key::session(self.shard, *id), codec::encode(session));
+            self.batch.put_encoded(store_key::session(self.shard, *id), session);
         }
-        self.batch.put(store_key::kind(self.shard, store_key::INFO), codec::encode(&self.info));
+        self.batch.put_encoded(store_key::kind(self.shard, store_key::INFO), &self.info);
     }
 
     /// Adds a change to the history.
@@ -164,8 +165,7 @@ impl Draft {
             at: self.info.clock,
             old_bytes: old.map_or(0, <[u8]>::len) as u64,
         };
-        self.batch
-            .put(store_key::history(self.shard, revision, self.position), codec::encode(&event));
+        self.batch.put_encoded(store_key::history(self.shard, revision, self.position), &event);
         self.info.history.add(revision, &event);
         self.position += 1;
     }
