@@ -52,13 +52,19 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 /// Like [`decode`], for a value that may borrow from the bytes.
-pub fn decode_borrowed<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
-    match postcard::take_from_bytes::<T>(bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(DecodeError::Trailing(rest.len() as u64)),
-        Err(postcard::Error::DeserializeUnexpectedEnd) => Err(DecodeError::Short),
-        Err(_) => Err(DecodeError::Malformed),
-    }
+pub fn decode_borrowed<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, DecodeError> {
+    let value = take(&mut bytes)?;
+    if bytes.is_empty() { Ok(value) } else { Err(DecodeError::Trailing(bytes.len() as u64)) }
+}
+
+/// Decodes the value at the start of the bytes, and moves past it.
+fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, DecodeError> {
+    let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| match error {
+        postcard::Error::DeserializeUnexpectedEnd => DecodeError::Short,
+        _ => DecodeError::Malformed,
+    })?;
+    *bytes = rest;
+    Ok(value)
 }
 
 /// Encodes a value that travels between nodes: the version, then the value.
@@ -72,15 +78,34 @@ pub fn encode_frame<T: Serialize>(value: &T) -> Vec<u8> {
 
 /// Decodes a value encoded by [`encode_frame`].
 pub fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    match bytes {
+    decode(after_version(bytes)?)
+}
+
+/// Decodes a frame to which [`encode_onto`] may have added further values. It may have up to `most` values in all.
+pub fn decode_frame_of_many<T: DeserializeOwned>(
+    bytes: &[u8],
+    most: usize,
+) -> Result<Vec<T>, DecodeError> {
+    let (mut rest, mut values) = (after_version(bytes)?, Vec::new());
+    while values.len() < most {
+        values.push(take(&mut rest)?);
+        if rest.is_empty() {
+            return Ok(values);
+        }
+    }
+    Err(DecodeError::Trailing(rest.len() as u64))
+}
+
+fn after_version(frame: &[u8]) -> Result<&[u8], DecodeError> {
+    match frame {
         [] => Err(DecodeError::Short),
-        [WIRE_VERSION, value @ ..] => decode(value),
+        [WIRE_VERSION, rest @ ..] => Ok(rest),
         [version, ..] => Err(DecodeError::Version(*version)),
     }
 }
 
 /// The version of everything that travels between nodes. It is the first byte of each frame.
-pub const WIRE_VERSION: u8 = 8;
+pub const WIRE_VERSION: u8 = 9;
 
 /// Why bytes could not be decoded. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,8 +149,16 @@ mod tests {
 
     #[test]
     fn invalid_frames_are_rejected_with_a_reason() {
+        let many =
+            |bytes: &[u8]| decode_frame_of_many::<u64>(&[&[WIRE_VERSION], bytes].concat(), 2);
+        assert_eq!(many(&[7, 8]), Ok(Vec::from([7, 8])));
+        assert_eq!(many(&[7, 8, 9]), Err(DecodeError::Trailing(1)));
+        assert_eq!(
+            [many(&[]), many(&[7, 0x80])],
+            [Err(DecodeError::Short), Err(DecodeError::Short)]
+        );
         assert_eq!(decode_frame::<u64>(&[]), Err(DecodeError::Short));
-        assert_eq!(decode_frame::<u64>(&[9, 1]), Err(DecodeError::Version(9)));
+        assert_eq!(decode_frame::<u64>(&[99, 1]), Err(DecodeError::Version(99)));
         assert_eq!(decode_frame::<u64>(&[WIRE_VERSION, 1, 1]), Err(DecodeError::Trailing(1)));
         assert_eq!(decode::<bool>(&[2]), Err(DecodeError::Malformed));
     }

@@ -1,7 +1,7 @@
 //! The eventually consistent keyspace: Dynamo's quorums over dotted version vectors.
 //!
-//! The partition of a key determines its owners. A read asks all of them, waits for R answers, merges
-//! these and repairs stale replicas ([`read`]). A write is coordinated by an owner. It names the write
+//! The partition of a key determines its owners. A read asks them, waits for R answers, merges these and
+//! repairs stale replicas ([`read`]). A busy coordinator asks only R owners at first ([`hedging`]). A write is coordinated by an owner. It names the write
 //! with a dot that is never used again ([`counters`]), writes to its own log first, sends the merged object to
 //! the other owners, and waits until W nodes have it on disk ([`mod@write`]).
 //!
@@ -29,6 +29,7 @@ mod counters;
 mod expiry;
 mod feed;
 mod handoff;
+mod hedging;
 mod hints;
 mod merkle;
 mod objects;
@@ -110,6 +111,7 @@ pub struct Eventual {
     actor: Incarnation,
     counters: Counters,
     operations: Requests<Box<Operation>>,
+    hedging: hedging::Hedging,
     /// The keys that this node cannot read and is restoring from other replicas.
     restoring: Map<Bytes, repair::key::Restoring>,
     handoff: Option<handoff::HandOff>,
@@ -142,6 +144,7 @@ impl Eventual {
             actor,
             counters,
             operations: Requests::new(actor, boot),
+            hedging: hedging::Hedging::default(),
             restoring: Map::new(),
             handoff: None,
             hints: hints::Hints::default(),
@@ -216,11 +219,14 @@ impl Eventual {
             EventualMessage::Stored { correlation, refused } => {
                 self.on_stored(env, from, correlation, refused)
             }
-            EventualMessage::Fetch { correlation, epoch, key, room } => {
-                self.on_fetch(env, from, correlation, epoch, &key, room)
+            EventualMessage::Fetch { correlation, epoch, key, room, digest } => {
+                self.on_fetch(env, from, correlation, epoch, &key, (room, digest))
             }
             EventualMessage::Fetched { correlation, object, seen } => {
                 self.on_fetched(env, from, correlation, object, seen);
+            }
+            EventualMessage::FetchedEqual { correlation, seen } => {
+                self.on_fetched_equal(env, from, correlation, seen);
             }
             EventualMessage::Forward { correlation, request, timeout, .. } => {
                 self.on_forward(env, from, correlation, *request, timeout);
@@ -246,6 +252,7 @@ impl Eventual {
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.hints.interrupt();
         self.give_up_copies(env, peer);
+        self.hedge_without(env, peer);
         let forwarded =
             self.operations.select(|it| matches!(it.phase, Phase::Forward { to } if to == peer));
         for correlation in forwarded {
@@ -294,6 +301,7 @@ impl Eventual {
         self.end_scans(out);
         self.feed.end_watches(out);
         self.restoring.clear();
+        self.hedging = hedging::Hedging::default();
         self.handoff = None;
         self.hints = hints::Hints::default();
         self.unconfirmed = unconfirmed::Unconfirmed::default();
@@ -307,6 +315,7 @@ impl Eventual {
         for correlation in self.operations.select(|_| true) {
             self.follow_layout(env, correlation);
         }
+        self.hedging.follow_layout(env.layout);
         self.follow_layout_in_scans(env);
         self.follow_move(env);
         self.follow_layout_in_comparisons(env);
@@ -316,7 +325,7 @@ impl Eventual {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        let operation = self.operations.next_deadline();
+        let operation = earliest(self.operations.next_deadline(), self.hedging.next_deadline());
         let handoff = self.handoff.as_ref().and_then(handoff::HandOff::next_deadline);
         let background = earliest(self.comparisons.next_deadline(), self.hints.next_deadline());
         let background = earliest(background, self.recoveries.next_deadline());
@@ -330,6 +339,7 @@ impl Eventual {
         while let Some(correlation) = self.operations.pop_expired(env.now.mono) {
             self.expire(env, correlation);
         }
+        self.hedge(env);
         self.continue_scans(env);
         self.feed.answer_watches(env);
         self.repeat_handoff(env);

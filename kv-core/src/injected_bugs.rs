@@ -181,11 +181,17 @@ pub enum Bug {
     GapNeverForgotten,
     /// Writes do not wait for a replica whose link or disk is behind.
     SlowReplicaIgnored,
+    /// A reader that was not asked counts as if it had answered.
+    SpareReaderCounts,
+    /// A replica answers that its copy equals that of the coordinator, without comparing them.
+    DifferentCopyCalledEqual,
+    /// A read never asks its spare readers.
+    LateReadNotHedged,
 }
 
 impl Bug {
     /// The bugs in the `eventual` keyspace, and in the outbox and storage below it.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::AcknowledgeBeforeSync,
         Self::ReadBeforeSync,
         Self::QuorumOneTooSmall,
@@ -205,6 +211,8 @@ impl Bug {
         Self::StandInCountsTwice,
         Self::EmptyStandInCounts,
         Self::ComparedDuringWrite,
+        Self::SpareReaderCounts,
+        Self::DifferentCopyCalledEqual,
     ];
 
     /// The bugs in Raft, and in the log below it.
@@ -261,7 +269,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 23] = [
+    pub const PROMISES: [Self; 24] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -285,6 +293,7 @@ impl Bug {
         Self::UnsentReportedAsUnknown,
         Self::GapNeverForgotten,
         Self::SlowReplicaIgnored,
+        Self::LateReadNotHedged,
     ];
 }
 

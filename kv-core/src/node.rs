@@ -596,6 +596,7 @@ fn concerns_groups(input: &Input) -> bool {
                     | EventualMessage::Stored { .. }
                     | EventualMessage::Fetch { .. }
                     | EventualMessage::Fetched { .. }
+                    | EventualMessage::FetchedEqual { .. }
                     | EventualMessage::Forward { .. }
                     | EventualMessage::Forwarded { .. }
             ) | Message::Gossip(GossipMessage::Heartbeats { .. })

@@ -10,6 +10,7 @@ mod contexts;
 mod damaged_shards;
 mod damaged_tables;
 mod founding;
+mod hedging;
 mod invalid_input;
 mod membership;
 mod net;

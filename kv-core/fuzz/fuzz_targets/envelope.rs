@@ -2,12 +2,12 @@
 
 #![no_main]
 
-use kv_core::codec::{decode_frame, encode_frame};
+use kv_core::codec::{decode_frame, decode_frame_of_many, encode_frame};
 use kv_core::model::message::{Envelope, Hello};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Ok(envelope) = decode_frame::<Envelope>(bytes) {
+    for envelope in decode_frame_of_many::<Envelope>(bytes, 64).unwrap_or_default() {
         assert_eq!(decode_frame(&encode_frame(&envelope)), Ok(envelope));
     }
     if let Ok(hello) = decode_frame::<Hello>(bytes) {

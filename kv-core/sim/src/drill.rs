@@ -33,7 +33,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 23] = [
+pub const DRILLS: [Drill; 24] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -49,6 +49,7 @@ pub const DRILLS: [Drill; 23] = [
     Drill { promise: "progress", name: "hung disk", stage: progress::hung_disk },
     Drill { promise: "progress", name: "lost zone", stage: progress::lost_zone },
     Drill { promise: "progress", name: "one-way link", stage: progress::one_way_link },
+    Drill { promise: "progress", name: "silent reader", stage: progress::silent_reader },
     Drill { promise: "progress", name: "rolling restart", stage: progress::rolling_restart },
     Drill { promise: "progress", name: "removal under load", stage: progress::removal_under_load },
     Drill { promise: "progress", name: "dormant links", stage: progress::dormant_links },

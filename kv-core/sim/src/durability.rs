@@ -57,8 +57,8 @@ pub(crate) struct DurabilityChecker {
 /// An unanswered request between nodes. Its answer claims that the requested data is durable.
 #[derive(Clone, Debug)]
 enum OpenRequest {
-    /// Returns the object stored under this key.
-    Fetch(Bytes),
+    /// Returns the object stored under this key, or says that it has the same writes as the coordinator's copy.
+    Fetch(Bytes, Vec<Dot>),
     /// Stores these objects.
     Store(Vec<(Bytes, Object)>),
     /// Writes this key.
@@ -107,6 +107,34 @@ impl DurabilityChecker {
         }
     }
 
+    fn sent_read(&mut self, to: u16, message: &EventualMessage, from: Sender<'_>) {
+        let (as_request, as_answer) = ((to, from.node), (from.node, to));
+        match message {
+            EventualMessage::Fetch { correlation, key, digest, .. } => {
+                let offered =
+                    digest.and_then(|digest| from.object(key).filter(|it| it.digest() == digest));
+                let offered = offered.iter().flat_map(dots).collect();
+                self.remember(as_request, *correlation, || {
+                    OpenRequest::Fetch(key.clone(), offered)
+                });
+            }
+            EventualMessage::FetchedEqual { correlation, .. } => {
+                if let Some(OpenRequest::Fetch(key, offered)) =
+                    self.take_request(as_answer, *correlation)
+                {
+                    self.check_versions(from, "confirms", &key, offered.into_iter());
+                }
+            }
+            EventualMessage::Fetched { correlation, object: Ok(Some(object)), .. } => {
+                if let Some(OpenRequest::Fetch(key, _)) = self.take_request(as_answer, *correlation)
+                {
+                    self.check_versions(from, "returns", &key, dots(object));
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn sent_eventual(
         &mut self,
         to: u16,
@@ -116,14 +144,9 @@ impl DurabilityChecker {
     ) {
         let (as_request, as_answer) = ((to, from.node), (from.node, to));
         match message {
-            EventualMessage::Fetch { correlation, key, .. } => {
-                self.remember(as_request, *correlation, || OpenRequest::Fetch(key.clone()));
-            }
-            EventualMessage::Fetched { correlation, object: Ok(Some(object)), .. } => {
-                if let Some(OpenRequest::Fetch(key)) = self.take_request(as_answer, *correlation) {
-                    self.check_versions(from, "returns", &key, dots(object));
-                }
-            }
+            EventualMessage::Fetch { .. }
+            | EventualMessage::Fetched { .. }
+            | EventualMessage::FetchedEqual { .. } => self.sent_read(to, message, from),
             EventualMessage::Store { correlation, key, object, .. } => {
                 self.remember(as_request, *correlation, || {
                     OpenRequest::Store([(key.clone(), object.clone())].into())
@@ -252,6 +275,11 @@ impl Sender<'_> {
     fn group(self, group: GroupId) -> Option<GroupView> {
         let view = self.machine.node()?.view(self.machine.clocks.at(self.now).mono);
         view.groups.into_iter().find(|held| held.group == group)
+    }
+
+    /// What the sender stores under a key.
+    fn object(self, key: &[u8]) -> Option<Object> {
+        self.machine.disk.inspect(|disk| self.machine.node()?.object(key, disk))
     }
 
     /// Whether the sender is an owner of the key. It may have removed its copy otherwise.

@@ -352,7 +352,7 @@ impl Trial {
         let violation = expired
             .or_else(|| last_write::check(&self.history, final_reads))
             .or_else(|| receipts::check_quorums(&self.history))
-            .or_else(|| self.check_repairs_end(final_reads));
+            .or_else(|| self.check_repairs_end(final_reads, &keys));
         if let Some(violation) = violation {
             self.violation.get_or_insert(violation);
         }
@@ -382,8 +382,21 @@ impl Trial {
 
     /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
     /// so a repair by the second one counts only if two more reads show the same.
-    fn check_repairs_end(&mut self, final_reads: u64) -> Option<Violation> {
-        receipts::check_repairs_end(&self.history, final_reads)?;
+    ///
+    /// A busy node does not ask all replicas, and so cannot repair all. If that may be the reason, the further reads do.
+    fn check_repairs_end(&mut self, final_reads: u64, keys: &[Bytes]) -> Option<Violation> {
+        let replicas = self
+            .world
+            .layout()
+            .map_or(0, |layout| layout.replicas.min(layout.members.len() as u64));
+        let has_spared = receipts::has_asked_fewer(&self.history, final_reads, replicas);
+        if !has_spared || end_state::equal(&self.world, keys).is_ok() {
+            receipts::check_repairs_end(&self.history, final_reads)?;
+        }
+        if has_spared {
+            self.act(Action::Set { node: 0, changes: [(Setting::ReadQuorum, replicas)].into() });
+            self.pass(RECOVERY);
+        }
         let more_reads = self.history.end();
         self.read_all();
         receipts::check_repairs_end(&self.history, more_reads)

@@ -240,6 +240,10 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         Bug::StandInCountsTwice => vec![sloppy(3)],
         // With few requests, some keys are read before they are written.
         Bug::EmptyStandInCounts => vec![Plan { per_second: Some(10), ..sloppy(2) }],
+        // With lower limits, every node counts as busy, and small values get a digest.
+        Bug::SpareReaderCounts | Bug::DifferentCopyCalledEqual => {
+            vec![Plan { varied: true, ..Plan::default() }]
+        }
         Bug::SettingsReadTwice => vec![with_faults("settings,loss")],
         _ => vec![Plan::default(), with_faults("loss,cut,pause")],
     };

@@ -101,6 +101,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::CausalTombstonesKept | Bug::CausalTombstoneRemovedEarly => "causal tombstones",
         Bug::HeldWritesDropped | Bug::LogCompactedDuringTransfer => "catching up under load",
         Bug::UnsentReportedAsUnknown => "dormant links",
+        Bug::LateReadNotHedged => "silent reader",
         Bug::SlowReplicaIgnored => "bulk load",
         Bug::GapNeverForgotten => "watch across restarts",
         other => panic!("no drill is meant to find {other:?}"),

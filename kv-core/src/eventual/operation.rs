@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::hedging::Spare;
 use super::read::Copy;
 use super::{Env, batch};
 use crate::collections::Set;
@@ -53,6 +54,9 @@ pub(super) struct Operation {
     pub(super) readers: Vec<NodeId>,
     /// How many of the readers must answer.
     pub(super) readers_needed: u64,
+    /// When the readers were asked, and those of them that were not.
+    pub(super) asked_at: Mono,
+    pub(super) spare: Option<Spare>,
     /// While the partition moves, the other owners. They are asked as well, and must hold what the read
     /// returns.
     pub(super) others: Option<Group>,
@@ -340,6 +344,8 @@ impl Operation {
             phase: Phase::Read,
             readers: Vec::new(),
             readers_needed: 0,
+            asked_at: env.now.mono,
+            spare: None,
             others: None,
             answers: Pairs::default(),
             answered: false,
@@ -392,7 +398,9 @@ impl Operation {
 
     /// Whether readers that have not answered may still do so, and turn out to be stale.
     pub(super) fn awaits_readers(&self, reachable: &Set<NodeId>) -> bool {
-        let may_answer = |node: &NodeId| reachable.contains(node) && !self.answers.contains(*node);
+        let may_answer = |node: &NodeId| {
+            !self.answers.contains(*node) && !self.is_spare(*node) && reachable.contains(node)
+        };
         matches!(self.phase, Phase::Read | Phase::Repair(_))
             && self.repair != ReadRepair::Off
             && !self.answers.is_empty()

@@ -1,8 +1,11 @@
-//! Reads: ask all readers, wait for R answers, merge them, and repair stale replicas.
+//! Reads: ask the readers, wait for R answers, merge them, and repair stale replicas.
+//!
+//! A coordinator that holds a copy sends its digest along, and readers with an equal copy send no value back.
 //!
 //! With blocking read repair, a read returns what it found only once a read quorum holds it. So the
 //! second of two consecutive reads never returns less than the first, as long as 2R > N. Later answers
-//! are compared as well, and those replicas are repaired without anybody waiting.
+//! of those that were [asked](super::hedging) are compared as well,
+//! and those replicas are repaired without anybody waiting.
 //!
 //! While a partition moves, one read may count the old owners and the next one the new owners. So both
 //! are asked, and a quorum of each must hold what is returned.
@@ -21,6 +24,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, ReadValue};
@@ -31,8 +35,11 @@ use crate::storage::disk::Disk;
 /// The correlation id of a repair that nobody waits for.
 pub(super) const UNAWAITED: CorrelationId = 0;
 
+/// Values of fewer bytes are sent back even if they are equal, because a digest would save little.
+const DIGEST_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };
+
 impl Eventual {
-    /// Asks all current readers, including this node if it is one.
+    /// Asks the current readers, including this node if it is one.
     pub(super) fn begin_read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let quorums = operation.quorums;
@@ -66,7 +73,6 @@ impl Eventual {
         operation.receipt.epoch = env.layout.epoch;
         operation.receipt.needed = need;
         operation.receipt.stand_ins = operation.stand_ins.nodes().collect();
-        operation.receipt.asked = [&readers[..], &operation.receipt.stand_ins].concat();
         operation.readers = readers;
         operation.others = others.map(|nodes| {
             let need = quorums.read.min(nodes.len() as u64);
@@ -89,36 +95,35 @@ impl Eventual {
     }
 
     fn ask_readers<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        let (mut local, mut lost, mut refused) = (None, None, None);
-        for node in operation.nodes_asked() {
-            if node == self.me {
-                match Self::load(env, operation.partition, &operation.key) {
-                    Ok(None) => local = Some(None),
-                    Ok(Some((object, at))) => match fit(object, operation.room) {
-                        Ok(object) => local = Some(Some((object, at))),
-                        Err(refusal) => refused = Some(refusal),
-                    },
-                    // This node must restore the key from the others.
-                    Err(_) => lost = Some(operation.key.clone()),
-                }
-                continue;
+        let open = self.operations.len();
+        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+        operation.asked_at = env.now.mono;
+        operation.spare = self.hedging.spare(env, correlation, operation, open);
+        let asked = operation.readers.iter().filter(|node| !operation.is_spare(**node));
+        operation.receipt.asked = asked.chain(&operation.receipt.stand_ins).copied().collect();
+        let mut is_lost = false;
+        if operation.nodes_asked().any(|node| node == self.me) {
+            match Self::load(env, operation.partition, &operation.key) {
+                Ok(None) => self.answer_from_own_copy(correlation, None),
+                Ok(Some((object, at))) => match fit(object, operation.room) {
+                    Ok(object) => self.answer_from_own_copy(correlation, Some((object, at))),
+                    Err(refusal) => return self.on_refused_read(env, correlation, refusal),
+                },
+                Err(_) => is_lost = true,
             }
+        }
+        let Some(operation) = self.operations.get(&correlation) else { return };
+        for node in operation.nodes_asked().filter(|node| *node != self.me) {
             operation.ask_reader(env, correlation, node);
         }
-        if let Some(refusal) = refused {
-            return self.on_refused_read(env, correlation, refusal);
+        if is_lost {
+            // This node must restore the key from the others.
+            return self.restore(env, &operation.key.clone());
         }
-        if let Some(key) = lost {
-            return self.restore(env, &key);
-        }
-        if let Some(found) = local {
-            self.answer_from_own_copy(correlation, found);
-            self.check_read(env, correlation);
-        }
+        self.check_read(env, correlation);
     }
 
-    /// Ends a read that has too little room. Its client asks again with more.
+    /// Handles a refusal. A read that has too little room ends, and its client asks again with more.
     fn on_refused_read<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
@@ -126,7 +131,9 @@ impl Eventual {
         refusal: Refusal,
     ) {
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
-        let Refusal::NoRoom(bytes) = refusal else { return };
+        let Refusal::NoRoom(bytes) = refusal else {
+            return self.ask_spare_readers(env, correlation);
+        };
         if self.operations.get(&correlation).is_some_and(|operation| !operation.answered) {
             self.finish(env, correlation, Err(Unavailable::NoRoom { bytes }.into()));
         }
@@ -178,6 +185,19 @@ impl Eventual {
         }
     }
 
+    /// Handles the answer of a reader whose copy equals that of this node.
+    pub(super) fn on_fetched_equal<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        correlation: CorrelationId,
+        seen: Clock,
+    ) {
+        if let Some(own) = self.operations.get(&correlation).and_then(|it| it.own_object()) {
+            self.on_fetched(env, from, correlation, Ok(Some(own.clone())), seen);
+        }
+    }
+
     /// Handles the answer of a reader.
     pub(super) fn on_fetched<D: Disk>(
         &mut self,
@@ -196,6 +216,9 @@ impl Eventual {
         };
         if object.is_none() && !operation.counts_absence_on(from) {
             return;
+        }
+        if !operation.answers.contains(from) {
+            self.hedging.answered(from, env.now.mono - operation.time_of_asking(from));
         }
         let copy = Copy { object, seen };
         let is_complete = match &operation.phase {
@@ -353,10 +376,22 @@ impl Eventual {
 }
 
 impl Operation {
-    fn ask_reader<D>(&self, env: &mut Env<'_, D>, correlation: CorrelationId, node: NodeId) {
+    pub(super) fn ask_reader<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        node: NodeId,
+    ) {
         let (epoch, key) = (env.layout.epoch, self.key.clone());
-        let message = EventualMessage::Fetch { correlation, epoch, key, room: self.room };
+        let is_large = |own: &&Object| env.settings.limit(DIGEST_FROM_BYTES) <= own.value_bytes();
+        let digest = self.own_object().filter(is_large).map(Object::digest);
+        let message = EventualMessage::Fetch { correlation, epoch, key, room: self.room, digest };
         env.out.send(node, Some(self.partition), LogPosition::START, message);
+    }
+
+    /// What the coordinator held when it answered the read itself.
+    fn own_object(&self) -> Option<&Object> {
+        self.answers.get(self.receipt.coordinator)?.object.as_ref()
     }
 
     /// Whether it counts as an answer that a node has nothing under the key. A stand-in knows only recent writes,
@@ -381,7 +416,8 @@ impl Operation {
     pub(super) fn nodes_asked(&self) -> impl Iterator<Item = NodeId> {
         let others = self.others.iter().flat_map(|group| &group.nodes);
         let others = others.filter(|node| !self.readers.contains(node));
-        self.readers.iter().chain(others).copied().chain(self.stand_ins.nodes())
+        let readers = self.readers.iter().filter(|node| !self.is_spare(**node));
+        readers.chain(others).copied().chain(self.stand_ins.nodes())
     }
 
     /// The readers, and how many of them must answer.
@@ -392,7 +428,9 @@ impl Operation {
 
     /// Whether enough readers have answered. While the partition moves, the other owners do not count.
     fn has_enough_answers(&self) -> bool {
-        let has_answered = |node: &NodeId| self.answers.contains(*node);
+        let counts_unasked = is_injected(Bug::SpareReaderCounts);
+        let has_answered =
+            |node: &NodeId| self.answers.contains(*node) || counts_unasked && self.is_spare(*node);
         let owners = StandIns::default().count(&self.readers, has_answered);
         self.stand_ins.count(&self.readers, has_answered) >= self.readers_needed
             && owners >= self.quorums.owner_reads.min(self.readers.len() as u64)

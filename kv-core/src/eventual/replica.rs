@@ -12,7 +12,6 @@ use bytes::Bytes;
 
 use super::merkle::{Change, Summary};
 use super::{Env, Eventual, UNSYNCED_MAX, object_key};
-use crate::codec;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
@@ -24,6 +23,9 @@ use crate::model::request::Room;
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
+
+/// About what the versions of an object take in the log, in bytes.
+const VERSIONS_BYTES: usize = 128;
 
 impl Eventual {
     pub(super) fn on_store<D: Disk>(
@@ -55,7 +57,7 @@ impl Eventual {
         correlation: CorrelationId,
         epoch: Epoch,
         key: &Bytes,
-        room: Option<Room>,
+        (room, digest): (Option<Room>, Option<u64>),
     ) {
         let partition = env.layout.ring.partition_of(key);
         let (seen, seen_at) = self.learned(partition);
@@ -65,6 +67,10 @@ impl Eventual {
             match Self::load(env, partition, key) {
                 Ok(Some((object, _))) if is_injected(Bug::ReadBeforeSync) => {
                     (Ok(Some(object)), LogPosition::START)
+                }
+                Ok(Some((object, at))) if digest.is_some_and(|it| has_digest(&object, it)) => {
+                    let message = EventualMessage::FetchedEqual { correlation, seen };
+                    return env.out.send(from, Some(partition), at.max(seen_at), message);
                 }
                 Ok(Some((object, at))) => (fit(object, room).map(Some), at.max(seen_at)),
                 Ok(None) => (Ok(None), seen_at),
@@ -186,7 +192,8 @@ impl Changes {
         before: Summary,
         object: &Object,
     ) {
-        self.batch.put(object_key(partition, key), codec::encode(object));
+        self.batch.reserve(key.len() + object.value_bytes() + VERSIONS_BYTES);
+        self.batch.put_encoded(object_key(partition, key), object);
         let after = Summary::of(key, Some(object));
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }
@@ -197,6 +204,10 @@ impl Changes {
         let (before, after) = (Summary::of(key, Some(object)), Summary::default());
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }
+}
+
+fn has_digest(object: &Object, digest: u64) -> bool {
+    object.digest() == digest || is_injected(Bug::DifferentCopyCalledEqual)
 }
 
 /// An object as a reader wants it: with values that fit their room, or without them.

@@ -446,10 +446,11 @@ impl Object {
     /// A hash that is equal for equivalent copies.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        let dots: Vec<Dot> = self.siblings.keys().collect();
-        let counters: Vec<(Incarnation, u64)> =
-            self.clock.entries().map(|(actor, entry)| (actor, entry.counter)).collect();
-        hash::of(&codec::encode(&(dots, counters)))
+        let mut digest = hash::Rolling::default();
+        digest.take(&self.clock.pairs());
+        self.clock.entries().for_each(|(actor, entry)| digest.take(&(actor, entry.counter)));
+        self.siblings.keys().for_each(|dot| digest.take(&dot));
+        digest.value()
     }
 }
 

@@ -6,7 +6,8 @@
 //! deadline.
 //!
 //! The driver shares the threads of the sockets, so no thread must be woken for input or output. Whenever
-//! it wakes, it first lets all other ready tasks run, so that one turn takes in what they have queued.
+//! it wakes, it first lets all other ready tasks run, so that one turn takes in what they have queued. The messages
+//! that a turn sends to a peer in the bulk lane share frames.
 //!
 //! | queue | carries | bounded by |
 //! | --- | --- | --- |
@@ -60,6 +61,8 @@ use queues::{AnswerSender, ClientRequest, Queues};
 const TURN: usize = 256;
 /// After this time, a turn moves on from a queue with slow items, so that heartbeats are not late.
 const TURN_TIME: Micros = Micros::from_millis(10);
+/// In a long turn, gathered messages are sent after this time.
+const GATHER_TIME: Micros = Micros::from_millis(1);
 /// How often the driver looks for unused links, at most.
 const REVIEW_LINKS: Duration = Duration::from_secs(2);
 /// How long a stopping node waits for open requests and syncs.
@@ -84,6 +87,8 @@ pub(crate) struct Driver {
     clock: Clock,
     /// When the last input was passed to the node.
     handled_at: Mono,
+    /// When the first input since the last [flush](Self::flush) was.
+    gathering_since: Option<Mono>,
     queues: Queues,
     links: Links,
     links_reviewed: Instant,
@@ -119,6 +124,7 @@ pub(crate) fn start(
     let mut driver = Driver {
         links: Links::new(limits.budget.outgoing()),
         handled_at: Mono(0),
+        gathering_since: None,
         links_reviewed: Instant::now(),
         first_dials: FirstDials::to(node.addresses().into_iter().map(|(member, _)| member)),
         own: node.hello().node,
@@ -149,6 +155,7 @@ impl Driver {
     async fn run(&mut self) -> Ending {
         self.deliver();
         loop {
+            self.flush();
             self.publish();
             if let Some(waiting) = self.handed_over.take_if(|_| self.node.has_handed_over()) {
                 let _ = waiting.send(());
@@ -269,6 +276,15 @@ impl Driver {
         }
     }
 
+    /// Sends the messages that have gathered in this turn.
+    fn flush(&mut self) {
+        while let Some(down) = self.links.flush() {
+            self.handle(down);
+            self.status_stale = true;
+        }
+        self.gathering_since = None;
+    }
+
     /// Closes the unused connections of a large cluster, and gives up dormant links that do not wake. It needs
     /// no timer, because gossip wakes the driver regularly.
     fn review_links(&mut self) {
@@ -293,17 +309,19 @@ impl Driver {
         match arrival {
             Arrival::Connected { connection, verdict } => {
                 self.warn_of_foreign_cluster(&connection.peer);
-                let (decision, inputs) = self.links.admit(connection, self.own);
+                let (decision, inputs) = self.links.admit(*connection, self.own);
                 // Published at once: log lines name the peer, and the side that dialled looks for the link.
                 self.status_stale = true;
                 self.publish();
                 inputs.into_iter().for_each(|input| self.handle(input));
                 let _ = verdict.send(decision);
             }
-            Arrival::Message { connection, envelope, room } => {
-                if self.links.is_current(envelope.from, connection) {
-                    self.first_dials.end();
-                    self.handle(Input::Message(envelope));
+            Arrival::Messages { connection, envelopes, room } => {
+                for envelope in envelopes {
+                    if self.links.is_current(envelope.from, connection) {
+                        self.first_dials.end();
+                        self.handle(Input::Message(envelope));
+                    }
                 }
                 drop(room);
             }
@@ -353,6 +371,9 @@ impl Driver {
             }
             self.step(input);
             next = self.lost_links.pop_front();
+        }
+        if *self.gathering_since.get_or_insert(self.handled_at) + GATHER_TIME < self.handled_at {
+            self.flush();
         }
     }
 

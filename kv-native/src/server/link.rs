@@ -3,14 +3,16 @@
 
 mod backlog;
 mod close;
+mod gathered;
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-pub(crate) use backlog::{Backlog, Queued};
+pub(crate) use backlog::{Backlog, Outgoing, Queued, weight_of};
 pub(crate) use close::CloseReason;
+pub(crate) use gathered::Gathered;
 
 /// The path at which other nodes open links.
 pub(crate) const LINK: &str = "/ws/peer";
@@ -21,6 +23,9 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = (64 << 20) + (8 << 20);
 
 /// The size of a part. At 100 Mbit/s, it occupies a link for 5 ms.
 pub(crate) const PART_BYTES: usize = 64 << 10;
+
+/// The most messages in one frame.
+pub(crate) const FRAME_MESSAGES_MAX: usize = 64;
 
 /// The largest WebSocket frame, in bytes: a part with its first byte. This also limits a hello.
 pub(crate) const FRAME_BYTES_MAX: usize = PART_BYTES + 1;

@@ -1,7 +1,7 @@
 //! The links between nodes: WebSocket connections that carry binary frames.
 //!
-//! Each side first sends its [`Hello`] and the identity of its process, then [`Envelope`]s, each in one
-//! frame of [`kv_core::codec::encode_frame`]. This file runs a connection, whoever dialled it. `accept.rs`
+//! Each side first sends its [`Hello`] and the identity of its process, then [`Envelope`]s, one or several
+//! in each frame ([`kv_core::codec::decode_frame_of_many`]). This file runs a connection, whoever dialled it. `accept.rs`
 //! and `dial.rs` open connections, `handshake.rs` checks the version and identity of the peer, and the driver
 //! decides which connection to keep. If a peer violates the
 //! protocol, its connection is closed. That is counted and logged, and has no other effect.
@@ -37,7 +37,7 @@ use tracing::{debug, warn};
 
 use super::driver::{Arrival, Connection, ConnectionId, Control, Handle, Verdict};
 use super::secure::{Key, Security};
-use crate::server::link::{CloseReason, Pings, Process};
+use crate::server::link::{CloseReason, FRAME_MESSAGES_MAX, Gathered, Pings, Process, weight_of};
 
 /// How many bytes are read from a link at a time. The buffer is cleared before each read, so it is only as
 /// large as most frames need.
@@ -170,10 +170,13 @@ impl Transport {
             bulk,
             large,
             backlog: Arc::default(),
+            gathered: Gathered::default(),
             open,
             used: Instant::now(),
         };
-        self.handle.arrived(true, Arrival::Connected { connection, verdict }).await;
+        self.handle
+            .arrived(true, Arrival::Connected { connection: Box::new(connection), verdict })
+            .await;
         match decision.await {
             Ok(Verdict::Kept) => {
                 self.counters.links.fetch_add(1, Ordering::Relaxed);
@@ -247,24 +250,25 @@ impl Transport {
                 Ok(None) => continue,
                 Err(error) => return error,
             };
-            let envelope: Box<Envelope> = match codec::decode_frame(&frame) {
-                Ok(envelope) => envelope,
-                Err(error) => return unreadable("message", error),
-            };
-            if envelope.from != peer.node {
+            let envelopes: Vec<Box<Envelope>> =
+                match codec::decode_frame_of_many(&frame, FRAME_MESSAGES_MAX) {
+                    Ok(envelopes) => envelopes,
+                    Err(error) => return unreadable("message", error),
+                };
+            if envelopes.iter().any(|envelope| envelope.from != peer.node) {
                 return ConnectionError::Protocol(
                     "it sent a message under the id of another node".into(),
                 );
             }
-            let urgent = envelope.message.lane() == Lane::Urgent;
-            let room = match u32::try_from(frame.len()) {
+            let urgent = matches!(&envelopes[..], [only] if only.message.lane() == Lane::Urgent);
+            let room = match u32::try_from(weight_of(frame.len(), envelopes.len())) {
                 // While there is no room, nothing more is read, and the peer's lanes fill up instead.
                 Ok(bytes) if !urgent => {
                     Arc::clone(&self.room.0).acquire_many_owned(bytes.min(self.room.1)).await.ok()
                 }
                 _ => None,
             };
-            self.handle.arrived(urgent, Arrival::Message { connection, envelope, room }).await;
+            self.handle.arrived(urgent, Arrival::Messages { connection, envelopes, room }).await;
         }
     }
 

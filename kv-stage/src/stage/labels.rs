@@ -67,6 +67,10 @@ impl Labeller<'_> {
                 let key = self.answer(*correlation)?;
                 Some(joined(object.iter().flat_map(|it| self.stage.values(&key, it)).collect()))
             }
+            EventualMessage::FetchedEqual { correlation, .. } => {
+                self.answer(*correlation)?;
+                Some(Tone::Plain.word("same"))
+            }
             EventualMessage::Forward { correlation, request, .. } => {
                 let (key, word) = match &**request {
                     EventualRequest::Put { key, value, .. } => (key, in_order([text(value)])?),

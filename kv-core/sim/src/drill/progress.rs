@@ -56,6 +56,40 @@ pub(super) fn one_way_link(cluster: &mut Cluster) -> Verdict {
     require_recovery(cluster, &[victim])
 }
 
+/// Each owner of a key falls silent in turn, just before a busy node reads and overwrites it. No request may fail,
+/// although nobody suspects that owner yet.
+pub(super) fn silent_reader(cluster: &mut Cluster) -> Verdict {
+    let layout = cluster.layout()?;
+    let partition = layout.ring.partition_of(&key(0));
+    let owners: Vec<u16> =
+        layout.owners(partition).into_iter().map(|it| cluster.index_of(it)).collect();
+    let keys = (0..).map(key).filter(|key| layout.ring.partition_of(key) == partition);
+    let (keys, value) = (keys.take(20), cluster.value(100));
+    let requests: Vec<(u16, Request)> = keys
+        .flat_map(|key| {
+            [Keyspace::Eventual.put(key.clone(), value.clone()), Keyspace::Eventual.get(key)]
+        })
+        .map(|request| (owners[0], request))
+        .collect();
+    for &node in &owners[1..] {
+        cluster.call_all(requests.clone())?;
+        cluster.act(Action::Pause { node })?;
+        let sent: Vec<u64> =
+            requests.iter().map(|(via, request)| cluster.send(*via, request.clone())).collect();
+        for number in sent {
+            let outcome = cluster.outcome(number)?;
+            require!(
+                outcome.is_ok(),
+                "while n{} is silent, a request ends with {outcome:?}",
+                node + 1
+            );
+        }
+        cluster.act(Action::Resume { node })?;
+        cluster.settle()?;
+    }
+    Ok(())
+}
+
 /// Some nodes are stopped and started in turn, under load. No request to a ready node may fail.
 pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
     let mut load = Load::default();

@@ -34,6 +34,13 @@ pub(super) fn check_quorums(history: &History) -> Option<Violation> {
     })
 }
 
+/// Whether any of the final reads has asked fewer nodes than this.
+pub(super) fn has_asked_fewer(history: &History, final_reads: u64, nodes: u64) -> bool {
+    history.records().filter(|record| record.number >= final_reads).any(|record| {
+        matches!(&record.outcome, Some((_, Ok(Reply::Eventual(EventualReply::Read { receipt, .. })))) if (receipt.asked.len() as u64) < nodes)
+    })
+}
+
 /// Checks that the second of the final reads of each key has nothing left to repair.
 pub(super) fn check_repairs_end(history: &History, final_reads: u64) -> Option<Violation> {
     let mut read = Set::new();

@@ -107,7 +107,7 @@ impl Eventual {
             return; // The disk is full. The next request for the key starts again.
         }
         for (from, correlation, epoch) in waiting {
-            self.on_fetch(env, from, correlation, epoch, &key, Some(Room::ANY));
+            self.on_fetch(env, from, correlation, epoch, &key, (Some(Room::ANY), None));
         }
         self.resume_reads(env, &key);
     }

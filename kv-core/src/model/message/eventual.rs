@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! coordinator ── Store ──▶ replica ── Stored ──▶ coordinator        write, read repair
-//! coordinator ── Fetch ──▶ replica ── Fetched ─▶ coordinator        read
+//! coordinator ── Fetch ──▶ replica ── Fetched ─▶ coordinator        read; or FetchedEqual
 //! any member ── Forward ─▶ owner ──── Forwarded ─▶ any member       write through an owner
 //! old owner ── HandOff ──▶ new owner ─ HandedOff ─▶ old owner       move of partitions
 //! owner ────── AntiEntropy ▶ owner                                  comparison of copies
@@ -66,6 +66,8 @@ pub enum EventualMessage {
         key: Bytes,
         /// How large its values may be. `None` if only their versions are wanted, so that they may be empty.
         room: Option<Room>,
+        /// The [digest](Object::digest) of the coordinator's own copy, if an equal one need not be sent.
+        digest: Option<u64>,
     },
     /// Replica to coordinator: the object under the key. Everything in it is durable.
     Fetched {
@@ -75,6 +77,13 @@ pub enum EventualMessage {
         object: Result<Option<Object>, Refusal>,
         /// What the replica has seen of the partition: it knows that older writes which are not in the object
         /// were replaced. Empty if the object alone says enough.
+        seen: Clock,
+    },
+    /// Replica to coordinator: the object under the key has the digest in the request, and is durable.
+    FetchedEqual {
+        /// The correlation id of the request.
+        correlation: CorrelationId,
+        /// As in [`Self::Fetched`].
         seen: Clock,
     },
     /// Member to owner: carry out this request for my client. It is sent once and never forwarded again.
@@ -145,7 +154,7 @@ impl EventualMessage {
             Self::Store { .. } | Self::StoreBatch { .. } => "store",
             Self::Stored { .. } => "stored",
             Self::Fetch { .. } => "fetch",
-            Self::Fetched { .. } => "fetched",
+            Self::Fetched { .. } | Self::FetchedEqual { .. } => "fetched",
             Self::Forward { .. } => "forward",
             Self::Forwarded { .. } => "forwarded",
             Self::HandOff { .. } | Self::HandOffClock { .. } => "hand_off",

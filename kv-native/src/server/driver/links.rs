@@ -23,7 +23,7 @@ use kv_core::model::message::{Envelope, Hello};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
-use crate::server::link::{Backlog, CloseReason, Pings, Process, Queued};
+use crate::server::link::{Backlog, CloseReason, Gathered, Pings, Process, Queued};
 
 /// After this long without an answer to a ping, the process behind a link is considered dead.
 const PONG_WAIT: Duration = Duration::from_secs(3);
@@ -54,6 +54,8 @@ pub(crate) struct Connection {
     pub(crate) large: mpsc::UnboundedSender<Queued>,
     /// What waits in these three queues.
     pub(crate) backlog: Arc<Backlog>,
+    /// The next frame for the bulk lane.
+    pub(crate) gathered: Gathered,
     /// Dropping it ends the connection at once. Sending on it first tells the peer that it was unused.
     pub(crate) open: oneshot::Sender<()>,
     /// When the connection was last seen to carry a message.
@@ -94,6 +96,8 @@ pub(crate) struct Links {
     bytes_max: u64,
     /// The links with a large backlog, each with whether the node takes it for congested.
     backed_up: BTreeMap<NodeId, bool>,
+    /// The links that may have gathered messages.
+    gathering: Vec<NodeId>,
 }
 
 impl Links {
@@ -230,6 +234,7 @@ mod tests {
             large: bulk.clone(),
             bulk,
             backlog: Arc::default(),
+            gathered: Gathered::default(),
             open,
             used: Instant::now(),
         }

@@ -38,17 +38,18 @@ pub(crate) enum Arrival {
     /// A connection over which the peer has sent its hello.
     Connected {
         /// Its peer, and the queues of frames to send.
-        connection: Connection,
+        connection: Box<Connection>,
         /// Gets the decision whether to keep it.
         verdict: oneshot::Sender<Verdict>,
     },
-    /// A message from a linked node.
-    Message {
-        /// The connection it came over.
+    /// The messages of one frame from a linked node.
+    Messages {
+        /// The connection they came over.
         connection: ConnectionId,
-        /// The message with its sender and receiver.
-        envelope: Box<Envelope>,
-        /// Its share of the bytes that may wait, released once the message is handled.
+        /// The messages with their sender and receiver.
+        #[expect(clippy::vec_box, reason = "the node takes each in a box")]
+        envelopes: Vec<Box<Envelope>>,
+        /// Their share of the bytes that may wait, released once they are handled.
         room: Option<OwnedSemaphorePermit>,
     },
 }

@@ -31,13 +31,33 @@ pub(crate) struct Backlog {
     sent: Mutex<(Rate, Instant)>,
 }
 
-/// A message in a backlog. It leaves the backlog when this is dropped.
+/// A frame that is ready to be sent.
+pub(crate) struct Outgoing {
+    pub(crate) bytes: Bytes,
+    pub(crate) messages: usize,
+    /// The memory of the messages that are copies of writes, in bytes.
+    pub(crate) copies: u64,
+}
+
+impl Outgoing {
+    /// A frame of one message.
+    pub(crate) fn single(bytes: Bytes, is_copy: bool) -> Self {
+        Self { copies: if is_copy { weight_of(bytes.len(), 1) } else { 0 }, bytes, messages: 1 }
+    }
+}
+
+/// A frame in a backlog. It leaves the backlog when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) bytes: Bytes,
     weight: u64,
-    is_copy: bool,
+    copies: u64,
     backlog: Arc<Backlog>,
+}
+
+/// The memory that waiting messages take, if they have this many bytes in all.
+pub(crate) fn weight_of(bytes: usize, messages: usize) -> u64 {
+    bytes as u64 + messages as u64 * MESSAGE_BYTES
 }
 
 impl Default for Backlog {
@@ -48,16 +68,15 @@ impl Default for Backlog {
 }
 
 impl Backlog {
-    pub(crate) fn add(self: &Arc<Self>, bytes: Bytes, is_copy: bool) -> Queued {
-        let weight = bytes.len() as u64 + MESSAGE_BYTES;
+    pub(crate) fn add(self: &Arc<Self>, frame: Outgoing) -> Queued {
+        let Outgoing { bytes, messages, copies } = frame;
+        let weight = weight_of(bytes.len(), messages);
         let before = self.bytes.fetch_add(weight, Relaxed);
         if before <= SMALL_BYTES && SMALL_BYTES < before + weight {
             lock(&self.sent).1 = Instant::now();
         }
-        if is_copy {
-            self.copies.fetch_add(weight, Relaxed);
-        }
-        Queued { bytes, weight, is_copy, backlog: Arc::clone(self) }
+        self.copies.fetch_add(copies, Relaxed);
+        Queued { bytes, weight, copies, backlog: Arc::clone(self) }
     }
 
     /// The memory that the waiting messages take, in bytes.
@@ -96,9 +115,7 @@ impl Queued {
 impl Drop for Queued {
     fn drop(&mut self) {
         self.backlog.bytes.fetch_sub(self.weight, Relaxed);
-        if self.is_copy {
-            self.backlog.copies.fetch_sub(self.weight, Relaxed);
-        }
+        self.backlog.copies.fetch_sub(self.copies, Relaxed);
     }
 }
 
@@ -109,10 +126,10 @@ mod tests {
     #[test]
     fn only_copies_on_a_link_that_still_sends_hold_back_writes() {
         let (backlog, large) = (Arc::new(Backlog::default()), Bytes::from(vec![0; 2 << 20]));
-        let snapshot = backlog.add(large.clone(), false);
+        let snapshot = backlog.add(Outgoing::single(large.clone(), false));
         assert!(!backlog.is_congested(Instant::now(), u64::MAX));
         let before = Instant::now();
-        let copy = backlog.add(large, true);
+        let copy = backlog.add(Outgoing::single(large, true));
         copy.note_sent(1);
         assert!(backlog.is_congested(before, u64::MAX));
         assert!(!backlog.is_congested(Instant::now() + 2 * STUCK_AFTER, u64::MAX));

@@ -76,7 +76,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::server::link::Backlog;
+    use crate::server::link::{Backlog, Outgoing};
 
     #[tokio::test]
     async fn messages_of_one_queue_overtake_a_large_message_of_the_other() {
@@ -86,7 +86,7 @@ mod tests {
             .map(|length| (0..length).map(|byte| (byte % 101) as u8).collect::<Bytes>());
         let backlog = Arc::new(Backlog::default());
         for (queue, number) in [(&to_large, 2), (&to_bulk, 0), (&to_bulk, 1)] {
-            queue.send(backlog.add(messages[number].clone(), false)).unwrap();
+            queue.send(backlog.add(Outgoing::single(messages[number].clone(), false))).unwrap();
         }
         let (mut queues, mut joiner, mut arrived) =
             (Splitter::of([bulk, large, unused]), Joiner::default(), Vec::new());

@@ -5,51 +5,88 @@
 
 use std::time::Instant;
 
-use bytes::Bytes;
 use kv_core::codec;
 use kv_core::io::Input;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
+use tokio::sync::mpsc::UnboundedSender;
 use tracing::warn;
 
-use super::Links;
-use crate::server::link::{MESSAGE_BYTES_MAX, PART_BYTES};
+use super::{Connection, Links};
+use crate::server::link::{MESSAGE_BYTES_MAX, Outgoing, PART_BYTES, Queued};
 
 /// Even a link that still sends is closed if its backlog exceeds both the share of all links and this many bytes. The
 /// windows of the protocols keep it far below that.
 const MOVING_BYTES_MAX: u64 = 256 << 20;
 
+/// Selects one of the queues of a link.
+type QueueOf = fn(&Connection) -> &UnboundedSender<Queued>;
+
 impl Links {
-    /// Queues a message. Without a link it is lost, as in any network. If a link goes down, the returned input notifies
-    /// the node.
+    /// Queues a message. One of the bulk lane may wait for [`Self::flush`]. Without a link it is lost, as in any network.
+    /// If a link goes down, the returned input notifies the node.
     pub(crate) fn send(&mut self, lane: Lane, envelope: &Envelope) -> Option<Input> {
-        let Some(link) = self.links.get_mut(&envelope.to) else { return self.hold(lane, envelope) };
-        let now = Instant::now();
+        let (peer, message) = (envelope.to, &envelope.message);
+        let Some(link) = self.links.get_mut(&peer) else { return self.hold(lane, envelope) };
+        if lane == Lane::Urgent {
+            let frame = codec::encode_frame(envelope).into();
+            return self.queue(
+                peer,
+                |link| &link.urgent,
+                Outgoing::single(frame, message.is_copy()),
+            );
+        }
+        if link.gathered.is_empty() {
+            link.used = Instant::now();
+            self.gathering.push(peer);
+        }
+        match link.gathered.add(envelope, PART_BYTES) {
+            None if link.gathered.is_full() => self.queue_gathered(peer),
+            None => None,
+            Some(frame) => {
+                let queue_of: QueueOf =
+                    if message.is_independent() { |link| &link.large } else { |link| &link.bulk };
+                self.queue_gathered(peer).or_else(|| {
+                    self.queue(peer, queue_of, Outgoing::single(frame, message.is_copy()))
+                })
+            }
+        }
+    }
+
+    /// Queues all gathered messages. If a link goes down, it stops early, and the returned input notifies the node.
+    pub(crate) fn flush(&mut self) -> Option<Input> {
+        while let Some(peer) = self.gathering.pop() {
+            if let Some(down) = self.queue_gathered(peer) {
+                return Some(down);
+            }
+        }
+        None
+    }
+
+    fn queue_gathered(&mut self, peer: NodeId) -> Option<Input> {
+        let frame = self.links.get_mut(&peer)?.gathered.take()?;
+        self.queue(peer, |link| &link.bulk, frame)
+    }
+
+    fn queue(&mut self, peer: NodeId, queue_of: QueueOf, frame: Outgoing) -> Option<Input> {
+        let (link, now) = (self.links.get_mut(&peer)?, Instant::now());
         link.used = now;
-        let frame = Bytes::from(codec::encode_frame(envelope));
-        if frame.len() > MESSAGE_BYTES_MAX {
+        if frame.bytes.len() > MESSAGE_BYTES_MAX {
             warn!(
                 peer = link.peer.name,
-                bytes = frame.len(),
+                bytes = frame.bytes.len(),
                 "closed the link, because a message is larger than {MESSAGE_BYTES_MAX} bytes; overwrite the key whose siblings are too numerous or too large"
             );
-            return self.take_down(envelope.to);
+            return self.take_down(peer);
         }
-        let queue = match lane {
-            Lane::Urgent => &link.urgent,
-            Lane::Bulk if frame.len() > PART_BYTES && envelope.message.is_independent() => {
-                &link.large
-            }
-            Lane::Bulk => &link.bulk,
-        };
-        if queue.send(link.backlog.add(frame, envelope.message.is_copy())).is_err() {
-            return self.take_down(envelope.to);
+        if queue_of(link).send(link.backlog.add(frame)).is_err() {
+            return self.take_down(peer);
         }
         if !link.backlog.is_large() {
             return None;
         }
-        self.backed_up.entry(envelope.to).or_default();
-        self.close_if_overfull(envelope.to, now)
+        self.backed_up.entry(peer).or_default();
+        self.close_if_overfull(peer, now)
     }
 
     /// The next change in the congestion of a link, as an input for the node.
@@ -94,14 +131,51 @@ impl Links {
 mod tests {
     use std::time::Duration;
 
+    use bytes::Bytes;
     use kv_core::model::id::{Epoch, Incarnation, MessageId};
     use kv_core::model::message::eventual::EventualMessage;
     use kv_core::model::version::Object;
     use tokio::sync::mpsc;
 
-    use super::super::Connection;
     use super::super::tests::connection;
     use super::*;
+    use crate::server::link::FRAME_MESSAGES_MAX;
+
+    #[test]
+    fn messages_share_frames_and_keep_their_order() {
+        let (mut links, (bulk, mut sent)) = (Links::new(4 << 20), mpsc::unbounded_channel());
+        links.admit(Connection { bulk, ..connection(1, 2, 1, false) }, NodeId(1));
+        let sizes = [1; FRAME_MESSAGES_MAX + 2].into_iter().chain([PART_BYTES, PART_BYTES, 1]);
+        let messages: Vec<Envelope> = (0..)
+            .zip(sizes)
+            .map(|(correlation, bytes)| {
+                let (epoch, key) = (Epoch(1), Bytes::from(vec![0; bytes]));
+                envelope(EventualMessage::Fetch {
+                    correlation,
+                    epoch,
+                    key,
+                    room: None,
+                    digest: None,
+                })
+            })
+            .collect();
+        assert!(messages.iter().all(|message| links.send(Lane::Bulk, message).is_none()));
+        assert_eq!(links.flush(), None);
+        let decode =
+            |frame: Queued| codec::decode_frame_of_many(&frame.bytes, FRAME_MESSAGES_MAX).unwrap();
+        let frames: Vec<Vec<Envelope>> =
+            std::iter::from_fn(|| sent.try_recv().ok()).map(decode).collect();
+        assert_eq!(
+            frames.iter().map(Vec::len).collect::<Vec<_>>(),
+            [FRAME_MESSAGES_MAX, 2, 1, 1, 1]
+        );
+        assert!(frames.concat() == messages);
+    }
+
+    fn envelope(message: EventualMessage) -> Envelope {
+        let (id, from, incarnation) = (MessageId(1), NodeId(1), Incarnation(1));
+        Envelope { id, cluster: None, from, incarnation, to: NodeId(2), message: message.into() }
+    }
 
     #[test]
     fn a_link_whose_peer_stops_reading_is_first_congested_and_then_closed() {
@@ -109,14 +183,8 @@ mod tests {
         let (large, _unread) = mpsc::unbounded_channel();
         links.admit(Connection { large, ..connection(1, 2, 1, false) }, NodeId(1));
         let (key, object) = (Bytes::from(vec![0; 3 << 20]), Object::default());
-        let envelope = Envelope {
-            id: MessageId(1),
-            cluster: None,
-            from: NodeId(1),
-            incarnation: Incarnation(1),
-            to: peer,
-            message: EventualMessage::Store { correlation: 1, epoch: Epoch(1), key, object }.into(),
-        };
+        let envelope =
+            envelope(EventualMessage::Store { correlation: 1, epoch: Epoch(1), key, object });
         let later = Instant::now() + Duration::from_secs(3_600);
         assert_eq!(links.send(Lane::Bulk, &envelope), None);
         assert_eq!(links.next_congestion(), Some(Input::Congested { peer, congested: true }));
