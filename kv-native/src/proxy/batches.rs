@@ -184,7 +184,8 @@ impl RemotePairs {
 fn batches<I>(waiting: Vec<Waiting<I>>) -> Vec<Batch<I>> {
     let mut batches = BTreeMap::new();
     for mut next in waiting {
-        let costs = next.servers.iter().map(|server| server.cost()).enumerate();
+        let cost = |server: &Arc<Server>| server.cost(batches.contains_key(&Arc::as_ptr(server)));
+        let costs = next.servers.iter().map(cost).enumerate();
         let Some((best, _)) = costs.min_by_key(|(_, cost)| *cost) else { continue };
         let server = next.servers.swap_remove(best);
         let batch = batches
@@ -246,5 +247,18 @@ mod tests {
         let batches = batches(all.collect());
         assert_eq!(batches.iter().map(|batch| batch.items.len()).collect::<Vec<_>>(), [100; 3]);
         assert!(batches.iter().all(|batch| batch.items[0].servers.len() == 2));
+    }
+
+    #[test]
+    fn a_long_list_is_spread_over_the_near_servers() {
+        let servers = [100, 800, 80_000].map(|micros| {
+            let server = Arc::new(Server::new(format!("127.0.0.1:{micros}")));
+            server.answered(Some(Duration::from_micros(micros)));
+            server
+        });
+        let batches =
+            batches((0..1_000).map(|item| Waiting { item, servers: servers.to_vec() }).collect());
+        let sizes: Vec<usize> = batches.iter().map(|batch| batch.items.len()).collect();
+        assert!(matches!(sizes[..], [450..550, 450..550]), "{sizes:?}");
     }
 }

@@ -99,7 +99,7 @@ impl RemotePairs {
         path: &str,
     ) -> Result<Answer, Failure> {
         let mut servers = placement.servers_of_part(part);
-        servers.sort_by_cached_key(|server| server.cost());
+        servers.sort_by_cached_key(|server| server.cost(false));
         let mut last = no_server(placement);
         for server in servers {
             last = match self.call(&server, Method::GET, path, Bytes::new()).await {

@@ -28,6 +28,9 @@ const TURN_WAIT: Duration = Duration::from_secs(1);
 /// on every server.
 const SHORT: usize = 4 << 10;
 
+/// About how long a server needs for each key of a list, in microseconds.
+const KEY_MICROS: u64 = 50;
+
 /// A server, and how it has been doing.
 #[derive(Debug)]
 pub(super) struct Server {
@@ -38,7 +41,8 @@ pub(super) struct Server {
     pool: Pool,
     /// The turns of the clients.
     turns: Arc<limits::Pool>,
-    /// How many keys it is working on for this proxy.
+    /// How many lists it is working on for this proxy, and how many keys they have.
+    lists: AtomicU64,
     keys: AtomicU64,
     /// How long short requests take on average, in microseconds; 0 if unknown.
     latency: AtomicU64,
@@ -56,6 +60,7 @@ impl Server {
             address,
             pool: Pool::default(),
             turns: limits::Pool::new(REQUESTS_MAX),
+            lists: AtomicU64::new(0),
             keys: AtomicU64::new(0),
             latency: AtomicU64::new(0),
             is_failing: AtomicBool::new(false),
@@ -108,11 +113,15 @@ impl Server {
         Err(failure)
     }
 
-    /// How long a key is likely to take here, compared with other servers. Failing servers come last.
-    pub(super) fn cost(&self) -> (bool, u64) {
+    /// How long a key is likely to take here, compared with other servers. Failing servers come last. The latency counts
+    /// once for each list: if it counted for each key, a small difference would send long lists to one server.
+    /// `has_own_list` says that the key would join a list that is counted already.
+    pub(super) fn cost(&self, has_own_list: bool) -> (bool, u64) {
         let latency = self.latency.load(Ordering::Relaxed).max(1);
-        let keys = self.keys.load(Ordering::Relaxed).saturating_add(1);
-        (self.is_failing.load(Ordering::Relaxed), latency.saturating_mul(keys))
+        let waiting =
+            latency.saturating_mul(self.lists.load(Ordering::Relaxed) + u64::from(!has_own_list));
+        let working = KEY_MICROS * self.keys.load(Ordering::Relaxed);
+        (self.is_failing.load(Ordering::Relaxed), waiting.saturating_add(working))
     }
 
     /// The failure of a request that is not sent, because an earlier one got no answer in time.
@@ -131,7 +140,8 @@ impl Server {
         self.unavailable("is not responding; nothing was changed. Check that its node is running")
     }
 
-    fn answered(&self, took: Option<Duration>) {
+    /// Records an answer, with its duration if request and answer were short.
+    pub(super) fn answered(&self, took: Option<Duration>) {
         self.is_failing.store(false, Ordering::Relaxed);
         self.is_silent.store(false, Ordering::Relaxed);
         let Some(took) = took.and_then(|took| u64::try_from(took.as_micros()).ok()) else { return };
@@ -165,6 +175,7 @@ pub(super) struct Load {
 impl Load {
     /// No keys yet.
     pub(super) fn new(server: Arc<Server>) -> Self {
+        server.lists.fetch_add(1, Ordering::Relaxed);
         Self { server, keys: 0 }
     }
 
@@ -177,6 +188,7 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
+        self.server.lists.fetch_sub(1, Ordering::Relaxed);
         self.server.keys.fetch_sub(self.keys, Ordering::Relaxed);
     }
 }
