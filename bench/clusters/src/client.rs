@@ -52,13 +52,16 @@ impl Connector {
         via: Via,
         addresses: &[String],
     ) -> Result<Self> {
+        use System::{Baseline, Floor, Kv};
         match (system, via) {
-            (System::Kv, Via::Http) => Ok(Self::Http(keyspace, addresses.to_vec(), None)),
-            (System::Kv, Via::Https) => {
+            (Kv | Baseline | Floor, Via::Http) => {
+                Ok(Self::Http(keyspace, addresses.to_vec(), None))
+            }
+            (Kv | Baseline | Floor, Via::Https) => {
                 Ok(Self::Http(keyspace, addresses.to_vec(), Some(http::trusting(CERTIFICATE)?)))
             }
-            (System::Kv, Via::Grpc) => Ok(Self::Grpc(channels(addresses).await?)),
-            (System::Kv, Via::Etcd) | (System::Etcd, _) => {
+            (Kv | Baseline | Floor, Via::Grpc) => Ok(Self::Grpc(channels(addresses).await?)),
+            (Kv | Baseline | Floor, Via::Etcd) | (System::Etcd, _) => {
                 Ok(Self::Etcd(channels(addresses).await?))
             }
             (System::Redis, _) => {

@@ -60,7 +60,7 @@ pub(crate) async fn tail(plan: &Plan, options: &Options, time: Duration) -> Resu
     let rate = peak(etcd, load_of(Operation::Put, plan.time)).await? / 2.0;
     println!("{rate:.0} puts per second for {time:?}");
     let mut tails = Vec::new();
-    for side in sides.iter_mut().filter(|side| side.system != System::Redis) {
+    for side in sides.iter_mut().filter(|side| side.system <= System::Etcd) {
         let found =
             fixed_rate::measure(&side.connector, load_of(Operation::Put, time), rate).await?;
         side.cluster.check()?;

@@ -23,6 +23,7 @@
 //! | --- | --- |
 //! | `servers.rs` | starts and stops the nodes |
 //! | `client.rs` | clients for etcd over gRPC, for Redis, and for kv over HTTP or gRPC |
+//! | `floor.rs` | a server that only answers |
 //! | `load.rs` | runs many clients and measures them |
 //! | `fixed_rate.rs` | runs clients on a schedule |
 //! | `mixes.rs` | chooses keys as YCSB does |
@@ -47,6 +48,7 @@ mod causal;
 mod client;
 mod delay;
 mod fixed_rate;
+mod floor;
 mod latency;
 mod load;
 mod measure;
@@ -112,7 +114,7 @@ enum Via {
 }
 
 #[derive(Clone, Parser)]
-#[command(about = "Compares kv with etcd and Redis")]
+#[command(about = "Compares kv with etcd and Redis", args_override_self = true)]
 struct Options {
     /// Keyspace of kv to measure
     #[arg(value_enum)]
@@ -126,6 +128,12 @@ struct Options {
     /// Path of the program redis-server, or its name on the PATH
     #[arg(long, default_value = "redis-server")]
     redis: PathBuf,
+    /// Also measure this other build of kv
+    #[arg(long, value_name = "PATH")]
+    baseline: Option<PathBuf>,
+    /// Also measure servers that only answer: the most that these clients can reach
+    #[arg(long)]
+    floor: bool,
     /// Folder for the data of the nodes
     #[arg(long)]
     folder: PathBuf,
@@ -207,7 +215,8 @@ impl Options {
     /// The program of a system's nodes.
     fn program(&self, system: System) -> &Path {
         match system {
-            System::Kv => &self.kv,
+            System::Kv | System::Floor => &self.kv,
+            System::Baseline => self.baseline.as_ref().unwrap_or(&self.kv),
             System::Etcd => &self.etcd,
             System::Redis => &self.redis,
         }
@@ -269,7 +278,9 @@ impl Options {
             self.only
         };
         let mut systems = only.map_or(systems, |only| vec![only]);
+        systems.extend(self.baseline.as_ref().map(|_| System::Baseline));
         systems.retain(|system| self.is_installed(*system));
+        systems.extend(self.floor.then_some(System::Floor));
         let (clients, rounds, seconds) =
             if self.quick { (vec![1, 64], 3, 1.0) } else { (vec![1, 16, 64, 256], 7, 4.0) };
         Plan {
@@ -298,7 +309,11 @@ impl Options {
 }
 
 fn main() -> ExitCode {
-    match run(&Options::parse()) {
+    let result = match floor::address() {
+        Some(address) => floor::serve(&address),
+        None => run(&Options::parse()),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

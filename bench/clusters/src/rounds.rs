@@ -83,7 +83,7 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<Results> {
             && options.is_usual()
             && plan.operations.contains(&Operation::Read)
         {
-            for side in &sides {
+            for side in sides.iter().filter(|side| side.system != System::Floor) {
                 results.listings.entry(side.system).or_default().push(list(side).await?);
             }
         }
@@ -161,10 +161,12 @@ async fn compare(
 ) -> Result<()> {
     let (operation, count) = row;
     let mut comparison = Comparison { systems: BTreeMap::new(), syncs: Vec::new() };
-    // Redis cannot scan keys in order.
-    for side in
-        sides.iter_mut().filter(|it| (it.system, operation) != (System::Redis, Operation::MixE))
-    {
+    let is_able = |system| match system {
+        System::Redis => operation != Operation::MixE,
+        System::Floor => matches!(operation, Operation::Put | Operation::PutNew | Operation::Read),
+        System::Kv | System::Etcd | System::Baseline => true,
+    };
+    for side in sides.iter_mut().filter(|side| is_able(side.system)) {
         let syncs = syncs_per_second(&options.folder, SYNC_TIME)?;
         let processes = side.cluster.processes();
         let seed = (round * 1_000 + count) as u64;
@@ -173,7 +175,7 @@ async fn compare(
         side.cluster.check()?;
         let numbers = numbers.with_context(|| format!("cannot measure {}", side.system.name()))?;
         eprintln!(
-            "round {} {operation:?} x{count:<4} {:<5} {:>8.0}/s  p99 {:>7.2} ms  {:>6.1} us  disk {syncs:.0} syncs/s",
+            "round {} {operation:?} x{count:<4} {:<8} {:>8.0}/s  p99 {:>7.2} ms  {:>6.1} us  disk {syncs:.0} syncs/s",
             round + 1,
             side.system.name(),
             numbers.per_second,

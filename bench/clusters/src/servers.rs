@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 
-use crate::{Options, delay};
+use crate::{Options, delay, floor};
 
 /// The number of nodes of each cluster.
 pub(crate) const NODES: usize = 3;
@@ -28,6 +28,10 @@ pub(crate) enum System {
     Etcd,
     /// A store in memory with a log on disk: a primary and its replicas.
     Redis,
+    /// Another build of kv.
+    Baseline,
+    /// Servers that only answer, and store nothing.
+    Floor,
 }
 
 impl System {
@@ -37,6 +41,8 @@ impl System {
             Self::Kv => "kv",
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
+            Self::Baseline => "baseline",
+            Self::Floor => "floor",
         }
     }
 }
@@ -104,9 +110,14 @@ impl Cluster {
 
     fn launch(self, system: System, protection: Protection, program: &Path) -> Result<Self> {
         let commands = match system {
-            System::Kv => self.kv(program, protection)?,
+            System::Kv | System::Baseline => self.kv(program, protection)?,
             System::Etcd => self.etcd(program)?,
             System::Redis => self.redis(program)?,
+            System::Floor => self
+                .addresses
+                .iter()
+                .map(|address| floor::command(address))
+                .collect::<Result<_>>()?,
         };
         self.run(commands)
     }
@@ -293,8 +304,13 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // A program that collects a profile for the compiler writes it only if it ends by itself.
+        let collects_profile = std::env::var_os("LLVM_PROFILE_FILE").is_some();
         for child in &mut self.children {
-            let _ = child.kill();
+            match collects_profile {
+                true => drop(Command::new("kill").arg(child.id().to_string()).status()),
+                false => drop(child.kill()),
+            }
             let _ = child.wait();
         }
         let _ = fs::remove_dir_all(&self.folder);

@@ -131,7 +131,7 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
         let _ = write!(text, "{:>12}", system.name());
     }
     for other in others() {
-        let _ = write!(text, "{:>10}", format!("kv/{}", other.name()));
+        let _ = write!(text, "{:>12}", format!("kv/{}", other.name()));
     }
     text.push('\n');
     for (name, pick) in VALUES {
@@ -142,7 +142,7 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
         for other in others() {
             let ratio = ratio(results, row, other, pick);
             let ratio = ratio.map_or_else(|| "-".to_owned(), |it| format!("{it:.2}"));
-            let _ = write!(text, "{ratio:>10}");
+            let _ = write!(text, "{ratio:>12}");
         }
         text.push('\n');
     }
