@@ -20,18 +20,18 @@ jobs:
       matrix:
         include:
           # A program needs a C library at least as new as the one that it was built with.
-          - { os: ubuntu-22.04, platform: linux-x86_64 }
-          - { os: ubuntu-22.04-arm, platform: linux-arm64 }
+          - { os: ubuntu-22.04, platform: linux-x86_64, options: --pgo }
+          - { os: ubuntu-22.04-arm, platform: linux-arm64, options: --pgo }
           - { os: macos-15, platform: macos-arm64 }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
           node-version: 22
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo xtask dist
+      - run: cargo xtask dist ${{ matrix.options }}
         env:
           CARGO_PROFILE_RELEASE_DEBUG: "false"
       - name: Check the version, and play in an empty folder

@@ -1,6 +1,7 @@
 //! `cargo xtask bench`: benchmarks, run on release builds.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -166,7 +167,10 @@ fn simulator() -> Result<()> {
 
 /// Compares a keyspace with other systems.
 fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
-    let kv = page::kv(Profile::Release)?;
+    // Of two such options, the benchmark takes the later one.
+    let has_program = options.iter().any(|it| it.split('=').next() == Some("--kv"));
+    let kv =
+        if has_program { page::kv_path(Profile::Release)? } else { page::kv(Profile::Release)? };
     let peers: &[&str] = match keyspace {
         "eventual" => &["etcd", "redis"],
         "strong" => &["etcd"],
@@ -174,16 +178,21 @@ fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
     };
     let peers: Vec<String> = peers.iter().filter_map(|name| install_peer(name, options)).collect();
     shell::step("measure clusters", "all systems take turns", || {
-        let target = workspace::target_folder()?.join("bench");
-        let mut cargo = workspace::cargo();
-        cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
-        cargo.args(["--package", "kv-bench-clusters", "--", keyspace, "--kv"]).arg(kv);
-        cargo.arg("--folder").arg(target.join(keyspace));
-        if quick {
-            cargo.arg("--quick");
-        }
-        shell::run(cargo.args(&peers).args(options).env("CARGO_TARGET_DIR", &target))
+        let mut benchmark = clusters_command(&kv, keyspace)?;
+        shell::run(
+            benchmark.arg(keyspace).args(quick.then_some("--quick")).args(&peers).args(options),
+        )
     })
+}
+
+/// The command that runs the cluster benchmark on a program. The nodes keep their data in a folder of this name.
+pub(crate) fn clusters_command(kv: &Path, folder: &str) -> Result<Command> {
+    let target = workspace::target_folder()?.join("bench");
+    let mut cargo = workspace::cargo();
+    cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
+    cargo.args(["--package", "kv-bench-clusters", "--", "--kv"]).arg(kv);
+    cargo.arg("--folder").arg(target.join(folder)).env("CARGO_TARGET_DIR", &target);
+    Ok(cargo)
 }
 
 /// Installs a system to compare with, unless the user has named its program. Returns the option that names it.

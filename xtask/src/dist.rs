@@ -3,6 +3,8 @@
 //! Each command builds the page first, so none embeds an old one. `kv-native/build.rs` says how the page gets
 //! into the program.
 
+mod pgo;
+
 use std::fs;
 use std::path::Path;
 
@@ -14,17 +16,23 @@ use crate::{shell, workspace};
 /// Names the folder of the page for the build script of kv-native.
 const EMBED_PAGE: &str = "KV_EMBED_PAGE";
 
-/// Builds `target/dist/kv`.
-pub(crate) fn build() -> Result<()> {
+/// Builds `target/dist/kv`, with or without profile-guided optimization.
+pub(crate) fn build(with_pgo: bool) -> Result<()> {
+    ensure!(!with_pgo || cfg!(target_os = "linux"), "--pgo needs Linux; leave it out");
     let page = page::build()?;
-    shell::step("build kv", "one file with the server, the client and the page", || {
-        shell::run(page::build_kv(Profile::Release).arg("--locked").env(EMBED_PAGE, page))
-    })?;
+    let kv = if with_pgo {
+        pgo::build(&page)?
+    } else {
+        shell::step("build kv", "one file with the server, the client and the page", || {
+            shell::run(page::build_kv(Profile::Release).arg("--locked").env(EMBED_PAGE, page))
+        })?;
+        page::kv_path(Profile::Release)?
+    };
     // The next release build replaces Cargo's file with one that has no page.
     let folder = workspace::target_folder()?.join("dist");
     remove(&folder)?;
     fs::create_dir(&folder)?;
-    fs::copy(page::kv_path(Profile::Release)?, folder.join("kv"))?;
+    fs::copy(kv, folder.join("kv"))?;
     println!("\nThe program is {}", folder.join("kv").display());
     Ok(())
 }

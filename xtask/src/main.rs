@@ -44,7 +44,11 @@ enum Command {
     /// Install kv with its page, beside Cargo's other programs.
     Install,
     /// Build kv with its page as one file, target/dist/kv.
-    Dist,
+    Dist {
+        /// Use profile-guided optimization, as released binaries do. It needs Linux, and builds kv twice.
+        #[arg(long)]
+        pgo: bool,
+    },
     /// Pack and check the crates kv-core, kv-sim and kv-native, the last with the page.
     Package {
         /// Also upload them to the registry.
@@ -103,7 +107,7 @@ fn main() -> ExitCode {
     let outcome = match command {
         Command::Play => play::run(),
         Command::Install => dist::install(),
-        Command::Dist => dist::build(),
+        Command::Dist { pgo } => dist::build(pgo),
         Command::Package { publish } => dist::package(publish),
         Command::Page { folder } => page::export(&folder),
         Command::Animation => page::drive("animation", "record the animation", "for the README"),
