@@ -30,7 +30,7 @@ use kv_core::storage::disk::memory::MemoryDisk;
 
 use crate::action::{Action, ClientOperation, TimedAction};
 use crate::checker::{Guarantee, Property, Verdict, Violation};
-use crate::config::{ActionRefused, Run, SimConfig};
+use crate::config::{ActionRefused, Run, SimConfig, Workload};
 use crate::fault::count::{self, Kind};
 use crate::fault::{Fault, Faults};
 use crate::history::History;
@@ -383,7 +383,7 @@ impl Trial {
     /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
     /// so a repair by the second one counts only if two more reads show the same.
     ///
-    /// A busy node does not ask all replicas, and so cannot repair all. If that may be the reason, the further reads do.
+    /// A busy node does not ask all replicas, and so cannot repair all. So the further reads require all.
     fn check_repairs_end(&mut self, final_reads: u64, keys: &[Bytes]) -> Option<Violation> {
         let replicas = self
             .world
@@ -393,12 +393,12 @@ impl Trial {
         if !has_spared || end_state::equal(&self.world, keys).is_ok() {
             receipts::check_repairs_end(&self.history, final_reads)?;
         }
-        if has_spared {
-            self.act(Action::Set { node: 0, changes: [(Setting::ReadQuorum, replicas)].into() });
-            self.pass(RECOVERY);
-        }
+        // The clients' own quorum takes precedence over the setting.
+        let workload = self.world.workload();
+        self.act(Action::Workload(Workload { quorum: replicas as u32, ..workload }));
         let more_reads = self.history.end();
         self.read_all();
+        self.act(Action::Workload(workload));
         receipts::check_repairs_end(&self.history, more_reads)
     }
 
