@@ -14,6 +14,7 @@ use super::{Env, Eventual};
 use crate::collections::{self, Map};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::event::EventKind;
 use crate::model::id::NodeId;
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
@@ -164,6 +165,7 @@ impl Eventual {
             nodes.clear();
         }
         nodes.iter().for_each(|node| operation.ask_reader(env, correlation, *node));
+        env.out.event(EventKind::Hedged { key: hash::of(&operation.key) });
         operation.receipt.asked.extend(&nodes);
         operation.spare = Some(Spare { nodes, at: env.now.mono, are_asked: true });
     }

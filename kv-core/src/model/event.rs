@@ -248,6 +248,11 @@ pub enum EventKind {
         /// The hash of the key.
         key: u64,
     },
+    /// A hedged read has asked its spare readers, because the first ones were late or could not answer.
+    Hedged {
+        /// The hash of the key.
+        key: u64,
+    },
     /// A version vector exceeded its limit, and its oldest pairs were dropped.
     ClockPruned {
         /// The hash of the key.
@@ -363,6 +368,7 @@ impl EventKind {
             Self::Requested { .. }
             | Self::Answered { .. }
             | Self::Stored { .. }
+            | Self::Hedged { .. }
             | Self::ClockPruned { .. }
             | Self::Differs { .. }
             | Self::TombstonesRemoved { .. }
@@ -437,6 +443,7 @@ impl EventKind {
             Self::Answered { .. } => "answered",
             Self::Stored { .. } => "stored",
             Self::Repaired { .. } => "repaired",
+            Self::Hedged { .. } => "hedged",
             Self::ClockPruned { .. } => "clock_pruned",
             Self::Dropped { .. } => "dropped",
             Self::DiskFull => "disk_full",

@@ -64,6 +64,7 @@ impl EventKind {
             Self::Requested { .. }
             | Self::Answered { .. }
             | Self::Stored { .. }
+            | Self::Hedged { .. }
             | Self::ClockPruned { .. } => self.describe_request(),
             Self::Opened { .. }
             | Self::LogCut { .. }
@@ -122,6 +123,7 @@ impl EventKind {
             Self::Stored { partition, dot, .. } => {
                 format!("stored write {}:{} in partition {}", dot.actor, dot.counter, partition.0)
             }
+            Self::Hedged { .. } => "asked more replicas, because a read lacked answers".into(),
             Self::ClockPruned { pairs, .. } => {
                 format!("dropped the {pairs} oldest pairs of a version vector")
             }
