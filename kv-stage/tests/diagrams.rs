@@ -1,7 +1,5 @@
 //! Each diagram shows its mechanism at work.
 
-use kv_core::model::error::{RequestError, Unknown};
-use kv_sim::OperationRecord;
 use kv_stage::Tape;
 use kv_stage::diagram::storage::Lookup;
 use kv_stage::diagram::{Diagram, Focus, View};
@@ -107,18 +105,7 @@ fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
     assert_has(&tape.story(), "The change is complete. … keys moved.");
     assert_eq!(tape.give("dismiss n2", 20_000).picture.servers[1].state, State::Removed);
     assert!(diagram!(tape, Ring, 0).arcs.iter().all(|arc| !arc.owners.contains(&1)));
-    // Clients use n2 to the end, so they lose the requests that are open when it is switched off, but no others.
-    let is_cut_off = |record: &&OperationRecord| {
-        record.node == 1
-            && matches!(record.outcome, Some((_, Err(RequestError::Unknown(Unknown::Crashed)))))
-    };
-    let failed: u64 = tape.overview().samples.iter().map(|sample| sample.failed).sum();
-    assert_eq!(
-        failed,
-        tape.world().operations().filter(is_cut_off).count() as u64,
-        "{}",
-        tape.story()
-    );
+    assert!(tape.overview().samples.iter().all(|sample| sample.failed == 0), "{}", tape.story());
     tape.give("power n2", 20_000);
     assert_eq!(diagram!(tape, Ring, 0).members.len(), 6);
 }

@@ -186,6 +186,11 @@ impl Clients {
         lost.into_iter().map(|(_, open)| open).collect()
     }
 
+    /// Whether a request to this node is open.
+    pub(crate) fn waits_for(&self, node: u16) -> bool {
+        self.open.values().any(|open| open.node == node)
+    }
+
     /// Records the outcome of an operation.
     pub(crate) fn end(&mut self, now: Mono, number: u64, outcome: Outcome) {
         let Some(record) = self.records.get_mut(number) else { return };

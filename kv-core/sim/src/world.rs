@@ -80,6 +80,8 @@ pub struct World {
     first_settings: FirstSettings,
     /// Nodes whose removal was confirmed and which have not been wiped since.
     pub(crate) removed: Set<u16>,
+    /// Whether [`Action::Vary`] was carried out.
+    pub(crate) is_varied: bool,
     pub(crate) disk_losses: Vec<Arc<DiskLoss>>,
     /// Checks what the nodes send, if [`Self::check_durability`] was called.
     durability: Option<DurabilityChecker>,
@@ -151,6 +153,7 @@ impl World {
             actions: Vec::new(),
             first_settings,
             removed: Set::new(),
+            is_varied: false,
             disk_losses: Vec::new(),
             durability: None,
             config,

@@ -18,6 +18,8 @@ use crate::raft::Group;
 pub enum NotReady {
     #[error("this node is not a member of a cluster yet; {waits_for}")]
     Joining { waits_for: Box<str> },
+    #[error("this node is being removed from its cluster; use another node")]
+    Leaving,
     #[error("this node was removed from its cluster; use another node")]
     Removed,
     #[error("this node is stopping; use another node")]
@@ -43,7 +45,7 @@ impl NotReady {
     #[must_use]
     pub fn code(&self) -> Code {
         match self {
-            Self::Joining { .. } | Self::Removed => Code::NotMember,
+            Self::Joining { .. } | Self::Leaving | Self::Removed => Code::NotMember,
             Self::Stopping | Self::DiskStalled => Code::NodeStopped,
             Self::Disconnected { .. } => Code::NoQuorum,
             Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
@@ -52,8 +54,8 @@ impl NotReady {
 }
 
 impl Node {
-    /// Checks that this node is a member, that its disk works, that it reaches at least half of the members, and
-    /// that it has caught up.
+    /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
+    /// members, and that it has caught up.
     pub fn readiness(&self) -> Result<(), NotReady> {
         let Some(layout) = self.cluster.membership() else {
             return Err(match self.cluster.layout() {
@@ -61,6 +63,10 @@ impl Node {
                 Some(_) => NotReady::Removed,
             });
         };
+        // Requests that are open when the removal ends will fail, so clients must go elsewhere before that.
+        if layout.leaving().any(|node| node == self.cluster.hello().node) {
+            return Err(NotReady::Leaving);
+        }
         if self.released_by.is_some() || self.halted.is_some() {
             return Err(NotReady::Stopping);
         }

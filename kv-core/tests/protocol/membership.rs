@@ -12,6 +12,7 @@ use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
+use kv_core::node::NotReady;
 
 use super::net::{Net, get, id, is_written, name, put, values};
 
@@ -263,6 +264,20 @@ fn one_replica() -> Request {
 
 fn remove(node: usize) -> Request {
     Request::Admin(AdminRequest::RemoveMember { node: id(node), force: false })
+}
+
+#[test]
+fn a_member_turns_load_balancers_away_before_its_removal_ends() {
+    let mut net = Net::cluster(4);
+    net.run(3_000);
+    assert_eq!(net.node(3).readiness(), Ok(()));
+    // The removal cannot end while another member is down.
+    net.crash(2);
+    net.run(5_000);
+    net.request(0, remove(3));
+    net.run(500);
+    assert_eq!(net.node(3).readiness(), Err(NotReady::Leaving));
+    assert_eq!(net.node(0).readiness(), Ok(()));
 }
 
 #[test]

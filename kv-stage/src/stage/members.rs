@@ -21,7 +21,7 @@ pub(crate) struct Members {
     operator: u16,
     /// The number of copies that was requested, until it is in force or has been refused.
     pub(super) replicas: Option<u64>,
-    /// The nodes to switch off once they have left.
+    /// The nodes to switch off once they have left, and have answered their last requests.
     leaving: Vec<u16>,
     /// How many errors of the operator have been told.
     errors: usize,
@@ -115,7 +115,8 @@ impl Stage {
         if self.operator().is_err() {
             self.choose_operator();
         }
-        let gone = self.members.leaving.extract_if(.., |node| self.world.is_removed(*node));
+        let is_done = |node| self.world.is_removed(node) && !self.world.has_open_requests(node);
+        let gone = self.members.leaving.extract_if(.., |node| is_done(*node));
         for node in gone.collect::<Vec<_>>() {
             // The reader may have switched it off already.
             drop(self.world.act(Action::Crash { node }));

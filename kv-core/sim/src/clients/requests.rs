@@ -31,6 +31,12 @@ impl World {
         &self.clients.operator_errors
     }
 
+    /// Whether any client waits for an answer from this node.
+    #[must_use]
+    pub fn has_open_requests(&self, node: u16) -> bool {
+        self.clients.waits_for(node)
+    }
+
     /// A client sends a request to a node. `waits` tells whether a generated client waits for the answer
     /// before its next operation.
     pub(crate) fn operate(
@@ -163,11 +169,17 @@ impl World {
             return;
         };
         // If the node is down, the client tries the next one. It learns of an added node once that has joined.
-        let is_known =
-            |index: u16, node: &Node| index < self.config().nodes || node.layout().is_some();
         let mut order = (chosen..nodes).chain(0..chosen);
-        let node = order.find(|index| self.node(*index).is_some_and(|node| is_known(*index, node)));
+        let node =
+            order.find(|index| self.node(*index).is_some_and(|node| self.is_used(*index, node)));
         self.operate(Some(client), true, node.unwrap_or(chosen), operation);
+    }
+
+    /// Whether generated clients send requests to a node. Like a load balancer, they avoid one that is leaving. In a
+    /// varied cluster they do not, so that attacks also cover that mistake.
+    fn is_used(&self, index: u16, node: &Node) -> bool {
+        let Some(layout) = node.layout() else { return index < self.config().nodes };
+        self.is_varied || layout.members.get(&self.node_id(index)).is_some_and(|it| !it.leaving)
     }
 
     /// Changes the workload of the generated clients.

@@ -93,6 +93,7 @@ impl World {
         let scale = if rng.below(4) == 0 { Scale::Full } else { Scale::Random(rng.any()) };
         self.machines.iter_mut().for_each(|machine| machine.scale = scale);
         self.network.has_dormant_links = true;
+        self.is_varied = true;
         let running: Vec<u16> = (0..self.nodes()).filter(|node| self.is_up(*node)).collect();
         running.iter().for_each(|node| self.crash(*node));
         running.iter().for_each(|node| self.start(*node));

@@ -123,7 +123,7 @@ codes! {
     DependenciesMissing,
     /// The owners of the data are changing.
     Moving,
-    /// The node has not joined a cluster yet, or was removed from it.
+    /// The node has not joined a cluster yet, or is being removed from it, or was removed.
     NotMember,
     /// The node lacks writes that other replicas have, and is copying them.
     CatchingUp,
