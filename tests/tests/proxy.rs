@@ -202,6 +202,23 @@ fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
 }
 
 #[test]
+fn a_read_goes_to_another_owner_if_a_node_falls_silent() {
+    let cluster = Cluster::start(&[0, 1, 2]);
+    let proxy = proxy(&cluster, &[0, 1, 2]);
+    // So many keys are spread over all servers.
+    let keys = keys(1_000);
+    set(&proxy, &keys, "old").is(200).unwrap();
+
+    cluster.nodes[1].pause();
+    let list = Value::from_iter(keys.iter().map(|key| string(key))).to_string();
+    let (limit, url) = (Duration::from_secs(30), proxy.url("/fetch"));
+    let answer = call_within(limit, "POST", &url, &[], Some(list.as_bytes()));
+    cluster.nodes[1].resume();
+    let found = values(&answer.is(200).unwrap().json());
+    assert_eq!(found.values().filter(|value| *value == "old").count(), 1_000);
+}
+
+#[test]
 fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
     let cluster = Cluster::start_separately(1);
     let proxy = proxy(&cluster, &[0]);

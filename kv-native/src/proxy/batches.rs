@@ -20,7 +20,8 @@ use super::server::{Answer, Load, Server};
 use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
 use crate::api::http::error::Failure;
 
-/// For how long failed keys are sent to other servers.
+/// For how long failed keys are sent to other servers. It counts from the end of the first attempt, because a
+/// silent server takes longer than this to fail.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// What a list consists of.
@@ -124,7 +125,7 @@ impl RemotePairs {
         placement: &Placement,
         position: usize,
     ) -> Found {
-        let patience = Instant::now() + PATIENCE;
+        let mut patience = None;
         let mut found = Found::new();
         let mut waiting = Vec::new();
         for item in items {
@@ -137,7 +138,9 @@ impl RemotePairs {
         while !waiting.is_empty() {
             let batches = batches(std::mem::take(&mut waiting));
             let sent = batches.into_iter().map(|batch| self.send_batch(batch));
-            for (batch, mut answer) in join_all(sent).await {
+            let answers = join_all(sent).await;
+            let patience = *patience.get_or_insert_with(|| Instant::now() + PATIENCE);
+            for (batch, mut answer) in answers {
                 for Waiting { item, servers } in batch.items {
                     let outcome = match &mut answer {
                         Ok(found) => found.remove(item.key()),

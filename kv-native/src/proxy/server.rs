@@ -83,6 +83,7 @@ impl Server {
             return Err(RequestError::Busy.into());
         };
         let is_short = body.len() <= SHORT;
+        let is_read = method == Method::GET || path == "/fetch";
         let request = Request::builder().method(method).uri(path).header(HOST, &self.address);
         let request =
             headers.iter().fold(request, |request, (name, value)| request.header(name, value));
@@ -103,10 +104,10 @@ impl Server {
             Ok(Err(NoResponse::NotSent(cause))) => self.unavailable(&format!(
                 "cannot be reached ({cause}); nothing was changed. Check that a node is running there"
             )),
-            Ok(Err(NoResponse::Interrupted(cause))) => self.no_answer(&format!("did not send a complete answer ({cause})")),
+            Ok(Err(NoResponse::Interrupted(cause))) => self.no_answer(&format!("did not send a complete answer ({cause})"), is_read),
             Err(_) => {
                 self.is_silent.store(true, Ordering::Relaxed);
-                self.no_answer(&format!("did not answer within {ANSWER_WAIT:?}"))
+                self.no_answer(&format!("did not answer within {ANSWER_WAIT:?}"), is_read)
             }
         };
         self.is_failing.store(true, Ordering::Relaxed);
@@ -157,7 +158,10 @@ impl Server {
         Failure::new(Code::NodeUnreachable, message)
     }
 
-    fn no_answer(&self, problem: &str) -> Failure {
+    fn no_answer(&self, problem: &str, is_read: bool) -> Failure {
+        if is_read {
+            return self.unavailable(&format!("{problem}; nothing was changed. Try again shortly"));
+        }
         let message = format!(
             "{} {problem}; a write may have taken effect or may still do so, so retry only if repeating it is harmless",
             self.address
