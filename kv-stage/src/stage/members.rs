@@ -95,6 +95,14 @@ impl Stage {
         2 * indices.filter(reaches).count() > voters.len()
     }
 
+    /// Whether the node that an operator would ask follows a running leader of the metadata group, if it is in that group.
+    pub(super) fn operator_has_leader(&self) -> bool {
+        let group = |node: u16| self.world.node(node)?.raft_group(METADATA);
+        let Some(own) = group(self.members.operator) else { return true };
+        let leader = own.leader().and_then(|it| group(self.world.index_of(it.node)?));
+        leader.is_some_and(|leader| leader.leader() == own.leader())
+    }
+
     /// Whether no data is moving between nodes.
     pub(super) fn is_settled(&self) -> bool {
         self.world.layout().is_some_and(|layout| {

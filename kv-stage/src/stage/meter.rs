@@ -18,8 +18,6 @@ const SAMPLES_MAX: usize = 7_200;
 const RECENT: usize = 5;
 /// By how many percent a number must change to count as an effect. Less may be chance.
 const NOTICEABLE: u64 = 5;
-/// How many requests the clients send in a forecast, at least.
-const FORECAST_PER_SECOND: u32 = 100;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Meter {
@@ -105,7 +103,9 @@ impl Tally {
     /// What would happen next if nobody did anything. Messages are counted first. Then the clients send enough
     /// requests for chance to matter little, to as many more keys.
     pub(super) fn forecast(mut world: World) -> Self {
-        let seconds = if world.nodes() > SMALL { (1, 3) } else { (2, 5) };
+        // A higher rate would make the nodes of a small cluster busy, and busy nodes read differently.
+        let (seconds, per_second) =
+            if world.nodes() > SMALL { ((1, 3), 100) } else { ((2, 10), 50) };
         // A new setting first has to spread.
         world.run_until(world.now() + Micros(PERIOD.0 / 2), u64::MAX);
         let (end, mut tally) = (world.now() + Micros(seconds.0 * PERIOD.0), Self::default());
@@ -117,7 +117,7 @@ impl Tally {
             }
         }
         let usual = world.workload();
-        let factor = (FORECAST_PER_SECOND / usual.per_second.max(1)).max(1);
+        let factor = (per_second / usual.per_second.max(1)).max(1);
         let busier =
             Workload { per_second: usual.per_second * factor, keys: usual.keys * factor, ..usual };
         // If the run has too many actions or keys for this, the forecast is only less exact.

@@ -218,6 +218,9 @@ impl Stage {
             Some(Setting::Replicas) if !self.can_change_members() => {
                 "Too few nodes can agree on a change.".into()
             }
+            Some(Setting::Replicas) if !self.operator_has_leader() => {
+                "N cannot change until the nodes have elected a leader.".into()
+            }
             _ => String::new(),
         }
     }
