@@ -42,6 +42,15 @@ fn answers_agree_with_a_model() {
     check("answers");
 }
 
+/// With these seeds, a forwarded request is repeated before its answer arrives, and a forwarded watch is answered late.
+#[test]
+fn refusals_and_idle_watches_are_answered_on_slow_links() {
+    let drill = DRILLS.iter().find(|it| it.name == "watch across restarts").expect("it exists");
+    for seed in [8, 20] {
+        assert_eq!(drill.run(seed, trace), Ok(()));
+    }
+}
+
 #[test]
 fn healthy_nodes_make_progress() {
     check("progress");

@@ -210,8 +210,8 @@ impl Strong {
             self.retries.insert((at, correlation));
         }
         let (request, room) = (Box::new(operation.request.clone()), operation.room);
-        // Leave time for the answer that nothing has changed.
-        let watch_timeout = Micros(left.0 - left.0 / 8).min(WATCH_WAIT);
+        // Leave time for the answer that nothing has changed, even on a slow link.
+        let watch_timeout = Micros(left.0 / 2).min(WATCH_WAIT);
         let timeout = if operation.is_watch() { watch_timeout } else { left };
         self.queue_message(
             to,
@@ -336,6 +336,9 @@ impl Strong {
     ) {
         match (result, self.operations.get_mut(&correlation)) {
             (Ok(reply), _) => self.finish(env, correlation, Ok(reply)),
+            (Err(StrongRefusal::Error(error)), Some(operation)) if operation.is_final(&error) => {
+                self.finish(env, correlation, Err(StrongRefusal::Error(error)));
+            }
             (Err(StrongRefusal::NotHere(Some(leader))), Some(operation)) if leader != self.me => {
                 operation.hint = Some(leader);
             }
@@ -418,7 +421,9 @@ impl Strong {
         let in_doubt = operation.in_doubt && operation.has_effect();
         // An error of the last attempt says nothing about earlier ones that may have taken effect.
         let result = result.map_err(|refusal| match refusal {
-            StrongRefusal::Error(_) if in_doubt => StrongRefusal::Error(unknown_outcome()),
+            StrongRefusal::Error(error) if in_doubt && !operation.is_final(&error) => {
+                StrongRefusal::Error(unknown_outcome())
+            }
             refusal => refusal,
         });
         let origin = operation.origin;

@@ -137,6 +137,24 @@ impl Operation {
         }
     }
 
+    /// Whether this error of one attempt is the answer, whatever becomes of the other attempts.
+    pub(super) fn is_final(&self, error: &RequestError) -> bool {
+        match (&self.request, error) {
+            // If another attempt has renewed the lease, nothing is left of that.
+            (StrongRequest::Lease { action: LeaseAction::Renew, .. }, error) => {
+                matches!(error, RequestError::Conflict(Conflict::NoLease { .. }))
+            }
+            (
+                _,
+                RequestError::Invalid(_)
+                | RequestError::Conflict(_)
+                | RequestError::Denied(_)
+                | RequestError::Unavailable(Unavailable::NoRoom { .. }),
+            ) => !self.has_effect(),
+            _ => false,
+        }
+    }
+
     /// Whether its client must know if it was carried out. A session that nobody knows of is harmless.
     pub(super) fn has_effect(&self) -> bool {
         self.request.writes() && !matches!(self.request, StrongRequest::OpenSession { .. })
