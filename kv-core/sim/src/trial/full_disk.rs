@@ -63,8 +63,13 @@ impl Trial {
         // A member that is leaving has handed over its shards, so it is not a replica any more.
         let layout = self.world.view(full).and_then(|view| view.layout);
         let nodes = layout.map_or(0, |layout| layout.staying().count());
+        // A removal from the time of the attack may have ended in the meantime.
+        let stays = |node: u16| {
+            let id = self.world.node_id(node);
+            self.world.layout().is_none_or(|layout| layout.staying().any(|it| it == id))
+        };
         let failed =
-            self.history.records().filter(|record| first <= record.number).find_map(|record| {
+            self.history.records().filter(|record| first <= record.number && stays(record.node)).find_map(|record| {
                 let reason = failure(record, nodes)?;
                 let (node, what) = (u32::from(record.node) + 1, &record.operation);
                 let full = u32::from(full) + 1;
