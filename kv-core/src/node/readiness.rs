@@ -95,6 +95,7 @@ impl Node {
         // After a start, the links come up one by one. So a member counts until it is suspected.
         let up = voters.iter().filter(|voter| self.gossip.is_trusted(voter.node));
         let may_have_leader = group.leader().is_some() || 2 * up.count() > voters.len();
-        !group.is_caught_up() && voters.contains(&group.me()) && may_have_leader
+        let is_held_up = !group.is_leader() && self.groups.unapplied(group.id()) > 0;
+        (!group.is_caught_up() || is_held_up) && voters.contains(&group.me()) && may_have_leader
     }
 }

@@ -88,6 +88,11 @@ impl Node {
     #[must_use]
     pub fn view(&self, now: Mono) -> NodeView {
         let hello = self.cluster.hello();
+        let group_view = |group: &Group| {
+            let mut view = group.view();
+            view.applied.0 = view.applied.0.saturating_sub(self.groups.unapplied(group.id()));
+            view
+        };
         NodeView {
             node: hello.node,
             name: hello.name.clone(),
@@ -124,7 +129,7 @@ impl Node {
                 + self.causal.operations() as u64,
             outputs_held: self.out.held(),
             counters: self.out.counters(),
-            groups: self.groups.iter().map(Group::view).collect(),
+            groups: self.groups.iter().map(group_view).collect(),
             waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
             halted: self.halted.clone(),
             not_ready: self.readiness().err(),

@@ -216,6 +216,12 @@ impl Groups {
         entry
     }
 
+    /// How many entries a group has handed out that its state machine has yet to apply.
+    #[must_use]
+    pub fn unapplied(&self, group: GroupId) -> u64 {
+        self.committed.get(&group).map_or(0, |entries| entries.len() as u64)
+    }
+
     /// Puts back an entry that the state machine could not apply. It is returned again, and a timer ensures
     /// another attempt.
     pub fn put_back(&mut self, now: Mono, group: GroupId, entry: Entry) {
