@@ -42,15 +42,6 @@ fn answers_agree_with_a_model() {
     check("answers");
 }
 
-/// With these seeds, a forwarded request is repeated before its answer arrives, and a forwarded watch is answered late.
-#[test]
-fn refusals_and_idle_watches_are_answered_on_slow_links() {
-    let drill = DRILLS.iter().find(|it| it.name == "watch across restarts").expect("it exists");
-    for seed in [8, 20] {
-        assert_eq!(drill.run(seed, trace), Ok(()));
-    }
-}
-
 #[test]
 fn healthy_nodes_make_progress() {
     check("progress");
@@ -74,6 +65,21 @@ fn the_status_is_honest() {
 #[test]
 fn lifetimes_end_on_time() {
     check("time");
+}
+
+/// These runs are beyond the few seeds that every test run tries.
+#[test]
+fn runs_that_once_failed_keep_their_promises() {
+    for (name, seed, situation) in [
+        ("watch across restarts", 8, "a forwarded request is repeated before its refusal arrives"),
+        ("watch across restarts", 20, "a forwarded watch is answered late"),
+        ("catching up", 47, "committed entries wait for a busy store"),
+        ("full disks", 151, "a follower takes values until it cannot flush them"),
+        ("full disks", 172, "causal deletes wait behind puts that do not fit"),
+    ] {
+        let drill = DRILLS.iter().find(|drill| drill.name == name).expect("the drill exists");
+        assert_eq!(drill.run(seed, trace), Ok(()), "{situation}");
+    }
 }
 
 #[test]

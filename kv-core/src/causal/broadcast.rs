@@ -12,10 +12,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::state::State;
 use super::{Causal, Env, IDLE_TICK, MESSAGE_BYTES, TURN_TIMER, send};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalDot, Seen, partition_of};
+use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::memory;
 use crate::model::message::causal::{CausalMessage, Update};
@@ -129,32 +131,55 @@ impl Causal {
         }
     }
 
-    /// Applies all writes whose dependencies have arrived.
+    /// Applies all writes whose dependencies have arrived. If that fails, they are still held, and the next tick tries
+    /// again.
     pub(super) fn apply_held<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let (mut state, mut applied) = (self.state.clone(), Vec::new());
         loop {
-            let before = applied.len();
+            let (updates, state) = self.deliverable(env.store.memtable_bytes());
+            if state == self.state {
+                return;
+            }
+            match self.merge(env, &updates, state) {
+                Ok(()) => {}
+                Err(RequestError::Full) => return self.store_deletes_early(env),
+                Err(_) => return,
+            }
+        }
+    }
+
+    /// The next writes that can be applied, about `room` bytes at most, and the state after them.
+    fn deliverable(&self, room: u64) -> (Vec<Arc<Update>>, State) {
+        let (mut state, mut updates, mut bytes) = (self.state.clone(), Vec::new(), 0);
+        loop {
+            let before = updates.len();
             for (actor, backlog) in &self.backlogs {
                 if let Some((first, last)) = backlog.early
                     && first <= state.next(*actor).counter
                 {
                     state.seen.add(CausalDot { actor: *actor, counter: last });
                 }
-                while let Some(update) = backlog.updates.get(&state.next(*actor).counter)
+                while bytes < room
+                    && let Some(update) = backlog.updates.get(&state.next(*actor).counter)
                     && is_deliverable(update, &state.seen)
                 {
                     state.seen.add(update.version.dot);
-                    applied.push(Arc::clone(update));
+                    bytes += update.bytes();
+                    updates.push(Arc::clone(update));
                 }
             }
-            if applied.len() == before {
-                break;
+            if updates.len() == before {
+                return (updates, state);
             }
         }
-        if state != self.state {
-            // If this fails, the writes are still held, and the next tick tries again.
-            let _ = self.merge(env, &applied, state);
-        }
+    }
+
+    /// Stores the deletes that wait behind writes for which the disk has no room, because they make that room.
+    fn store_deletes_early<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let held = self.backlogs.iter().flat_map(|(actor, backlog)| {
+            backlog.updates.range(self.state.next(*actor).counter..).map(|(_, update)| update)
+        });
+        let deletes: Vec<_> = held.filter(|it| it.version.value.is_none()).cloned().collect();
+        let _ = self.merge(env, &deletes, self.state.clone());
     }
 
     /// Asks the next replica in turn for what this one lacks.

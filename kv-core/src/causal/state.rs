@@ -180,7 +180,7 @@ impl Causal {
                 stored.push(update);
             }
         }
-        let only_deletes = updates.iter().all(|update| update.version.value.is_none());
+        let only_deletes = stored.iter().all(|update| update.version.value.is_none());
         self.commit_with_reserve(env, batch, state, only_deletes)?;
         env.store.note_dead(freed);
         stored.into_iter().for_each(|update| self.tombstones.note(update, env.settings));

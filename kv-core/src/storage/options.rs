@@ -25,6 +25,8 @@ pub struct StoreOptions {
     /// Size of the block cache.
     pub cache_bytes: u64,
     /// Size of the reserve file, whose space is used for deletes and to write tables when the disk is full.
+    ///
+    /// It must exceed a segment and a memtable together, because flushes free the log only in whole segments.
     pub reserve_bytes: u64,
 }
 
@@ -83,7 +85,7 @@ impl StoreOptions {
         filter_bits: 10,
         compressed_from: 2,
         cache_bytes: 64 * Self::KIB,
-        reserve_bytes: 64 * Self::KIB,
+        reserve_bytes: 256 * Self::KIB,
     };
 
     /// The parameters for writing tables of this level.

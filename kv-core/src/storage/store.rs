@@ -58,6 +58,8 @@ pub struct Store {
     reserved: bool,
     /// The bytes of the reserve that loans have used.
     borrowed: u64,
+    /// The bytes that memtables have taken in since the reserve last existed.
+    added_while_full: u64,
     reclaim: Reclaim,
     failure: Option<DiskError>,
 }
@@ -167,6 +169,7 @@ impl Store {
             counts: Counts::default(),
             reserved: true,
             borrowed: 0,
+            added_while_full: 0,
             failure: None,
         };
         if let Err(StoreError::Failed(error)) = store.reserve(disk) {
@@ -326,6 +329,12 @@ impl Store {
         self.failure.as_ref()
     }
 
+    /// The size at which a memtable is flushed. A much larger batch could leave a full disk unable to flush it.
+    #[must_use]
+    pub fn memtable_bytes(&self) -> u64 {
+        self.options.memtable_bytes
+    }
+
     /// Whether writes are refused for lack of space. Each new write still tries again.
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -410,6 +419,7 @@ impl Store {
         let active = Arc::make_mut(&mut self.active);
         recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
         self.counts.user_bytes += batch.payload().len() as u64;
+        self.added_while_full += if self.reserved { 0 } else { batch.payload().len() as u64 };
         if self.options.memtable_bytes <= active.bytes() {
             self.freeze();
         }
@@ -459,6 +469,7 @@ impl Store {
     fn reserved(&mut self) {
         self.reserved = true;
         self.borrowed = 0;
+        self.added_while_full = 0;
         self.work.starved = false;
     }
 

@@ -5,7 +5,7 @@
 //! from it again. A leader without free space transfers its leadership.
 //!
 //! Deletes are the way out, so they may borrow from the reserve. They must not get stuck in the log behind puts
-//! that the followers cannot store. So a follower borrows a little for any entry, and tells the others that it is
+//! that the followers cannot store. So a follower borrows a little for puts, too, and tells the others that it is
 //! full; the leader refuses puts once no majority has room. When the follower can borrow no more, it drops new
 //! entries, as if the network had lost them, and meanwhile sends its reads to the leader.
 
@@ -101,7 +101,7 @@ impl Strong {
             };
             bytes += payload_bytes + ENTRY_HEAD;
             let fits = env.store.ensure_space(bytes, env.disk) != Err(StoreError::Full)
-                || loan_for(message)
+                || loan_for(env, message, bytes)
                     .is_some_and(|loan| env.store.borrow_space(bytes, loan, env.disk).is_ok());
             self.set_refuses_entries(env, shard, fits);
             fits
@@ -134,9 +134,18 @@ fn lacks_majority_with_space<D>(env: &Env<'_, D>, group: &Group) -> bool {
     2 * voters.iter().filter(|voter| env.full.contains(&voter.node)).count() >= voters.len()
 }
 
-/// What a follower may borrow for a message. A snapshot gets nothing, because it would not fit anyway.
-fn loan_for(message: &RaftMessage) -> Option<Loan> {
+/// What a full follower may borrow for a message. It keeps the room for its flushes, unless the shard cannot do
+/// without it. A snapshot gets nothing, because it would not fit anyway.
+fn loan_for<D>(env: &Env<'_, D>, message: &RaftMessage, bytes: u64) -> Option<Loan> {
+    let group = env.groups.get(message.group)?;
     let RaftBody::Append { entries, .. } = &message.body else { return None };
     let adds_values = |entry: &Entry| matches!(&entry.payload, Payload::Command(command) if !Command::only_deletes(command));
-    Some(if entries.iter().any(adds_values) { Loan::ForAcceptedWrites } else { Loan::ForDeletes })
+    if !entries.iter().any(adds_values) {
+        return Some(Loan::ForDeletes);
+    }
+    let voters = &group.membership().voters;
+    let full = voters.iter().filter(|it| **it == group.me() || env.full.contains(&it.node));
+    let is_needed = 2 * full.count() >= voters.len() && group.is_caught_up();
+    // A value is stored twice: in its entry, and under its key.
+    (is_needed || env.store.has_room_to_flush(2 * bytes)).then_some(Loan::ForAcceptedWrites)
 }

@@ -67,6 +67,13 @@ impl Store {
         self.note_append(begun).map(drop)
     }
 
+    /// Whether a full disk could still flush its memtables if they took in this many bytes more. A loan accounts only
+    /// for the log, but nothing is reclaimed until all that it holds is in tables, too.
+    #[must_use]
+    pub fn has_room_to_flush(&self, bytes: u64) -> bool {
+        self.added_while_full + bytes <= self.options.reserve_bytes / 4
+    }
+
     /// Whether deletes may borrow another segment before the next flush.
     pub(super) fn can_lend_for_deletes(&self) -> bool {
         self.borrowed + self.options.segment_bytes / SMALL_SEGMENT <= self.options.reserve_bytes / 2
