@@ -423,10 +423,16 @@ impl Group {
     /// Reports that the owner's disk refused a write. A leader steps down, because it cannot store entries.
     /// The changes stay pending, and the owner retries.
     pub fn refused(&mut self, now: Mono) {
-        self.core.stuck = true;
+        self.postponed();
         if self.is_leader() {
             self.follow(now, None);
         }
+    }
+
+    /// Reports that a write must wait, because the owner's store is busy. The replica ignores messages until the
+    /// owner's retry succeeds. A leader thus steps down only if that takes an election timeout.
+    pub fn postponed(&mut self) {
+        self.core.stuck = true;
     }
 
     /// Returns the next entry for the state machine. The entry is committed and durable here, and is

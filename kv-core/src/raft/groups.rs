@@ -15,7 +15,8 @@ use crate::model::message::{Lane, Message};
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Store};
+use crate::storage::{Batch, Store, StoreError};
+use crate::timers::earliest;
 
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +43,9 @@ pub struct Groups {
 
 /// How long to wait before retrying a failed write.
 const RETRY: Micros = Micros::from_millis(300);
+
+/// How long to wait before retrying a write for which the store was too busy.
+const RETRY_IF_BUSY: Micros = Micros::from_millis(20);
 
 impl Groups {
     /// Adds a group, and replaces one with the same id.
@@ -272,17 +276,23 @@ impl Groups {
         let written = store.apply_always(&batch, disk);
         for id in writers {
             let Some(group) = self.groups.get_mut(&id) else { continue };
-            match written {
+            let pause = match written {
                 Ok(at) => {
                     group.written(at);
                     self.unsynced.insert(id);
+                    continue;
                 }
-                Err(_) => {
+                Err(StoreError::Busy) => {
+                    group.postponed();
+                    RETRY_IF_BUSY
+                }
+                Err(StoreError::Full | StoreError::Failed(_)) => {
                     group.refused(now);
-                    self.refused.insert(id);
-                    self.retry_at.get_or_insert(now + RETRY);
+                    RETRY
                 }
-            }
+            };
+            self.refused.insert(id);
+            self.retry_at = earliest(self.retry_at, Some(now + pause));
         }
     }
 

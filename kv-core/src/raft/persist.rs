@@ -216,7 +216,7 @@ impl Group {
     }
 
     /// Adds the pending changes to a batch. Returns whether there were any. The owner then calls
-    /// [`Self::written`] or [`Self::refused`].
+    /// [`Self::written`], [`Self::postponed`] or [`Self::refused`].
     pub fn write(&self, batch: &mut Batch) -> bool {
         let core = &self.core;
         let unwritten = &core.unwritten;

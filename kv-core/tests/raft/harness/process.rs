@@ -235,10 +235,11 @@ impl Process {
                 }
             }
             Err(StoreError::Failed(error)) => return Err(ProcessError(error.to_string())),
-            Err(StoreError::Full | StoreError::Busy) => {
+            Err(error @ (StoreError::Full | StoreError::Busy)) => {
                 self.refused = true;
                 for id in wrote {
-                    self.member(id).group.refused(now);
+                    let group = &mut self.member(id).group;
+                    if error == StoreError::Busy { group.postponed() } else { group.refused(now) }
                 }
             }
         }
