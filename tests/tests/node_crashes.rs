@@ -2,17 +2,18 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{scope, sleep};
-use std::time::Duration;
+use std::thread::scope;
 
 use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, eventually};
 
 const WRITERS: usize = 4;
-const LOAD: Duration = Duration::from_millis(250);
 
-/// Writes to a node with several clients, runs `end` after a while, and stops the clients. Returns the keys of
+/// How many writes are acknowledged before a crash, at least.
+const WRITES: usize = 30;
+
+/// Writes to a node with several clients, runs `end` in the midst of that, and stops the clients. Returns the keys of
 /// all acknowledged writes.
 fn load(address: &str, round: usize, end: impl FnOnce()) -> Vec<String> {
     let acknowledged = Mutex::new(Vec::new());
@@ -33,9 +34,19 @@ fn load(address: &str, round: usize, end: impl FnOnce()) -> Vec<String> {
                 }
             });
         }
-        sleep(LOAD);
+        let loaded = scope
+            .spawn(|| {
+                eventually("enough writes are acknowledged", || {
+                    match acknowledged.lock().unwrap().len() {
+                        WRITES.. => Ok(()),
+                        count => Err(format!("only {count} are")),
+                    }
+                });
+            })
+            .join();
         end();
         stopped.store(true, Ordering::Relaxed);
+        loaded.unwrap();
     });
     acknowledged.into_inner().unwrap()
 }
@@ -56,21 +67,17 @@ fn has_all(node: &NodeProcess, keys: &[String]) {
 #[test]
 fn a_single_node_keeps_acknowledged_writes() {
     let mut cluster = Cluster::start_separately(1);
-    let mut total = 0;
     for round in 0..10 {
         let address = cluster.nodes[0].address.clone();
         let keys = load(&address, round, || cluster.nodes[0].kill());
         cluster.nodes[0].start().wait_healthy();
         has_all(&cluster.nodes[0], &keys);
-        total += keys.len();
     }
-    assert!(total > 100, "only {total} writes were acknowledged, which is too little load");
 }
 
 #[test]
 fn acknowledged_writes_survive_a_killed_coordinator() {
     let mut cluster = Cluster::start(&[0, 1, 2]);
-    let mut total = 0;
     for round in 0..6 {
         let victim = round % 3;
         let address = cluster.nodes[victim].address.clone();
@@ -78,9 +85,7 @@ fn acknowledged_writes_survive_a_killed_coordinator() {
         has_all(&cluster.nodes[(victim + 1) % 3], &keys);
         cluster.nodes[victim].start().wait_healthy();
         has_all(&cluster.nodes[victim], &keys);
-        total += keys.len();
     }
-    assert!(total > 50, "only {total} writes were acknowledged, which is too little load");
 }
 
 #[test]
@@ -89,7 +94,6 @@ fn acknowledged_writes_survive_if_all_nodes_are_killed() {
     for round in 0..4 {
         let address = cluster.nodes[round % 3].address.clone();
         let keys = load(&address, round, || cluster.nodes.iter_mut().for_each(NodeProcess::kill));
-        assert!(!keys.is_empty());
         for node in &mut cluster.nodes {
             node.start();
         }
