@@ -92,6 +92,7 @@ impl Strong {
         let keeps_up = need == Need::Fresh
             && !env.stalled
             && operation.hint.is_none()
+            && env.groups.unapplied(operation.shard.group()) == 0
             && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
         match (need, replica) {
             (Need::Leader, Some(replica))
