@@ -535,6 +535,12 @@ impl Group {
         self.core.out.installed.as_ref().filter(|_| self.core.unwritten.is_empty())
     }
 
+    /// The snapshot that is being received, and how many of its chunks have arrived.
+    #[must_use]
+    pub fn incoming(&self) -> Option<(&Manifest, u32)> {
+        self.core.incoming.as_ref().map(snapshot::Incoming::progress)
+    }
+
     /// Reports that the state machine has installed the received snapshot.
     pub fn installed(&mut self) {
         self.core.out.installed = None;

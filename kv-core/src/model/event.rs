@@ -314,6 +314,9 @@ pub enum EventKind {
     },
     /// Part of a shard's state cannot be read here. The node requests a snapshot from the shard's leader.
     ShardDamaged(ShardId),
+    /// The node has deleted its outdated state of a shard, because its disk had no room for the snapshot that
+    /// replaces it.
+    ShardOutdated(ShardId),
     /// The node cannot read all of its causal keys, and will copy them from the others.
     CausalDamaged,
     /// Stored or committed data has a valid checksum, but cannot be decoded. The node does not use it, and does
@@ -401,6 +404,7 @@ impl EventKind {
             | Self::Waiting { .. }
             | Self::Dropped { .. }
             | Self::ShardDamaged(_)
+            | Self::ShardOutdated(_)
             | Self::CausalDamaged
             | Self::DiskStalled
             | Self::ClockWrong { .. }
@@ -421,6 +425,7 @@ impl EventKind {
             Self::LogCut { .. } => "log_cut",
             Self::ShardLeft(_) => "shard_left",
             Self::ShardDamaged(_) => "shard_damaged",
+            Self::ShardOutdated(_) => "shard_outdated",
             Self::CausalDamaged => "causal_damaged",
             Self::LinkUp(_) => "link_up",
             Self::LinkDown(_) => "link_down",

@@ -5,7 +5,8 @@
 //! that still answer.
 
 use super::{Group, Role};
-use crate::model::id::Index;
+use crate::collections::Set;
+use crate::model::id::{Index, NodeId};
 use crate::model::time::Mono;
 
 /// A log may always grow to this many times its usual size for replicas that are behind.
@@ -25,16 +26,11 @@ impl Group {
         let target = core.log.before(durable, limits.trailing_entries, limits.log_bytes_max / 2);
         let may_grow =
             has_memory || core.log.bytes() < limits.log_bytes_max.saturating_mul(GROWTH_MIN);
-        let upto = if may_grow { self.unneeded(now, target) } else { target };
+        let upto = if may_grow { self.unneeded(now, target, &Set::new()) } else { target };
         if upto == target {
             self.core.compacted = durable;
         }
         self.compact_to(upto);
-    }
-
-    /// Removes all entries up to `durable` that no answering replica needs, however short the log is.
-    pub fn compact_fully(&mut self, now: Mono, durable: Index) {
-        self.compact_to(self.unneeded(now, durable.min(self.core.applied)));
     }
 
     /// Removes all entries up to `upto`. The state machine must have their effects on disk.
@@ -59,17 +55,12 @@ impl Group {
         self.core.limits.log_bytes_max <= self.core.log.bytes()
     }
 
-    /// Whether an answering replica needs entries up to `durable`, so that saving more of the state would not
-    /// shorten the log.
+    /// The last entry up to `upto` that no answering replica needs from this one, except those on the `ignored`
+    /// nodes.
     #[must_use]
-    pub fn keeps_log_for_others(&self, now: Mono, durable: Index) -> bool {
-        self.unneeded(now, durable) < durable
-    }
-
-    /// The last entry up to `upto` that no answering replica needs from this one.
-    fn unneeded(&self, now: Mono, upto: Index) -> Index {
+    pub fn unneeded(&self, now: Mono, upto: Index, ignored: &Set<NodeId>) -> Index {
         match &self.role {
-            Role::Leader(leader) => upto.min(leader.needed_after(&self.core, now)),
+            Role::Leader(leader) => upto.min(leader.needed_after(&self.core, now, ignored)),
             Role::Follower(_) | Role::Candidate(_) => upto,
         }
     }

@@ -38,6 +38,11 @@ impl Incoming {
         Self { id: manifest.id(), manifest, next, offered: Term(0) }
     }
 
+    /// The manifest, and how many chunks have arrived.
+    pub(super) fn progress(&self) -> (&Manifest, u32) {
+        (&self.manifest, self.next)
+    }
+
     /// Whether the snapshot contains nothing after this entry.
     pub(super) fn ends_by(&self, index: Index) -> bool {
         self.manifest.last.index <= index

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{Env, Strong};
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, ShardId};
 use crate::model::memory;
@@ -35,7 +36,9 @@ impl Strong {
         }
         let in_tables =
             Index(env.store.flushed_position(replica.state.stream()).unwrap_or_default());
-        let empties = replica.empty_log_at.take_if(|at| *at <= in_tables).is_some();
+        // A full replica may never have room for the deleted values. A snapshot without them is its way out.
+        let unneeded = group.unneeded(env.now.mono, in_tables.min(group.applied()), env.full);
+        let empties = replica.empty_log_at.take_if(|at| *at <= unneeded).is_some();
         if !is_long && !group.has_installed_chunks() && !empties {
             return;
         }
@@ -51,13 +54,13 @@ impl Strong {
             env.store.note_dead_range();
         }
         if empties {
-            group.compact_fully(env.now.mono, in_tables);
+            group.compact_to(unneeded);
             env.store.note_dead(bytes - group.log().bytes());
         } else if is_long {
             group.compact(env.now.mono, in_tables, has_memory);
             // Request only one flush for each position at which compaction is held up.
             let needs_flush = in_tables < replica.state.applied()
-                && !group.keeps_log_for_others(env.now.mono, in_tables)
+                && group.unneeded(env.now.mono, in_tables, &Set::new()) == in_tables
                 && replica.flush_requested_at.replace(in_tables) != Some(in_tables);
             if needs_flush && group.log_is_long() {
                 env.store.flush();

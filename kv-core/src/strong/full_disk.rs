@@ -8,6 +8,10 @@
 //! that the followers cannot store. So a follower borrows a little for puts, too, and tells the others that it is
 //! full; the leader refuses puts once no majority has room. When the follower can borrow no more, it drops new
 //! entries, as if the network had lost them, and meanwhile sends its reads to the leader.
+//!
+//! Such a follower cannot reach later deletes through the log. So when the leader removes deleted values from its
+//! log, it does not wait for full followers, and they get a snapshot instead. A follower deletes its outdated state if
+//! that makes room for the snapshot.
 
 use alloc::vec::Vec;
 
@@ -15,13 +19,14 @@ use super::command::Command;
 use super::leaders::transfer_leadership;
 use super::shard::NotProposed;
 use super::{Env, Strong};
-use crate::model::id::ShardId;
+use crate::model::event::EventKind;
+use crate::model::id::{Index, ShardId};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
 use crate::raft::Group;
 use crate::storage::disk::Disk;
-use crate::storage::{Loan, StoreError};
+use crate::storage::{Batch, Loan, StoreError};
 
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;
@@ -95,6 +100,7 @@ impl Strong {
         self.now = env.now.mono;
         let mut bytes = 0;
         messages.retain(|message| {
+            note_replaced_chunks(env, message);
             let payload_bytes = message.payload_bytes();
             let Some(shard) = ShardId::of_group(message.group).filter(|_| payload_bytes > 0) else {
                 return true;
@@ -104,8 +110,46 @@ impl Strong {
                 || loan_for(env, message, bytes)
                     .is_some_and(|loan| env.store.borrow_space(bytes, loan, env.disk).is_ok());
             self.set_refuses_entries(env, shard, fits);
+            if !fits && let RaftBody::Chunk { snapshot, bytes, .. } = &message.body {
+                self.make_room_for_snapshot(env, shard, *snapshot, bytes.len() as u64);
+            }
             fits
         });
+    }
+
+    /// Deletes the state of a shard and its applied entries, if the snapshot that replaces them would then fit.
+    ///
+    /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
+    fn make_room_for_snapshot<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        snapshot: u64,
+        chunk_bytes: u64,
+    ) {
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let Some((manifest, received)) = group.incoming() else { return };
+        // The chunks stay until the state that they contain is in tables.
+        let needed = (2 * manifest.chunks.len() as u64 - u64::from(received)) * chunk_bytes;
+        let (start, end) = Self::range(shard);
+        let helps = manifest.id() == snapshot
+            && group.log().last().index < manifest.last.index
+            && self.replicas.get(&shard).is_some_and(|replica| Index(0) < replica.state.applied())
+            && needed <= env.store.table_bytes_in(&start, &end);
+        let mut batch = Batch::default();
+        Self::remove(shard, &mut batch);
+        if !helps || !self.reset_state(env, shard, batch) {
+            return;
+        }
+        self.stop_serving(env, shard);
+        // It may get the missing entries before the snapshot, and must then pass on any leadership.
+        self.shards.damaged.insert(shard);
+        env.groups.request_snapshot(shard.group());
+        if let Some(group) = env.groups.touch(shard.group()) {
+            group.compact_to(group.applied());
+        }
+        env.store.note_dead_range();
+        env.out.event(EventKind::ShardOutdated(shard));
     }
 
     /// Records whether there was space for the latest entries of a shard. While entries are refused, this
@@ -119,6 +163,16 @@ impl Strong {
                 self.on_failed_attempt(env, correlation, false, leader);
             }
         }
+    }
+}
+
+/// Lets the store reclaim the chunks of an unfinished snapshot if the leader offers another one.
+fn note_replaced_chunks<D>(env: &mut Env<'_, D>, message: &RaftMessage) {
+    if let RaftBody::Offer(offered) = &message.body
+        && let Some((manifest, 1..)) = env.groups.get(message.group).and_then(Group::incoming)
+        && manifest.last.index < offered.last.index
+    {
+        env.store.note_dead_range();
     }
 }
 

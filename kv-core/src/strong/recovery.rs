@@ -67,7 +67,7 @@ impl Strong {
 
     /// Stops serving a shard until a snapshot replaces its state. The operations that wait here are sent to
     /// other replicas.
-    fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    pub(super) fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
         self.save_watch_positions(shard);
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         replica.awaits_snapshot = true;

@@ -18,7 +18,7 @@ pub(super) struct ShardSets {
     pub(super) transferring: Set<ShardId>,
     /// The shards with data that could not be read in this turn.
     pub(super) unreadable: Map<ShardId, ReadFault>,
-    /// The shards whose state is damaged, until a snapshot replaces it.
+    /// The shards whose state is damaged or missing, until a snapshot replaces it.
     pub(super) damaged: Set<ShardId>,
     /// The shards whose Raft groups have removed this node, according to other replicas.
     pub(super) dismissed: Set<ShardId>,

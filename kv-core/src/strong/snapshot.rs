@@ -134,7 +134,7 @@ impl Strong {
                 }
                 return;
             };
-            if number == 0 && !self.begin_install(env, shard) {
+            if number == 0 && !self.reset_state(env, shard, Batch::default()) {
                 return;
             }
             let upto = (number + 1 == count).then_some(last);
@@ -160,10 +160,15 @@ impl Strong {
     }
 
     /// Prepares a shard for a snapshot that replaces its state. The new state has its own stream, so the
-    /// store does not report it as complete too early. Returns false if the disk is full.
-    fn begin_install<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+    /// store does not report it as complete too early. `batch` is written together with that. Returns false if the
+    /// disk is full.
+    pub(super) fn reset_state<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        mut batch: Batch,
+    ) -> bool {
         let stream = env.rng.any();
-        let mut batch = Batch::default();
         batch.put(stream_key(shard), codec::encode(&stream));
         if env.store.apply_always(&batch, env.disk).is_err() {
             return false;

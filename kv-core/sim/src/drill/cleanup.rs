@@ -58,7 +58,8 @@ pub(super) fn history(cluster: &mut Cluster) -> Verdict {
     })
 }
 
-/// Clients write until the disks are full. Deletes must succeed, and then writes again.
+/// Clients write until the disks are full. Deletes must succeed and free every disk, and then writes
+/// must succeed again.
 pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
     let keyspace = Keyspace::ALL[cluster.rng.below(3) as usize];
     for node in cluster.running() {
@@ -77,7 +78,18 @@ pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
         // A full disk has little room for deletes between two flushes, so a client may have to wait for the next.
         repeat_while_full(cluster, &keyspace.delete(key(number)))?;
     }
+    // Nodes may crash at any step of their way out.
+    for _ in 0..cluster.rng.below(4) {
+        let (node, pause) = (cluster.any_node(), Micros::from_millis(cluster.rng.below(3_000)));
+        cluster.run_for(pause);
+        cluster.act(Action::Crash { node })?;
+        cluster.act(Action::Restart { node })?;
+    }
     cluster.run_for(Micros::from_millis(30_000));
+    cluster.wait(LIMIT, "no disk is full any more", |cluster| {
+        let mut views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
+        views.all(|view| !view.storage.full)
+    })?;
     cluster.fill(keyspace, 8, 4_000)
 }
 

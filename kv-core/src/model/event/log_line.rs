@@ -16,6 +16,12 @@ impl EventKind {
             Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
             Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
             Self::CausalDamaged => "cannot read some causal keys and is recopying them".into(),
+            Self::ShardOutdated(shard) => {
+                format!(
+                    "deleted its outdated copy of shard {} to make room for a snapshot",
+                    shard.0
+                )
+            }
             Self::ShardDamaged(shard) => {
                 format!(
                     "cannot read all of shard {} and is requesting a snapshot from its leader",

@@ -7,8 +7,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Leader, Leadership};
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Index, Replica};
+use crate::model::id::{Index, NodeId, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, Manifest, RaftBody};
 use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
@@ -251,19 +252,24 @@ impl Leader {
     }
 
     /// The last entry that compaction may remove without forcing a snapshot on a replica that was heard
-    /// recently.
-    pub(in crate::raft) fn needed_after(&self, core: &Core, now: Mono) -> Index {
+    /// recently. The replicas on the `ignored` nodes do not count.
+    pub(in crate::raft) fn needed_after(
+        &self,
+        core: &Core,
+        now: Mono,
+        ignored: &Set<NodeId>,
+    ) -> Index {
         let since = Mono(now.0.saturating_sub(core.limits.election_timeout.0));
-        let needs =
-            self.peers.values().filter(|progress| since <= progress.last_contact).map(|progress| {
-                match &progress.flow {
-                    Flow::Snapshot(transfer) => match &transfer.manifest {
-                        Some((_, manifest)) => manifest.last.index,
-                        None => core.log.base().index,
-                    },
-                    Flow::Probe { .. } | Flow::Replicate(_) => progress.matched,
-                }
-            });
+        let counted = self.peers.iter().filter(|(peer, progress)| {
+            since <= progress.last_contact && !ignored.contains(&peer.node)
+        });
+        let needs = counted.map(|(_, progress)| match &progress.flow {
+            Flow::Snapshot(transfer) => match &transfer.manifest {
+                Some((_, manifest)) => manifest.last.index,
+                None => core.log.base().index,
+            },
+            Flow::Probe { .. } | Flow::Replicate(_) => progress.matched,
+        });
         needs.min().unwrap_or_else(|| core.log.last().index)
     }
 }

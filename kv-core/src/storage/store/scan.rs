@@ -110,6 +110,13 @@ impl Store {
         })
     }
 
+    /// The size of the tables that may have keys from `start` up to but not including `end`, in bytes.
+    #[must_use]
+    pub fn table_bytes_in(&self, start: &[u8], end: &[u8]) -> u64 {
+        let tables = self.tables.root.tables().map(|(_, table)| table);
+        tables.filter(|table| table.properties.overlaps(start, end)).map(|table| table.bytes).sum()
+    }
+
     /// Whether changes of the keys from `start` up to but not including `end` may be lost: some of the keys
     /// are suspect, and newer removals do not hide them.
     #[must_use]
