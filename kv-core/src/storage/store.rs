@@ -470,7 +470,7 @@ impl Store {
         self.reserved = true;
         self.borrowed = 0;
         self.added_while_full = 0;
-        self.work.starved = false;
+        self.work.end_starvation();
     }
 
     /// Removes the reserve file, so that the log can use its space.

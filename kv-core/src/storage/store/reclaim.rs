@@ -40,7 +40,7 @@ struct Pass {
     /// The tables that are left, the oldest last. `None` until those changes are in tables.
     tables: Option<Vec<FileId>>,
     dead_percent: u64,
-    /// Whether a sweep has found no room for its output.
+    /// Whether a sweep, or the flush before it, has found no room for its output.
     lacked_room: bool,
     /// Whether a sweep has freed some space.
     freed: bool,
@@ -172,7 +172,11 @@ impl Store {
     pub(super) fn next_sweep(&mut self, output: FileId) -> Option<Sweep> {
         let pass = self.reclaim.pass.as_mut()?;
         if self.frozen.front().is_some_and(|frozen| frozen.flushed.serial <= pass.after) {
-            return None;
+            if !self.work.starved {
+                return None;
+            }
+            // The flush has no room. The tables may already hide enough to make some.
+            pass.lacked_room = true;
         }
         let root = &self.tables.root;
         let left =

@@ -42,9 +42,11 @@ pub(super) struct Work {
     pub(super) compacted: bool,
     /// The table that was verified last, and whether the next one is due.
     scrub: (FileId, bool),
-    /// Whether a job failed because the disk was full. No flush, install or compaction starts until there
-    /// may be space again.
+    /// Whether a job failed because the disk was full. No flush or compaction starts until there may be space
+    /// again. Sweeps go on, because they may free that space.
     pub(super) starved: bool,
+    /// Whether even the root found no space. Then nothing can be installed, so sweeps wait too.
+    root_starved: bool,
     /// Whether a compaction failed because the disk was full. The next one starts after [`Store::retry`].
     /// Compactions never get the space of the reserve, because they may need far more.
     pub(super) compaction_starved: bool,
@@ -176,6 +178,8 @@ impl Store {
             (running, Err(DiskError::Full)) => {
                 self.reset_job(&running);
                 self.release_reserve(disk);
+                self.work.root_starved |=
+                    self.work.starved && matches!(running, Running::Install { .. });
                 None
             }
             (_, Err(error)) => {
@@ -196,7 +200,7 @@ impl Store {
     /// Tries again whatever failed for lack of resources. Call this regularly while [`Self::wants_retry`]
     /// is true.
     pub fn retry(&mut self, disk: &mut impl Disk) {
-        self.work.starved = false;
+        self.work.end_starvation();
         self.work.compaction_starved = false;
         self.work.exhausted = false;
         self.log.full = false;
@@ -253,7 +257,7 @@ impl Store {
         let durable = self.log.durable;
         let edits = work.pending.iter().take_while(|pending| pending.after <= durable).count();
         let has_changes = edits > 0 || work.repair_slots;
-        if !has_changes || work.starved || work.running.values().any(installing) {
+        if !has_changes || work.root_starved || work.running.values().any(installing) {
             return None;
         }
         let mut root = self.tables.root.clone();
@@ -345,7 +349,7 @@ impl Store {
 
     fn sweep(&mut self) -> Option<(Job, Running)> {
         // The files of the last sweep must be gone first, because the next one may need their space.
-        if self.work.compacting || self.work.starved || self.work.is_removing() {
+        if self.work.compacting || self.work.root_starved || self.work.is_removing() {
             return None;
         }
         let sweep = self.next_sweep(FileId::table(self.work.next_table))?;
@@ -531,10 +535,16 @@ impl Work {
             compacted: false,
             scrub: (FileId::table(0), false),
             starved: false,
+            root_starved: false,
             compaction_starved: false,
             exhausted: false,
             orphans,
         }
+    }
+
+    /// Lets jobs start again, because there may be space for them.
+    pub(super) fn end_starvation(&mut self) {
+        (self.starved, self.root_starved) = (false, false);
     }
 
     fn may_compact(&self) -> bool {
