@@ -70,7 +70,7 @@ use crate::catch_up::CatchUp;
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
-use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::message::raft::{
     Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
 };
@@ -262,7 +262,11 @@ impl Group {
 
     /// Handles a message from another replica.
     pub fn step(&mut self, now: Mono, from: Replica, message: RaftMessage) {
-        if self.core.stuck {
+        // A replica does not repeat its request for a read, so a leader keeps it for later.
+        let is_read = self.is_leader()
+            && message.term == self.core.term
+            && matches!(message.body, RaftBody::Read { .. });
+        if self.core.stuck && !is_read {
             return; // Nothing that a reply would promise can be written. The sender will retry.
         }
         if let Some(reason) = self.reason_to_drop(from, &message) {
@@ -430,7 +434,7 @@ impl Group {
     }
 
     /// Reports that a write must wait, because the owner's store is busy. The replica ignores messages until the
-    /// owner's retry succeeds. A leader thus steps down only if that takes an election timeout.
+    /// owner's retry succeeds. A leader stays, unless that takes so long that it misses its quorum.
     pub fn postponed(&mut self) {
         self.core.stuck = true;
     }
@@ -524,6 +528,19 @@ impl Group {
         match &mut self.role {
             Role::Leader(leader) => leader.drop_idle_snapshot(),
             Role::Follower(_) | Role::Candidate(_) => true,
+        }
+    }
+
+    /// Whether all replicas that wait for a snapshot are on these nodes, and have accepted nothing for a long time.
+    #[must_use]
+    pub fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.only_stuck_replicas_wait(nodes))
+    }
+
+    /// Forgets the last snapshot. The replicas that were receiving it request a new one.
+    pub fn withdraw_snapshot(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.withdraw_snapshot();
         }
     }
 

@@ -172,6 +172,12 @@ impl Strong {
         batch.remove_range(start, end);
     }
 
+    /// About how many bytes the state of a shard takes in tables.
+    fn bytes_in_tables(shard: ShardId, store: &Store) -> u64 {
+        let (start, end) = Self::range(shard);
+        store.table_bytes_in(&start, &end)
+    }
+
     /// The range of store keys that contains the state of a shard. The end is exclusive.
     #[must_use]
     pub fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {

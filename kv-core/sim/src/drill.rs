@@ -33,7 +33,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 24] = [
+pub const DRILLS: [Drill; 25] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -60,6 +60,7 @@ pub const DRILLS: [Drill; 24] = [
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
     Drill { promise: "clean-up", name: "history", stage: cleanup::history },
     Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
+    Drill { promise: "clean-up", name: "one full replica", stage: cleanup::one_full_replica },
     Drill {
         promise: "clean-up",
         name: "delete after replacement",

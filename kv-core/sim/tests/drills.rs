@@ -76,6 +76,7 @@ fn runs_that_once_failed_keep_their_promises() {
         ("catching up", 47, "committed entries wait for a busy store"),
         ("full disks", 151, "a follower takes values until it cannot flush them"),
         ("full disks", 172, "causal deletes wait behind puts that do not fit"),
+        ("full disks", 28, "a flush has no room until the tables are swept"),
         ("full disks", 66, "a follower has no room for the puts before the deletes"),
     ] {
         let drill = DRILLS.iter().find(|drill| drill.name == name).expect("the drill exists");

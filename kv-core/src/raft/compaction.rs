@@ -55,8 +55,8 @@ impl Group {
         self.core.limits.log_bytes_max <= self.core.log.bytes()
     }
 
-    /// The last entry up to `upto` that no answering replica needs from this one, except those on the `ignored`
-    /// nodes.
+    /// The last entry up to `upto` that no answering replica needs from this one, except stuck ones on the
+    /// `ignored` nodes.
     #[must_use]
     pub fn unneeded(&self, now: Mono, upto: Index, ignored: &Set<NodeId>) -> Index {
         match &self.role {

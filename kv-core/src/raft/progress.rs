@@ -19,6 +19,9 @@ use crate::model::id::Index;
 use crate::model::message::raft::Manifest;
 use crate::model::time::Mono;
 
+/// A replica is stuck if it lacks something, and has accepted nothing for this many heartbeats.
+const STUCK_AFTER: u32 = 100;
+
 /// The leader's view of one replica.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
@@ -34,6 +37,8 @@ pub(super) struct Progress {
     pub(super) last_contact: Mono,
     /// The last commit index that was sent to the replica.
     pub(super) sent_commit: Index,
+    /// The regular heartbeats since the replica was up to date, accepted something or was offered a snapshot.
+    pub(super) idle: u32,
     /// `matched`, `next` and the acknowledged snapshot chunks at the last regular heartbeat.
     checkpoint: (Index, Index, u32),
     /// For how many regular heartbeats in a row nothing has moved, although the replica lacks something.
@@ -89,6 +94,7 @@ impl Progress {
             last_contact: now,
             sent_commit: Index(0),
             checkpoint: (Index(0), Index(0), 0),
+            idle: 0,
             unmoved: 0,
             stalled: false,
         }
@@ -106,6 +112,12 @@ impl Progress {
         self.unmoved = if is_unmoved { self.unmoved.saturating_add(1) } else { 0 };
         self.stalled = patience <= self.unmoved;
         self.checkpoint = checkpoint;
+        self.idle = if is_behind { self.idle.saturating_add(1) } else { 0 };
+    }
+
+    /// Whether the replica lacks something, and has accepted nothing for a long time.
+    pub(super) fn is_stuck(&self) -> bool {
+        STUCK_AFTER <= self.idle
     }
 
     /// Records that the replica has all entries up to `matched`. Returns whether this is new.
@@ -115,7 +127,9 @@ impl Progress {
             in_flight.acknowledge(matched);
         }
         let is_new = self.matched < matched;
-        self.matched = self.matched.max(matched);
+        if is_new {
+            (self.matched, self.idle) = (matched, 0);
+        }
         is_new
     }
 

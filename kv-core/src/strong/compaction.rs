@@ -39,6 +39,15 @@ impl Strong {
         // A full replica may never have room for the deleted values. A snapshot without them is its way out.
         let unneeded = group.unneeded(env.now.mono, in_tables.min(group.applied()), env.full);
         let empties = replica.empty_log_at.take_if(|at| *at <= unneeded).is_some();
+        // A full replica may wait for the log to be emptied, so that must not depend on later writes.
+        if replica.empty_log_at.is_some_and(|at| in_tables < at)
+            && group.is_leader()
+            && !env.full.is_empty()
+            && !env.store.is_full()
+            && replica.flush_requested_at.replace(in_tables) != Some(in_tables)
+        {
+            env.store.flush();
+        }
         if !is_long && !group.has_installed_chunks() && !empties {
             return;
         }

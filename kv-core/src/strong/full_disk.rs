@@ -10,7 +10,7 @@
 //! entries, as if the network had lost them, and meanwhile sends its reads to the leader.
 //!
 //! Such a follower cannot reach later deletes through the log. So when the leader removes deleted values from its
-//! log, it does not wait for full followers, and they get a snapshot instead. A follower deletes its outdated state if
+//! log, it does not wait for stuck ones, and they get a snapshot instead. A follower deletes its outdated state if
 //! that makes room for the snapshot.
 
 use alloc::vec::Vec;
@@ -18,7 +18,9 @@ use alloc::vec::Vec;
 use super::command::Command;
 use super::leaders::transfer_leadership;
 use super::shard::NotProposed;
+use super::snapshot::CHUNK_BYTES;
 use super::{Env, Strong};
+use crate::hash;
 use crate::model::event::EventKind;
 use crate::model::id::{Index, ShardId};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
@@ -26,7 +28,7 @@ use crate::model::settings::Setting;
 use crate::model::time::Micros;
 use crate::raft::Group;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Loan, StoreError};
+use crate::storage::{Loan, StoreError};
 
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;
@@ -110,35 +112,37 @@ impl Strong {
                 || loan_for(env, message, bytes)
                     .is_some_and(|loan| env.store.borrow_space(bytes, loan, env.disk).is_ok());
             self.set_refuses_entries(env, shard, fits);
-            if !fits && let RaftBody::Chunk { snapshot, bytes, .. } = &message.body {
-                self.make_room_for_snapshot(env, shard, *snapshot, bytes.len() as u64);
+            if !fits && let RaftBody::Chunk { number, bytes, .. } = &message.body {
+                self.make_room_for_snapshot(env, shard, *number, bytes);
             }
             fits
         });
     }
 
-    /// Deletes the state of a shard and its applied entries, if the snapshot that replaces them would then fit.
+    /// Handles a chunk that does not fit. Deletes the state of the shard and its applied entries, if the snapshot that
+    /// replaces them would then fit.
     ///
     /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
     fn make_room_for_snapshot<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         shard: ShardId,
-        snapshot: u64,
-        chunk_bytes: u64,
+        number: u32,
+        chunk: &[u8],
     ) {
         let Some(group) = env.groups.get(shard.group()) else { return };
         let Some((manifest, received)) = group.incoming() else { return };
-        // The chunks stay until the state that they contain is in tables.
-        let needed = (2 * manifest.chunks.len() as u64 - u64::from(received)) * chunk_bytes;
-        let (start, end) = Self::range(shard);
-        let helps = manifest.id() == snapshot
+        let count = manifest.chunks.len() as u64;
+        // The last chunk says nothing about the size of the others.
+        let usual = if count == 1 { 0 } else { env.settings.limit(CHUNK_BYTES) };
+        // The chunks stay until the state that they contain is in tables, too.
+        let needed = (2 * count - u64::from(received)) * chunk.len().max(usual) as u64;
+        let helps = number == received
             && group.log().last().index < manifest.last.index
             && self.replicas.get(&shard).is_some_and(|replica| Index(0) < replica.state.applied())
-            && needed <= env.store.table_bytes_in(&start, &end);
-        let mut batch = Batch::default();
-        Self::remove(shard, &mut batch);
-        if !helps || !self.reset_state(env, shard, batch) {
+            && needed <= Self::bytes_in_tables(shard, env.store) + group.log().bytes()
+            && manifest.chunks.get(number as usize) == Some(&hash::of(chunk));
+        if !helps || !self.clear_state(env, shard) {
             return;
         }
         self.stop_serving(env, shard);

@@ -16,10 +16,11 @@ use super::shard::ShardReplica;
 use super::state::{NotApplied, State};
 use super::{Env, Strong, store_key};
 use crate::codec;
+use crate::collections::Set;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::settings::Settings;
@@ -29,10 +30,16 @@ use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, Snapshot, Store, Unreadable};
 
 /// The approximate size of the keys and values in a chunk.
-const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };
+pub(super) const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };
 
 /// How long to wait before retrying a failed step.
 const PAUSE: Micros = Micros::from_millis(100);
+
+/// How long a leader waits before it makes another snapshot for full replicas that have refused the last one.
+const PAUSE_IF_FULL: Micros = Micros::from_millis(20_000);
+
+/// That pause is this much longer for each chunk, so that hashing a large shard takes only a small part of the time.
+const PAUSE_PER_CHUNK: Micros = Micros::from_millis(20);
 
 /// The snapshots of one shard that are being made, offered or installed.
 #[derive(Clone, Debug, Default)]
@@ -41,6 +48,10 @@ pub(super) struct Transfer {
     finished: Option<FinishedSnapshot>,
     /// How many chunks of a received snapshot are installed.
     installed: u32,
+    /// Whether the old state is deleted, and no chunk is installed yet.
+    is_cleared: bool,
+    /// When full replicas that are stuck may get another snapshot.
+    paused_until: Mono,
     /// When the next step may begin.
     next_step_at: Mono,
 }
@@ -84,6 +95,27 @@ impl Transfer {
         }
     }
 
+    /// Withdraws a snapshot that only full replicas wait for in vain. As long as it is kept, this node cannot reclaim
+    /// the space of anything that is deleted. Returns whether it is too early to make another one.
+    fn pause_for_full_replicas(
+        &mut self,
+        now: Mono,
+        group: &mut Group,
+        full: &Set<NodeId>,
+        store: &mut Store,
+    ) -> bool {
+        if !group.only_stuck_replicas_wait(full) {
+            return false;
+        }
+        if let Some(offered) = self.finished.as_ref().filter(|finished| finished.id.is_some()) {
+            self.paused_until =
+                now + PAUSE_IF_FULL + Micros(PAUSE_PER_CHUNK.0 * offered.hashes.len() as u64);
+            group.withdraw_snapshot();
+            self.release(store);
+        }
+        now < self.paused_until
+    }
+
     /// Reads a chunk of the finished snapshot with this id. Returns `None` if there is no such chunk or it
     /// cannot be read.
     fn chunk(
@@ -119,7 +151,7 @@ impl Strong {
         let Some(manifest) = group.to_install() else { return };
         let Some(replica) = self.replicas.get(&shard) else { return };
         let (last, count) = (manifest.last.index, manifest.chunks.len() as u32);
-        let number = replica.transfer.installed;
+        let Transfer { installed: number, is_cleared, .. } = replica.transfer;
         if number < count && (replica.awaits_snapshot || replica.state.applied() < last) {
             let chunk = group.received_chunk(number, env.store, &*env.disk);
             // If a chunk cannot be read or written now, it is tried again with the next input.
@@ -130,11 +162,12 @@ impl Strong {
                     self.mark_if_corrupt(shard, &fault);
                     if fault.is_damage() {
                         env.groups.request_snapshot(shard.group());
+                        self.stop_serving(env, shard);
                     }
                 }
                 return;
             };
-            if number == 0 && !self.reset_state(env, shard, Batch::default()) {
+            if number == 0 && !is_cleared && !self.clear_state(env, shard) {
                 return;
             }
             let upto = (number + 1 == count).then_some(last);
@@ -159,22 +192,21 @@ impl Strong {
         }
     }
 
-    /// Prepares a shard for a snapshot that replaces its state. The new state has its own stream, so the
-    /// store does not report it as complete too early. `batch` is written together with that. Returns false if the
-    /// disk is full.
-    pub(super) fn reset_state<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        mut batch: Batch,
-    ) -> bool {
+    /// Deletes the state of a shard, because a snapshot replaces it. The new state has its own stream, so the store
+    /// does not report it as complete too early. Returns false if the disk refuses even this.
+    pub(super) fn clear_state<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+        let mut batch = Batch::default();
+        Self::remove(shard, &mut batch);
         let stream = env.rng.any();
         batch.put(stream_key(shard), codec::encode(&stream));
         if env.store.apply_always(&batch, env.disk).is_err() {
             return false;
         }
+        // The snapshot may need the space of the old state.
+        env.store.note_dead(Self::bytes_in_tables(shard, env.store));
         self.save_watch_positions(shard);
         if let Some(replica) = self.replicas.get_mut(&shard) {
+            replica.transfer.is_cleared = true;
             replica.state = State::empty(shard, stream);
             replica.awaits_snapshot = true;
             self.shards.ticking.remove(&shard);
@@ -213,7 +245,9 @@ impl Strong {
             return;
         }
         let Some(group) = env.groups.touch(shard.group()) else { return };
-        if group.take_snapshot_request() {
+        let is_paused =
+            replica.transfer.pause_for_full_replicas(env.now.mono, group, env.full, env.store);
+        if group.take_snapshot_request() && !is_paused {
             let applied = replica.state.applied();
             // The group may be ahead, because its latest entries still wait to be applied.
             if group.applied() == applied {
@@ -299,9 +333,8 @@ impl Strong {
         }
     }
 
-    /// Installs the next chunk of a received snapshot. The first chunk also removes the old state. The last
-    /// chunk comes with `last`, the last entry that the snapshot covers. After a crash, the installation
-    /// starts again from the first chunk.
+    /// Installs the next chunk of a received snapshot. The last chunk comes with `last`, the last entry
+    /// that the snapshot covers. After a crash, the installation starts again from the first chunk.
     fn install_chunk(
         &mut self,
         shard: ShardId,
@@ -312,9 +345,6 @@ impl Strong {
     ) -> Result<(), NotApplied> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
         let mut batch = Batch::default();
-        if replica.transfer.installed == 0 {
-            batch.remove_range(store_key::prefix(shard), store_key::end(shard));
-        }
         let entries: Vec<(&[u8], &[u8])> = codec::decode_borrowed(bytes)
             .map_err(|_| ReadFault::Undecodable("a snapshot of a shard"))?;
         for (key, value) in entries {
@@ -333,6 +363,7 @@ impl Strong {
             .and_then(|()| store.apply_unlogged(&batch, replica.state.stream(), upto.0))
             .map_err(NotApplied::Refused)?;
         replica.transfer.installed += 1;
+        replica.transfer.is_cleared = false;
         let Some(last) = last else {
             self.shards.transferring.insert(shard);
             return Ok(());

@@ -1,8 +1,11 @@
 //! Shards whose state is damaged on one replica, and is repaired from the others.
 
 use bytes::Bytes;
+use kv_core::hash;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{FileKind, Index, ShardId};
+use kv_core::model::message::Message;
+use kv_core::model::message::raft::{RaftBody, RaftMessage};
 use kv_core::model::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
@@ -160,6 +163,43 @@ fn a_repair_continues_after_a_crash() {
         }
         assert_repaired(&mut net);
     }
+}
+
+#[test]
+fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
+    let mut net = Net::cluster(3);
+    // These values make a snapshot of five chunks, and cannot be compressed.
+    let value: String =
+        (0..6_250_u64).map(|it| format!("{:016x}", hash::of(&it.to_le_bytes()))).collect();
+    for number in 0..14 {
+        written(&mut net, 0, number, &value);
+    }
+    let leader = leader(&net).expect("there is a leader");
+    let follower = (leader + 1) % 3;
+    net.hold = Box::new(|envelope| {
+        let is_last =
+            |message: &RaftMessage| matches!(message.body, RaftBody::Chunk { number: 4, .. });
+        matches!(&envelope.message, Message::Raft(messages) if messages.iter().any(is_last))
+    });
+    damage_tables(&mut net, follower);
+    for number in 0..14 {
+        read(&mut net, follower, number);
+    }
+    net.run(1_000);
+    // The fourth chunk is at the end of the latest large table.
+    let disk = net.disk(follower);
+    let tables = disk
+        .list()
+        .expect("the disk has power")
+        .into_iter()
+        .filter(|file| file.kind() == Some(FileKind::Table));
+    let sized = tables.map(|file| (file, disk.len(file).expect("the file exists")));
+    let (file, length) =
+        sized.filter(|(_, length)| *length > 300_000).max().expect("the chunks are in tables");
+    disk.flip(file, length - 50_000, 3).expect("the file is long enough");
+    written(&mut net, leader, 0, "only in the next snapshot");
+    net.release();
+    assert_repaired(&mut net);
 }
 
 /// A node without others must not wait for a snapshot.

@@ -87,10 +87,35 @@ pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
     }
     cluster.run_for(Micros::from_millis(30_000));
     cluster.wait(LIMIT, "no disk is full any more", |cluster| {
-        let mut views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
-        views.all(|view| !view.storage.full)
+        !cluster.running().into_iter().any(|node| is_full(cluster, node))
     })?;
     cluster.fill(keyspace, 8, 4_000)
+}
+
+/// One disk is full while strong keys are written and deleted. It must not keep the others from freeing their space.
+/// If only these keys have filled it, it must become free too.
+pub(super) fn one_full_replica(cluster: &mut Cluster) -> Verdict {
+    let (keys, empty) = (50 * u64::from(cluster.shape.nodes), used(cluster));
+    let (node, free) = (cluster.any_node(), 500_000 * cluster.rng.below(2));
+    cluster.set(Setting::HistoryMs, 1_000)?;
+    cluster.act(Action::Fill { node, free })?;
+    for number in 0..keys {
+        let value = cluster.value(8_000);
+        repeat_while_full(cluster, &Keyspace::Strong.put(key(number), value))?;
+    }
+    let filled = used(cluster);
+    // The deletes take so long that the replica is offered snapshots that are still too large.
+    for number in 0..keys {
+        repeat_while_full(cluster, &Keyspace::Strong.delete(key(number)))?;
+        cluster.run_for(Micros::from_millis(100));
+    }
+    let limit = cluster.span(90_000, 300);
+    cluster.wait(limit, "80 % of the space is free again", |cluster| {
+        used(cluster) <= empty + (filled - empty) / 5
+    })?;
+    cluster.wait(limit, "the disk is not full any more", |cluster| {
+        free == 0 || !is_full(cluster, node)
+    })
 }
 
 /// Keys are deleted after the member that wrote some of them has been replaced.
@@ -143,6 +168,10 @@ fn repeat_while_full(cluster: &mut Cluster, request: &Request) -> Verdict {
         require!(cluster.world.now() < limit, "full disks refuse {request:?} for good: {error}");
         cluster.run_for(Micros::from_millis(500));
     }
+}
+
+fn is_full(cluster: &Cluster, node: u16) -> bool {
+    cluster.world.view(node).is_some_and(|view| view.storage.full)
 }
 
 /// The bytes on the disks of all running nodes.

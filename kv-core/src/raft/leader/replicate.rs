@@ -165,12 +165,28 @@ impl Leader {
             return; // A snapshot is on its way, or being made.
         }
         progress.need_snapshot();
-        if self.snapshot.take_if(|(_, manifest)| is_outdated(manifest)).is_some() {
-            // The replicas that were receiving the old snapshot cannot get the rest of it.
-            let is_waiting = |progress: &&mut Progress| matches!(progress.flow, Flow::Snapshot(_));
-            self.peers.values_mut().filter(is_waiting).for_each(Progress::need_snapshot);
+        if self.snapshot.as_ref().is_some_and(|(_, manifest)| is_outdated(manifest)) {
+            self.withdraw_snapshot();
         }
         self.offer_snapshot(core);
+    }
+
+    /// Forgets the snapshot. The replicas that were receiving it cannot get the rest, and need a new one.
+    pub(in crate::raft) fn withdraw_snapshot(&mut self) {
+        self.snapshot = None;
+        let is_waiting = |progress: &&mut Progress| matches!(progress.flow, Flow::Snapshot(_));
+        self.peers.values_mut().filter(is_waiting).for_each(Progress::need_snapshot);
+    }
+
+    /// Whether replicas wait for a snapshot, and all of them are stuck and on these nodes.
+    pub(in crate::raft) fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
+        let mut waiting = self
+            .peers
+            .iter()
+            .filter(|(_, progress)| matches!(progress.flow, Flow::Snapshot(_)))
+            .peekable();
+        waiting.peek().is_some()
+            && waiting.all(|(peer, progress)| progress.is_stuck() && nodes.contains(&peer.node))
     }
 
     /// Offers the latest snapshot to the replicas that wait for one. Requests a new one if there is none,
@@ -187,6 +203,7 @@ impl Leader {
                 && transfer.manifest.is_none()
             {
                 transfer.manifest = Some((*id, Arc::clone(manifest)));
+                progress.idle = 0;
                 let body = RaftBody::Offer(Box::new((**manifest).clone()));
                 core.send(*peer, After::Nothing, body);
             }
@@ -219,7 +236,9 @@ impl Leader {
         if core::mem::take(&mut transfer.is_in_doubt) && have <= transfer.acked {
             transfer.next = transfer.acked;
         }
-        transfer.acked = transfer.acked.max(have);
+        if transfer.acked < have {
+            (transfer.acked, progress.idle) = (have, 0);
+        }
         transfer.next = transfer.next.max(have);
         let end = count.min(transfer.acked.saturating_add(core.limits.chunks_in_flight));
         while transfer.next < end {
@@ -252,7 +271,7 @@ impl Leader {
     }
 
     /// The last entry that compaction may remove without forcing a snapshot on a replica that was heard
-    /// recently. The replicas on the `ignored` nodes do not count.
+    /// recently. Stuck replicas on the `ignored` nodes do not count.
     pub(in crate::raft) fn needed_after(
         &self,
         core: &Core,
@@ -261,7 +280,7 @@ impl Leader {
     ) -> Index {
         let since = Mono(now.0.saturating_sub(core.limits.election_timeout.0));
         let counted = self.peers.iter().filter(|(peer, progress)| {
-            since <= progress.last_contact && !ignored.contains(&peer.node)
+            since <= progress.last_contact && !(progress.is_stuck() && ignored.contains(&peer.node))
         });
         let needs = counted.map(|(_, progress)| match &progress.flow {
             Flow::Snapshot(transfer) => match &transfer.manifest {

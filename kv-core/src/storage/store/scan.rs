@@ -110,11 +110,11 @@ impl Store {
         })
     }
 
-    /// The size of the tables that may have keys from `start` up to but not including `end`, in bytes.
+    /// About how many bytes the keys from `start` up to but not including `end` take in tables. Reads no blocks.
     #[must_use]
     pub fn table_bytes_in(&self, start: &[u8], end: &[u8]) -> u64 {
-        let tables = self.tables.root.tables().map(|(_, table)| table);
-        tables.filter(|table| table.properties.overlaps(start, end)).map(|table| table.bytes).sum()
+        let indexes = self.open_tables().filter_map(|table| table.index().ok());
+        indexes.map(|index| index.offset_of(end).saturating_sub(index.offset_of(start))).sum()
     }
 
     /// Whether changes of the keys from `start` up to but not including `end` may be lost: some of the keys

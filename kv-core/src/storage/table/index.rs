@@ -147,6 +147,11 @@ impl Index {
         Some(Span { offset, length: end - offset })
     }
 
+    /// Where the first block that may contain the key begins, or where the blocks end.
+    pub(in super::super) fn offset_of(&self, key: &[u8]) -> u64 {
+        self.offsets.get(self.seek(key)).copied().unwrap_or(0)
+    }
+
     /// The end of the last block.
     pub(in super::super) fn blocks_end(&self) -> u64 {
         self.offsets.last().copied().unwrap_or(0)
