@@ -14,20 +14,10 @@ impl EventKind {
     pub fn describe(&self, name: impl Fn(NodeId) -> String) -> String {
         match self {
             Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
-            Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
-            Self::CausalDamaged => "cannot read some causal keys and is recopying them".into(),
-            Self::ShardOutdated(shard) => {
-                format!(
-                    "deleted its outdated copy of shard {} to make room for a snapshot",
-                    shard.0
-                )
-            }
-            Self::ShardDamaged(shard) => {
-                format!(
-                    "cannot read all of shard {} and is requesting a snapshot from its leader",
-                    shard.0
-                )
-            }
+            Self::ShardLeft(_)
+            | Self::ShardOutdated(_)
+            | Self::ShardDamaged(_)
+            | Self::CausalDamaged => self.describe_shard(),
             Self::LinkUp(node) => format!("link to {} is up", name(*node)),
             Self::LinkDown(node) => format!("link to {} is down", name(*node)),
             Self::Suspected { node, silent } => {
@@ -85,6 +75,22 @@ impl EventKind {
             | Self::FileVerified { .. }
             | Self::FileDamaged { .. }
             | Self::Halted { .. } => self.describe_storage(),
+        }
+    }
+
+    fn describe_shard(&self) -> String {
+        match self {
+            Self::ShardLeft(shard) => format!("no longer holds shard {}", shard.0),
+            Self::ShardOutdated(shard) => format!(
+                "deleted its outdated copy of shard {} to make room for a snapshot",
+                shard.0
+            ),
+            Self::ShardDamaged(shard) => format!(
+                "cannot read all of shard {} and is requesting a snapshot from its leader",
+                shard.0
+            ),
+            Self::CausalDamaged => "cannot read some causal keys and is recopying them".into(),
+            other => other.name().to_string(),
         }
     }
 
