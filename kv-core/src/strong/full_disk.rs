@@ -22,10 +22,10 @@ use super::snapshot::CHUNK_BYTES;
 use super::{Env, Strong};
 use crate::hash;
 use crate::model::event::EventKind;
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{Index, NodeId, ShardId, Term};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
-use crate::model::time::Micros;
+use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
 use crate::storage::{Loan, StoreError};
@@ -33,8 +33,17 @@ use crate::storage::{Loan, StoreError};
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;
 
-/// If the leadership of a shard returns within this time, no other replica has free space either.
+/// If the leadership of a shard returns within this time, the successor has no free space either.
 const RETURN_WINDOW: Micros = Micros::from_millis(5_000);
+
+/// The latest attempt to pass on the leadership of a shard for lack of space.
+#[derive(Clone, Debug)]
+pub(super) struct Transferred {
+    at: Mono,
+    term: Term,
+    /// Its successor, and those of the attempts just before it.
+    successors: Vec<NodeId>,
+}
 
 impl Strong {
     /// Checks that there is space for a command to a shard that this node leads. `pending` is the size of
@@ -72,25 +81,29 @@ impl Strong {
         }
     }
 
-    /// Transfers the leadership of a shard, unless that has just happened. Returns false if no other
+    /// Transfers the leadership of a shard to a replica that has not just returned it. Returns false if no other
     /// replica has free space either.
     fn transfer_leadership_once<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+        let Some(group) = env.groups.get(shard.group()) else { return false };
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
-        let now = env.now.mono;
-        let term = env.groups.get(shard.group()).map(Group::term).unwrap_or_default();
-        // If the term is still the same after the timeout, the transfer has failed, and is tried again.
-        if let Some((at, then)) = self.shards.transferred.get(&shard)
-            && now < *at + timeout + if *then < term { RETURN_WINDOW } else { Micros(0) }
-        {
-            return now < *at + timeout;
-        }
-        let (reachable, full) = (env.reachable, env.full);
-        let has_room = |node| reachable.contains(&node) && !full.contains(&node);
-        let has_successor = transfer_leadership(env, shard, has_room);
-        if has_successor {
-            self.shards.transferred.insert(shard, (now, term));
-        }
-        has_successor
+        let (now, term) = (env.now.mono, group.term());
+        let mut successors = match self.shards.transferred.get(&shard) {
+            Some(last) if last.term == term && now < last.at + timeout => return true,
+            Some(last) if last.term < term && now < last.at + timeout + RETURN_WINDOW => {
+                last.successors.clone()
+            }
+            // If the term is still the same after the timeout, the transfer has failed, and is tried again.
+            _ => Vec::new(),
+        };
+        let has_room = |node| {
+            env.reachable.contains(&node)
+                && !env.full.contains(&node)
+                && !successors.contains(&node)
+        };
+        let Some(next) = group.successor(has_room) else { return false };
+        successors.push(next.node);
+        self.shards.transferred.insert(shard, Transferred { at: now, term, successors });
+        transfer_leadership(env, shard, |node| node == next.node)
     }
 
     /// Drops the entries and snapshot chunks for which there is no space. The senders repeat them.

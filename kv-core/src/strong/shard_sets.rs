@@ -2,10 +2,10 @@
 //!
 //! These are sets and not flags of each replica, so that a turn costs nothing for idle shards.
 
+use super::full_disk::Transferred;
 use crate::collections::{Map, Set};
 use crate::model::error::ReadFault;
-use crate::model::id::{ShardId, Term};
-use crate::model::time::Mono;
+use crate::model::id::ShardId;
 
 /// A shard may be in any number of these sets.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +22,8 @@ pub(super) struct ShardSets {
     pub(super) damaged: Set<ShardId>,
     /// The shards whose Raft groups have removed this node, according to other replicas.
     pub(super) dismissed: Set<ShardId>,
-    /// The shards whose leadership this node has transferred because its disk was full, when, and in which term.
-    pub(super) transferred: Map<ShardId, (Mono, Term)>,
+    /// The shards whose leadership this node has transferred because its disk was full.
+    pub(super) transferred: Map<ShardId, Transferred>,
 }
 
 impl ShardSets {
