@@ -178,7 +178,7 @@ impl Eventual {
     pub fn awaits(&self, node: NodeId) -> bool {
         self.operations
             .iter()
-            .any(|(_, it)| matches!(it.phase, Phase::Forward { to } if to == node))
+            .any(|(_, it)| matches!(it.phase, Phase::Forward { to, .. } if to == node))
     }
 
     /// Starts a client's read, write, scan or watch.
@@ -232,7 +232,7 @@ impl Eventual {
                 self.on_forward(env, from, correlation, *request, timeout);
             }
             EventualMessage::Forwarded { correlation, result } => {
-                self.on_forwarded(env, correlation, result.map(|reply| *reply));
+                self.on_forwarded(env, from, correlation, result.map(|reply| *reply));
             }
             EventualMessage::HandOff { correlation, epoch, objects } => {
                 self.on_hand_off(env, from, correlation, epoch, &objects);
@@ -253,8 +253,9 @@ impl Eventual {
         self.hints.interrupt();
         self.give_up_copies(env, peer);
         self.hedge_without(env, peer);
-        let forwarded =
-            self.operations.select(|it| matches!(it.phase, Phase::Forward { to } if to == peer));
+        let forwarded = self
+            .operations
+            .select(|it| matches!(it.phase, Phase::Forward { to, .. } if to == peer));
         for correlation in forwarded {
             self.finish(env, correlation, Err(Unknown::LinkLost.into()));
         }
@@ -269,7 +270,7 @@ impl Eventual {
     ) {
         let EventualMessage::Forward { correlation, request, .. } = message else { return };
         let operation = self.operations.get(&correlation);
-        if operation.is_some_and(|it| matches!(it.phase, Phase::Forward { to } if to == peer))
+        if operation.is_some_and(|it| matches!(it.phase, Phase::Forward { to, .. } if to == peer))
             && let Some(operation) = self.operations.remove(&correlation)
         {
             self.start(
@@ -403,14 +404,22 @@ impl Eventual {
     fn on_forwarded<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        from: NodeId,
         correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
         let Some(operation) = self.operations.get(&correlation) else {
             return self.feed.pass_on(env, correlation, result);
         };
-        if let Phase::Forward { .. } = operation.phase {
-            self.finish(env, correlation, result);
+        let Phase::Forward { to, refused } = &operation.phase else { return };
+        match result {
+            // A repeated refusal says nothing about the owner that has the write now.
+            _ if *to != from => {}
+            Err(error) => {
+                let refused = [refused, &[from][..]].concat();
+                self.pass_on_or_fail(env, correlation, error, refused);
+            }
+            reply => self.finish(env, correlation, reply),
         }
     }
 
@@ -467,10 +476,10 @@ impl Eventual {
         let is_leaving = env.layout.moving.is_some()
             && matches!(operation.origin, Origin::Client(_))
             && !env.layout.owners(partition).contains(&self.me)
-            && self.other_reachable_owner(env, partition).is_some();
+            && self.other_reachable_owner(env, partition, &[]).is_some();
         env.layout.writers(partition).contains(&self.me) && !is_leaving
             || operation.allows_stand_in_as_coordinator()
-                && self.other_reachable_owner(env, partition).is_none()
+                && self.other_reachable_owner(env, partition, &[]).is_none()
                 && StandIns::choose(env, partition).contains(self.me)
     }
 
@@ -479,10 +488,17 @@ impl Eventual {
         self.operations.len() < OPERATIONS_MAX && self.operations.fits(operation.bytes(), settings)
     }
 
-    /// An owner of a partition that can be reached, other than this node.
-    fn other_reachable_owner<D>(&self, env: &Env<'_, D>, partition: PartitionId) -> Option<NodeId> {
+    /// An owner of a partition that can be reached, other than this node and those in `except`.
+    fn other_reachable_owner<D>(
+        &self,
+        env: &Env<'_, D>,
+        partition: PartitionId,
+        except: &[NodeId],
+    ) -> Option<NodeId> {
         let owners = env.layout.owners(partition);
-        let is_available = |owner: &&NodeId| **owner != self.me && env.reachable.contains(owner);
+        let is_available = |owner: &&NodeId| {
+            **owner != self.me && !except.contains(owner) && env.reachable.contains(owner)
+        };
         owners
             .iter()
             .filter(is_available)
@@ -500,16 +516,26 @@ impl Eventual {
         if let Origin::Peer(..) = operation.origin {
             return self.finish(env, correlation, Err(Unavailable::NotOwner.into()));
         }
-        let target = self.other_reachable_owner(env, operation.partition).or_else(|| {
+        let target = self.other_reachable_owner(env, operation.partition, &[]).or_else(|| {
             let stand_in = StandIns::choose(env, operation.partition).nodes().next();
             stand_in.filter(|_| operation.allows_stand_in_as_coordinator())
         });
+        match target {
+            Some(to) => self.forward_to(env, correlation, request, to, Vec::new()),
+            None => self.finish(env, correlation, Err(Unavailable::NoOwner.into())),
+        }
+    }
+
+    fn forward_to<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        request: EventualRequest,
+        to: NodeId,
+        refused: Vec<NodeId>,
+    ) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let Some(to) = target else {
-            self.finish(env, correlation, Err(Unavailable::NoOwner.into()));
-            return;
-        };
-        operation.phase = Phase::Forward { to };
+        operation.phase = Phase::Forward { to, refused };
         let timeout = operation.deadline - env.now.mono;
         let partition = operation.partition;
         let epoch = env.layout.epoch;

@@ -35,9 +35,15 @@ fn long_runs_that_once_failed_have_no_violation() {
         (901, false, "a leader stepped down because its store was busy for a moment"),
         (1_444, false, "a read that was repeated with more room got its whole timeout again"),
         (1_923, false, "the checker objected to a revision that a restarted watch saw again"),
+        (6_830, false, "a damaged owner failed a write that another could have coordinated"),
         (7_464, false, "the checker took the reply to a batch for that to an older write"),
         (7_696, false, "the checker objected to a vote request that a slow sync had delayed"),
         (8_211, false, "a node with a new disk used the correlation ids of its predecessor"),
+        (
+            8_978,
+            false,
+            "a full leader made no second transfer after its successor had left the shard",
+        ),
         (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
         (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
     ] {

@@ -193,8 +193,8 @@ pub(super) enum Phase {
     Contexts,
     /// The confirmations of the writers.
     Write(PendingWrite),
-    /// The owner to which it was forwarded.
-    Forward { to: NodeId },
+    /// The owner to which it was forwarded, after the disks of these owners have refused it.
+    Forward { to: NodeId, refused: Vec<NodeId> },
 }
 
 /// A read that returns what it found only once enough replicas hold it.

@@ -53,11 +53,7 @@ impl Eventual {
             .and_then(|()| self.write_here(env, correlation, seen, groups));
         let (pending, at) = match write {
             Ok(written) => written,
-            // Another owner may have room. If it has none either, it answers the client.
-            Err(RequestError::Full) if self.can_forward(env, correlation) => {
-                return self.forward_write(env, correlation);
-            }
-            Err(error) => return self.finish(env, correlation, Err(error)),
+            Err(error) => return self.pass_on_or_fail(env, correlation, error, Vec::new()),
         };
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if !is_injected(Bug::WriteSentUnsynced) {
@@ -130,20 +126,31 @@ impl Eventual {
         }
     }
 
-    /// Whether another owner can coordinate a write that a client has sent to this node.
-    fn can_forward<D: Disk>(&self, env: &Env<'_, D>, correlation: CorrelationId) -> bool {
-        self.operations.get(&correlation).is_some_and(|operation| {
-            matches!(operation.origin, Origin::Client(_))
-                && self.other_reachable_owner(env, operation.partition).is_some()
-        })
-    }
-
-    /// Forwards a write that has changed nothing here to another owner.
-    fn forward_write<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+    /// Ends a write with an error. But if a full or damaged disk is the cause, the node that the client has asked
+    /// forwards the write to an owner that has not `refused` it yet.
+    pub(super) fn pass_on_or_fail<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        error: RequestError,
+        refused: Vec<NodeId>,
+    ) {
         let Some(operation) = self.operations.get(&correlation) else { return };
+        let is_disk = matches!(
+            error,
+            RequestError::Full
+                | RequestError::Unavailable(Unavailable::Unreadable(_) | Unavailable::Undecodable)
+        );
+        let may_forward = is_disk
+            && matches!(operation.origin, Origin::Client(_))
+            && env.now.mono < operation.deadline;
+        let next = self.other_reachable_owner(env, operation.partition, &refused);
+        let Some(to) = next.filter(|_| may_forward) else {
+            return self.finish(env, correlation, Err(error));
+        };
         let (writes, options) =
             (operation.intent.writes().to_vec(), operation.options(env.now.mono));
-        self.forward(env, correlation, EventualRequest::Batch { writes, options });
+        self.forward_to(env, correlation, EventualRequest::Batch { writes, options }, to, refused);
     }
 
     /// Writes the operation's values to the local copies, in one log record.

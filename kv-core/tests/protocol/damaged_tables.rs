@@ -71,6 +71,36 @@ fn a_lost_key_cannot_be_written_until_it_is_restored() {
 }
 
 #[test]
+fn other_owners_coordinate_a_write_that_a_damaged_one_cannot() {
+    let mut net = filled();
+    let key = &damage_tables(&mut net, 2)[0];
+    // n3 cannot restore the key without the answer of n2.
+    let n3 = id(2);
+    net.hold = Box::new(move |envelope| {
+        envelope.to == n3
+            && envelope.from == id(1)
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
+    });
+    let answer = net.ask(2, with_quorums(put(key, "new"), Some(1), Some(2)));
+    assert!(is_written(Some(&answer)), "{answer:?}");
+    assert_eq!(values(&net.ask(0, get(key))), ["new"]);
+}
+
+#[test]
+fn a_forwarded_write_goes_to_the_next_owner_if_the_first_is_full() {
+    let mut net = Net::cluster(4);
+    let disk = net.disk(0);
+    disk.limit(Some(disk.used()));
+    // One of the other nodes is no owner of each key, and n1 is the first owner of some.
+    for number in 0..120 {
+        let request = put_with(&format!("k{}", number / 3), vec![b'v'; 40_000], Basis::ReadFirst);
+        let answer = net.ask(1 + number % 3, request);
+        assert!(is_written(Some(&answer)), "{answer:?}");
+    }
+    assert!(net.view(0).storage.full);
+}
+
+#[test]
 fn late_repairs_do_not_undo_newer_writes() {
     let mut net = filled();
     let n3 = id(2);
