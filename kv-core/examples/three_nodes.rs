@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use kv_core::error::RequestError;
 use kv_core::id::{NodeId, RequestId};
 use kv_core::model::limit::Scale;
+use kv_core::model::release::Release;
 use kv_core::model::request::Room;
 use kv_core::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
@@ -91,6 +92,7 @@ impl Cluster {
             placement: Placement::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
+            release: Release::default(),
         };
         let mut disk = MemoryDisk::default();
         let node = Node::open(boot, self.now(), &mut disk)?;

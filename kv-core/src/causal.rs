@@ -34,6 +34,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::collections::{Map, Set};
+use crate::format::causal::State;
 use crate::model::causality::{Actor, Span};
 use crate::model::id::{BootCount, Generation, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
@@ -46,12 +47,12 @@ use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
+use crate::pins::Pins;
 use crate::requests::{Origin, Requests};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::TimerTable;
 use forward::Operation;
-use state::State;
 
 /// The maximum number of requests that wait on a node.
 pub const OPERATIONS_MAX: usize = 10_000;
@@ -94,6 +95,8 @@ pub struct Env<'a, D> {
     pub disk: &'a mut D,
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
+    /// The states that are pinned for backups.
+    pub pins: &'a mut Pins,
     /// Takes messages, replies and events.
     pub out: &'a mut Outbox,
 }

@@ -15,6 +15,7 @@
 pub mod change;
 mod founding;
 mod joining;
+mod pending;
 pub mod preview;
 mod shards;
 
@@ -22,20 +23,18 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-pub use founding::Promise;
+pub use self::pending::PendingChange;
+pub use crate::format::node::Promise;
 
 use crate::collections::{self, Map, Set};
 use crate::io::Boot;
-use crate::model::auth::AuthChange;
 use crate::model::error::{RequestError, Unavailable, Unknown};
-use crate::model::id::{
-    Epoch, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
-};
+use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
 use crate::model::request::Reply;
-use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ContextKey;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::ring::spread;
@@ -97,39 +96,6 @@ pub struct Cluster {
 
 /// The maximum number of voters in the metadata group.
 const VOTERS_MAX: usize = 5;
-
-/// The change that a client waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PendingChange {
-    /// This node and the given one are members of the same cluster.
-    Merge(NodeId),
-    /// A node is no longer a member. Unless it was removed by force, every key also has its full number
-    /// of copies without it.
-    Remove {
-        /// The node to remove.
-        node: NodeId,
-        /// Its data folder. If the node returns with another folder, it is a new member.
-        incarnation: Incarnation,
-        /// Whether to remove it at once, before it has handed over what it holds.
-        force: bool,
-    },
-    /// Every key has this many replicas.
-    Replicas(u64),
-    /// A change of users or roles is in force.
-    Auth(AuthChange),
-}
-
-impl PendingChange {
-    /// The command that fulfils the change, if a single command can.
-    fn command(&self) -> Option<ClusterCommand> {
-        match self {
-            Self::Merge(_) => None,
-            &Self::Remove { node, force, .. } => Some(ClusterCommand::RemoveMember { node, force }),
-            Self::Replicas(replicas) => Some(ClusterCommand::SetReplicas(*replicas)),
-            Self::Auth(change) => Some(ClusterCommand::ChangeAuth(change.clone())),
-        }
-    }
-}
 
 /// A layout that this node is to switch to. The node makes it durable, then calls [`Cluster::adopted`].
 #[derive(Clone, Debug)]
@@ -374,32 +340,6 @@ impl Cluster {
         (voters.into_iter().collect(), learners.into_iter().collect())
     }
 
-    /// Proposes a change for a client, which is answered once a layout fulfils the change.
-    pub fn request_change(
-        &mut self,
-        now: Now,
-        id: RequestId,
-        change: PendingChange,
-        out: &mut Outbox,
-    ) {
-        if let PendingChange::Merge(peer) = change {
-            return self.request_merge(now, id, peer, out);
-        }
-        match change.command().map_or(Ok(()), |command| self.propose(command, out)) {
-            Ok(()) => {
-                self.pending.insert(id, (change, now.mono + CHANGE_TIMEOUT));
-                self.answer_fulfilled(out);
-                self.update_retry_timer(now.mono);
-            }
-            Err(error) => out.reply(id, LogPosition::START, Err(error)),
-        }
-    }
-
-    /// Forgets the change of a client that no longer waits. The change may still happen.
-    pub fn forget_change(&mut self, id: RequestId) {
-        self.pending.remove(&id);
-    }
-
     /// Decides whether to switch to a layout that has arrived.
     #[must_use]
     pub fn consider(&self, layout: Layout) -> Option<Adoption> {
@@ -439,6 +379,7 @@ impl Cluster {
     pub fn adopted(&mut self, now: Now, adoption: Adoption, at: LogPosition, out: &mut Outbox) {
         let Adoption { layout, switched } = adoption;
         self.me.cluster = Some(layout.cluster);
+        self.me.version = layout.version;
         self.partitions = layout.ring.partitions();
         self.layout_at = at;
         if switched {
@@ -496,61 +437,6 @@ impl Cluster {
         &self.me
     }
 
-    fn answer_fulfilled(&mut self, out: &mut Outbox) {
-        let Some(layout) = &self.layout else { return };
-        let (mut begun, mut answers) = (Set::new(), Vec::new());
-        for (&id, (change, _)) in &self.pending {
-            match self.is_in_force(layout, change) {
-                true if self.is_done(layout, change) => answers.push((id, Ok(Reply::Done))),
-                true => drop(begun.insert(id)),
-                // If it were proposed again, two changes would take turns in undoing each other.
-                false if self.begun.contains(&id) => {
-                    answers.push((id, Err(Unknown::Superseded.into())))
-                }
-                false => {}
-            }
-        }
-        self.begun = begun;
-        for (id, answer) in answers {
-            self.pending.remove(&id);
-            out.reply(id, self.layout_at, answer);
-        }
-    }
-
-    /// Whether the layout contains the requested change, so that the rest follows by itself.
-    fn is_in_force(&self, layout: &Layout, change: &PendingChange) -> bool {
-        match change {
-            PendingChange::Merge(peer) => {
-                layout.members.contains_key(peer) && layout.members.contains_key(&self.me.node)
-            }
-            PendingChange::Remove { node, incarnation, force } => {
-                let member = layout.members.get(node);
-                member.is_none_or(|member| {
-                    member.incarnation != *incarnation || (member.leaving && !force)
-                })
-            }
-            PendingChange::Replicas(replicas) => layout.replicas == *replicas,
-            PendingChange::Auth(change) => layout.auth.is_after(change),
-        }
-    }
-
-    /// Whether a change that is in force has also been completed.
-    fn is_done(&self, layout: &Layout, change: &PendingChange) -> bool {
-        match change {
-            // Two nodes are together once reads find the keys that either of them had stored.
-            PendingChange::Merge(_) => {
-                layout.moving.as_ref().is_none_or(|moving| moving.stage != Stage::Copy)
-            }
-            // A removed node no longer learns who votes, so it does not wait to lose its own vote.
-            &PendingChange::Remove { node, force, .. } => {
-                let is_free = layout.is_settled() && (node == self.me.node || !self.votes(node));
-                force || (!layout.members.contains_key(&node) && is_free)
-            }
-            PendingChange::Replicas(_) => layout.is_settled(),
-            PendingChange::Auth(_) => true,
-        }
-    }
-
     /// Whether a node votes in the metadata group, according to the committed membership.
     fn votes(&self, node: NodeId) -> bool {
         let Membership { voters, outgoing, .. } = &*self.electorate;
@@ -567,22 +453,6 @@ impl Cluster {
         for node in drained {
             // A refused proposal is repeated.
             let _ = self.propose(ClusterCommand::MemberDrained { node }, out);
-        }
-    }
-
-    /// Answers changes of users and roles that have become impossible because of later ones by others.
-    fn refuse_auth_changes(&mut self, out: &mut Outbox) {
-        let Some(auth) = self.layout.as_ref().map(|layout| Arc::clone(&layout.auth)) else {
-            return;
-        };
-        let refusal = |change: &PendingChange| match change {
-            PendingChange::Auth(change) if !auth.is_after(change) => auth.after(change).err(),
-            _ => None,
-        };
-        for (id, (change, _)) in self.pending.extract(|_, (change, _)| refusal(change).is_some()) {
-            if let Some(error) = refusal(&change) {
-                out.reply(id, self.layout_at, Err(error));
-            }
         }
     }
 
@@ -638,18 +508,20 @@ impl Cluster {
         self.report_at = now + Micros(members * REPORT_DELAY.0);
     }
 
-    /// Whether this member was started with another address, weight or zone than the layout contains.
+    /// Whether this member was started with another address, weight, zone or release than the layout contains.
     fn is_outdated(&self, layout: &Layout) -> bool {
-        let Hello { node, address, placement, .. } = &self.me;
-        let member = layout.members.get(node);
-        member.is_some_and(|member| member.address != *address || member.placement != *placement)
+        let Hello { node, address, placement, release, .. } = &self.me;
+        layout.members.get(node).is_some_and(|member| {
+            (&member.address, &member.placement, &member.release) != (address, placement, release)
+        })
     }
 
-    /// Reports this member's address, weight and zone, until the layout contains them.
+    /// Reports how this member was started, until the layout says so.
     fn report_update(&mut self, out: &mut Outbox) {
         if self.membership().is_some_and(|layout| self.is_outdated(layout)) {
-            let Hello { node, address, placement, .. } = self.me.clone();
-            let _ = self.propose(ClusterCommand::UpdateMember { node, address, placement }, out);
+            let Hello { node, address, placement, release, .. } = self.me.clone();
+            let _ = self
+                .propose(ClusterCommand::UpdateMember { node, address, placement, release }, out);
         }
     }
 

@@ -104,8 +104,9 @@ fn after_version(frame: &[u8]) -> Result<&[u8], DecodeError> {
     }
 }
 
-/// The version of everything that travels between nodes. It is the first byte of each frame.
-pub const WIRE_VERSION: u8 = 9;
+/// The first byte of each frame. Releases before 0.2.0 had lower numbers. It no longer changes: the cluster version
+/// says which messages a node may send.
+pub const WIRE_VERSION: u8 = 10;
 
 /// Why bytes could not be decoded. The sender is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,8 +129,8 @@ impl fmt::Display for DecodeError {
             Self::Malformed => f.write_str("the data is malformed"),
             Self::Version(version) => write!(
                 f,
-                "protocol version {version} is not supported, only version {WIRE_VERSION}; run the \
-                 same release on all nodes"
+                "protocol version {version} is not supported, only version {WIRE_VERSION}; releases \
+                 before 0.2.0 cannot share a cluster with later ones"
             ),
         }
     }

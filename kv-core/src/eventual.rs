@@ -50,6 +50,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::collections::{Map, Set};
+pub use crate::format::keys::OBJECTS;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{ReadFault, RequestError, Unavailable, Unknown};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId, RequestId};
@@ -383,7 +384,7 @@ impl Eventual {
         dot: Dot,
     ) -> bool {
         let clock = store.peek(&partition_clock::clock_key(partition), disk).ok().flatten();
-        let seen = clock.and_then(|bytes| crate::codec::decode::<Clock>(&bytes).ok());
+        let seen = clock.and_then(|bytes| crate::format::decode::<Clock>(&bytes).ok());
         let object = Self::peek(store, disk, partition, key);
         seen.is_some_and(|seen| seen.covers(dot)) || object.is_some_and(|object| object.knows(dot))
     }
@@ -623,7 +624,7 @@ fn must_wait<D>(env: &Env<'_, D>, partition: PartitionId) -> bool {
 }
 
 fn decode(bytes: &[u8]) -> Result<Object, ReadFault> {
-    crate::codec::decode(bytes).map_err(|_| UNDECODABLE)
+    crate::format::decode(bytes).map_err(|_| UNDECODABLE)
 }
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("an object of the eventual keyspace");
@@ -649,6 +650,3 @@ pub fn parse_object_key(bytes: &[u8]) -> Option<(PartitionId, &[u8])> {
         _ => None,
     }
 }
-
-/// The first byte of the keys of all objects in the store.
-pub const OBJECTS: &[u8; 1] = b"o";

@@ -17,6 +17,7 @@ use crate::model::event::Event;
 use crate::model::id::{JobId, LogPosition, NodeId, RequestId};
 use crate::model::limit::Scale;
 use crate::model::message::{Envelope, Hello, Lane};
+use crate::model::release::Release;
 use crate::model::request::{Reply, Request, Room};
 use crate::model::ring::Placement;
 use crate::model::ring::sharding::ContextKey;
@@ -44,6 +45,8 @@ pub struct Boot {
     pub founding: Founding,
     /// The node's weight and zone. If they differ from those of its last start, partitions move.
     pub placement: Placement,
+    /// The program that the node runs. Only a simulation has a reason to pass anything but the default.
+    pub release: Release,
     /// The sizes and limits of its store.
     pub storage: StoreOptions,
     /// How far the built-in limits are lowered, for a memory budget or for a simulation.

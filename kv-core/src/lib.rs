@@ -51,6 +51,7 @@ pub use self::{
     io::{Boot, Founding, Input, Output},
     model::event::Event,
     model::message::{Envelope, Hello, Lane},
+    model::release::{ClusterVersion, Release},
     model::ring::{Placement, sharding::ContextKey},
     model::settings::Setting,
     model::version::Context,
@@ -61,6 +62,8 @@ pub use self::{
 // Not part of the API: only for kv's own simulator, shells and tests.
 // These may change in any release, and are documented only with `--cfg internals`.
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod backup;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod causal;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod cluster;
@@ -70,6 +73,8 @@ pub mod codec;
 pub mod collections;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod eventual;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod format;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod gossip;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
@@ -84,6 +89,8 @@ pub mod model;
 pub mod node;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod outbox;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod pins;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod raft;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]

@@ -11,6 +11,7 @@ mod keyspace;
 pub mod limit;
 pub mod memory;
 pub mod message;
+pub mod release;
 pub mod request;
 pub mod ring;
 pub mod settings;

@@ -14,6 +14,7 @@ mod adoption;
 mod condition;
 pub mod describe;
 mod dispatch;
+mod export;
 mod groups;
 mod inspect;
 pub mod metadata;
@@ -21,10 +22,12 @@ mod opening;
 mod queues;
 mod readiness;
 mod status;
+mod upgrade;
 mod view;
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::fmt;
 
 use bytes::Bytes;
 pub use opening::OpenError;
@@ -34,7 +37,7 @@ pub use view::{NodeView, PeerView};
 
 use crate::causal::{self, Causal};
 use crate::cluster::Cluster;
-use crate::collections::Set;
+use crate::collections::{Map, Set};
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
 use crate::injected_bugs::{Bug, is_injected};
@@ -46,7 +49,7 @@ use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
-use crate::model::message::{Envelope, Hello, Message};
+use crate::model::message::{CorrelationId, Envelope, Hello, Message};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::{Request, Room};
 use crate::model::ring::layout::Layout;
@@ -54,6 +57,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::status::NodeStatus;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
+use crate::pins::Pins;
 use crate::raft::groups::Groups;
 use crate::rng::Rng;
 use crate::storage::disk::{Disk, DiskError};
@@ -129,7 +133,14 @@ pub struct Node {
     undecodable_at: Option<Index>,
     /// The requests that wait until the store has reclaimed its space.
     compactions: Set<RequestId>,
+    /// The states of shards that backups are reading here.
+    pins: Pins,
+    /// The pages that clients have requested from other members.
+    exports: Map<CorrelationId, export::Waiting>,
+    /// The last id of a request that the node itself has sent. The ids of different starts are far apart.
+    correlation: CorrelationId,
     halted: Option<String>,
+    is_too_old: bool,
 }
 
 impl Node {
@@ -274,6 +285,7 @@ impl Node {
             store: &mut self.store,
             disk,
             clock: &mut self.clock,
+            pins: &mut self.pins,
             out: &mut self.out,
         };
         run(&mut self.causal, &mut env);
@@ -310,6 +322,7 @@ impl Node {
             stalled: self.stalled,
             groups: &mut self.groups,
             rng: &mut self.rng,
+            pins: &mut self.pins,
             store: &mut self.store,
             disk,
             out: &mut self.out,
@@ -388,6 +401,7 @@ impl Node {
                 strong.compact_logs(env);
             });
             self.transfer_to_first_listed(now);
+            self.review_exports(now);
             self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
         }
         self.groups.tick(now.mono);
@@ -467,7 +481,7 @@ impl Node {
         is_due
     }
 
-    fn halt(&mut self, error: &DiskError) {
+    fn halt(&mut self, error: &dyn fmt::Display) {
         if self.halted.is_none() {
             let reason = error.to_string();
             self.out.drop_held();
@@ -496,6 +510,13 @@ impl Node {
             .cluster
             .membership()
             .is_some_and(|layout| layout.is_member(node, peer.incarnation));
+        if up
+            && member
+            && peer.cluster == self.cluster.hello().cluster
+            && !self.check_version(peer.version)
+        {
+            return;
+        }
         let is_elsewhere = peer.cluster != self.cluster.hello().cluster;
         self.cluster.link(peer, up);
         if up {
@@ -512,6 +533,7 @@ impl Node {
         }
         if !up {
             self.groups.doubt_leader(now.mono, node);
+            self.fail_exports_from(node);
             self.with_eventual(now, disk, |eventual, env| eventual.on_link_down(env, node));
             self.with_strong(now, disk, |strong, env| strong.on_link_down(env, node));
             self.with_causal(now, disk, |causal, env| causal.on_link_down(env, node));
@@ -572,6 +594,7 @@ impl Node {
                 });
             }
             Request::Admin(request) => self.on_admin_request(now, id, request, disk),
+            Request::Export(cursor) => self.export(now, id, cursor, room, &*disk),
             Request::Causal { request, timeout } => {
                 self.with_causal(now, disk, |causal, env| {
                     causal.on_request(env, id, request, timeout, room);

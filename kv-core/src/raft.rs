@@ -68,16 +68,16 @@ pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_o
 pub use self::view::{GroupView, PeerView};
 use crate::catch_up::CatchUp;
 use crate::collections::{Map, Set};
+pub use crate::format::raft::Promises;
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
-use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica, Term};
+use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::message::raft::{
     Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
 };
 pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
-pub use promises::Promises;
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -207,6 +207,7 @@ impl Group {
         let attempts = if is_injected(Bug::ReadNumbersRestart) { 0 } else { rng.any() >> 1 };
         let mut core = Core {
             group: opened.group,
+            era: opened.era,
             me: opened.me,
             limits,
             rng,
@@ -640,6 +641,12 @@ impl Group {
     #[must_use]
     pub fn term(&self) -> Term {
         self.core.term
+    }
+
+    /// The era that this replica belongs to.
+    #[must_use]
+    pub fn era(&self) -> Era {
+        self.core.era
     }
 
     /// The id of the Raft group.

@@ -69,6 +69,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
+use crate::pins::Pins;
 use crate::raft::Promises;
 use crate::raft::groups::Groups;
 use crate::requests::{Origin, Requests};
@@ -99,6 +100,8 @@ pub struct Env<'a, D> {
     pub groups: &'a mut Groups,
     /// The node's random number generator.
     pub rng: &'a mut Rng,
+    /// The states that are pinned for backups.
+    pub pins: &'a mut Pins,
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk of the store.

@@ -8,6 +8,7 @@ use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
 use kv_core::model::message::Message;
 use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::message::gossip::GossipMessage;
+use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
@@ -36,6 +37,7 @@ fn layout() -> Layout {
         since: Epoch(1),
         leaving: false,
         placement: Placement::default(),
+        release: Release::default(),
     };
     let alone = change::found(ClusterId(1), NodeId::of_name("n1"), member, 8, 3, 1);
     let command = ClusterCommand::AddMember {
@@ -43,6 +45,7 @@ fn layout() -> Layout {
         incarnation: Incarnation(2),
         address: String::new(),
         placement: Placement::default(),
+        release: Release::default(),
     };
     change::apply(&alone, &command)
         .expect("the cluster has room for two")

@@ -2,6 +2,7 @@
 //!
 //! [`exit`] defines the exit codes, and [`mod@output`] what is printed where. `docs/cli.md` is the manual.
 
+mod backup;
 mod check;
 mod client;
 mod exit;
@@ -31,7 +32,7 @@ use crate::cli::client::args::{
 };
 use crate::server::config::NodeArgs;
 use crate::server::secure;
-use client::{HistoryCommand, LeaseCommand};
+use client::{HistoryCommand, LeaseCommand, UpgradeCommand};
 use mgmt::MgmtArgs;
 use proxy::ProxyArgs;
 use simulate::SimArgs;
@@ -120,24 +121,28 @@ enum Command {
         #[command(subcommand)]
         command: Option<HistoryCommand>,
     },
-    /// Save all keys and values of the cluster in a folder
+    /// Save the keys, leases, settings, users and roles of the cluster in a folder
     ///
-    /// The backup reflects every write and delete that was acknowledged before it began, so it needs all members.
-    /// Clients can keep writing; a key that changes during the backup is saved with its old or its new
-    /// value. Settings, members, users and roles are not saved.
+    /// The backup reflects every write and delete that was acknowledged before it began, so it needs all
+    /// members. Clients can keep writing: each shard of strong and causal is saved as it was at one instant.
+    /// To restore it as a new cluster, use kv node --restore.
     Backup {
         #[command(flatten)]
         at: AtArgs,
-        /// Save what can be reached, although recent writes or whole keys may be missing
+        /// Save what can be reached, without a quorum; recent writes or whole keys may be missing
         #[arg(long)]
         stale: bool,
+        /// Check the backup in the folder instead, without a cluster
+        #[arg(long, conflicts_with = "stale")]
+        verify: bool,
         /// Folder for the backup; it must be empty or new
         dir: PathBuf,
     },
-    /// Write all keys and values from a backup to the cluster
+    /// Import the keys of a backup into a running cluster
     ///
     /// Replaces the values of existing keys, and brings deleted keys back. Keys that are not in the backup
-    /// stay as they are, and so do settings, members, users and roles. You can safely repeat the command.
+    /// stay as they are, and so do settings, members, users and roles. If the backup is of another cluster,
+    /// strong skips that cluster's revisions, and its history is discarded. You can safely repeat the command.
     Restore {
         #[command(flatten)]
         at: AtArgs,
@@ -175,6 +180,13 @@ enum Command {
         at: AtArgs,
         #[command(subcommand)]
         command: Option<MembersCommand>,
+    },
+    /// Show the releases of the members, or finalize a rolling upgrade
+    Upgrade {
+        #[command(flatten)]
+        at: AtArgs,
+        #[command(subcommand)]
+        command: Option<UpgradeCommand>,
     },
     /// List users and roles, change them, or get tokens
     Auth {
@@ -302,9 +314,10 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Txn { at, file } => client::txn(&at, &file),
         Command::Lease { at, command } => client::lease(&at, &command),
         Command::History { at, shard, command } => client::history(&at, shard, command.as_ref()),
-        Command::Backup { at, stale, dir } => client::backup(&at, &dir, stale),
+        Command::Backup { verify: true, dir, .. } => backup::verify(&dir),
+        Command::Backup { at, stale, dir, .. } => backup::create(&at, &dir, stale),
         Command::Compact(at) => client::compact(&at),
-        Command::Restore { at, dir } => client::restore(&at, &dir),
+        Command::Restore { at, dir } => backup::import(&at, &dir),
         Command::Settings { at, name, value } => {
             client::settings(&at, name.as_deref(), value.as_deref())
         }
@@ -312,6 +325,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Status(at) => client::status(&at),
         Command::Mgmt(args) => mgmt::run(&args),
         Command::Members { at, command } => client::members(&at, command.as_ref()),
+        Command::Upgrade { at, command } => client::upgrade(&at, command.as_ref()),
         Command::Auth { at, command } => client::auth(&at, command.as_ref()),
         Command::Sim(args) => simulate::run(&args),
         Command::Replay { link, trace, journals } => replay::run(&link, trace, journals.as_deref()),

@@ -6,6 +6,7 @@
 //! | [`eventual`] | reads, writes, batches, scans, watches across all members |
 //! | [`causal`] | reads and writes with signed contexts, scans, changes of the shards |
 //! | [`cluster`] | settings, members, readiness |
+//! | [`backup`] | the pages of a backup |
 //! | [`users`] | users, roles and tokens |
 //! | [`status`], [`metrics`] | the state of the node, for people and for monitoring |
 //!
@@ -15,6 +16,7 @@
 //!
 //! Left out: HTTP, gRPC and JSON.
 
+pub(crate) mod backup;
 pub(crate) mod causal;
 pub(crate) mod cluster;
 pub(crate) mod decimal;

@@ -11,6 +11,8 @@ use kv_core::codec::encode_frame;
 use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
@@ -217,6 +219,8 @@ fn hello(name: &str) -> (Hello, (u64, u64)) {
         boot: BootCount(1),
         cluster: None,
         placement: Placement::default(),
+        release: Release::default(),
+        version: ClusterVersion::NEWEST,
     };
     (hello, (1, 1))
 }

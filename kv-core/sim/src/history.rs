@@ -244,6 +244,7 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         | Reply::Causal(_)
         | Reply::Strong(_)
         | Reply::Done
+        | Reply::Exported(_)
         | Reply::InProgress => Answer::default(),
     }
 }

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::id::NodeId;
 use kv_core::model::limit::Scale;
+use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
@@ -35,6 +36,8 @@ pub(crate) struct Machine {
     name: String,
     pub(crate) placement: Placement,
     pub(crate) scale: Scale,
+    /// The program that the node runs at its next start.
+    pub(crate) release: Release,
     pub(crate) state: State,
     pub(crate) disk: MemoryDisk,
     /// How long each sync and each job takes.
@@ -70,6 +73,7 @@ impl Machine {
             name,
             placement: Placement::default(),
             scale: Scale::Full,
+            release: release(ClusterVersion::NEWEST),
             state: State::Down,
             disk: MemoryDisk::default(),
             disk_delay: config.sync,
@@ -107,6 +111,7 @@ impl Machine {
             placement: self.placement.clone(),
             storage: StoreOptions::SIMULATED,
             scale: self.scale,
+            release: self.release.clone(),
         };
         if let Some(journals) = self.journals.as_mut().filter(|_| RECORDS) {
             journals.push(Recorder::new(boot.clone(), now, BYTES_MAX));
@@ -189,4 +194,10 @@ impl Machine {
 /// The current journal, if the machine is recorded.
 fn latest(journals: &mut Option<Vec<Recorder>>) -> Option<&mut Recorder> {
     journals.as_mut().filter(|_| RECORDS)?.last_mut()
+}
+
+/// A release that supports the cluster versions up to this one. Its name does not depend on the package, so neither
+/// does a run.
+pub(crate) fn release(newest: ClusterVersion) -> Release {
+    Release { name: format!("simulated {newest}"), oldest: ClusterVersion::OLDEST, newest }
 }

@@ -354,6 +354,8 @@ fn place_of(from: u16, to: u16) -> usize {
 #[cfg(test)]
 mod tests {
     use alloc::string::String;
+    use kv_core::model::release::ClusterVersion;
+    use kv_core::model::release::Release;
 
     use kv_core::model::error::Unavailable;
     use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
@@ -374,6 +376,8 @@ mod tests {
             boot: BootCount(1),
             cluster: None,
             placement: Placement::default(),
+            release: Release::default(),
+            version: ClusterVersion::NEWEST,
         })
     }
 

@@ -3,6 +3,7 @@
 
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::limit::Scale;
+use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Mono, Now};
@@ -133,6 +134,7 @@ fn single_node(inputs: u64, limit: u64, unrecorded: Option<u64>) -> Recorder {
         placement: Placement::default(),
         scale: Scale::Full,
         storage: StoreOptions::SIMULATED,
+        release: Release::default(),
     };
     let (mut disk, mut now, mut synced) = (MemoryDisk::default(), Now::default(), None);
     let mut recorder = Recorder::new(boot.clone(), now, limit);

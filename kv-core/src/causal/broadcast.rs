@@ -12,9 +12,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::state::State;
 use super::{Causal, Env, IDLE_TICK, MESSAGE_BYTES, TURN_TIMER, send};
 use crate::collections::Map;
+use crate::format::causal::State;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalDot, Seen, partition_of};
 use crate::model::error::RequestError;

@@ -79,6 +79,7 @@ impl Causal {
                 check_sizes(key, value_bytes(&request), env.settings).map(|()| partition_of(key))
             }
             CausalRequest::Scan(scan) => Ok(scan.start.partition),
+            CausalRequest::Pin { partition, .. } => Ok(*partition),
             // No member forwards these.
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return,
         };
@@ -122,7 +123,7 @@ impl Causal {
         if sharding.shards.is_empty() && is_scan(&operation.request) {
             // The keyspace may have begun without this node knowing.
             match self.is_allowed(env, &mut operation) {
-                Ok(true) => return skip_to(env.out, origin, PARTITIONS),
+                Ok(true) => return operation.skip_to(env.out, PARTITIONS),
                 Ok(false) => {}
                 Err(cause) => return fail(env.out, origin, cause.into()),
             }
@@ -341,7 +342,7 @@ impl Operation {
             (Coverage::Reachable, _) => {
                 let shard = sharding.shard_at(self.partition);
                 let next = (self.partition..PARTITIONS).find(|at| sharding.shard_at(*at) != shard);
-                return skip_to(env.out, self.origin, next.unwrap_or(PARTITIONS));
+                return self.skip_to(env.out, next.unwrap_or(PARTITIONS));
             }
             (Coverage::Complete, Some(member)) => {
                 Unavailable::ReplicaMissing { member: member.name.as_str().into() }
@@ -351,9 +352,19 @@ impl Operation {
         fail(env.out, self.origin, cause.into());
     }
 
+    /// Answers a scan or a pin with nothing, up to a partition.
+    fn skip_to(&self, out: &mut Outbox, end: u16) {
+        let reply = match self.request {
+            CausalRequest::Pin { .. } => CausalReply::Pinned { cursor: None, end },
+            _ => CausalReply::Page(CausalPage { records: Vec::new(), next: Cursor::at(end) }),
+        };
+        answer(out, self.origin, LogPosition::START, Ok(Reply::Causal(reply)));
+    }
+
     fn coverage(&self) -> Coverage {
         match &self.request {
             CausalRequest::Scan(scan) if !is_injected(Bug::IncompleteScan) => scan.coverage,
+            CausalRequest::Pin { coverage, .. } => *coverage,
             _ => Coverage::Usual,
         }
     }
@@ -379,18 +390,12 @@ fn answer(
     }
 }
 
-/// Answers a scan with an empty page that ends before a partition.
-fn skip_to(out: &mut Outbox, origin: Origin, partition: u16) {
-    let page = CausalPage { records: Vec::new(), next: Cursor::at(partition) };
-    answer(out, origin, LogPosition::START, Ok(Reply::Causal(CausalReply::Page(page))));
-}
-
 fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {
     answer(out, origin, LogPosition::START, Err(error));
 }
 
 fn is_scan(request: &CausalRequest) -> bool {
-    matches!(request, CausalRequest::Scan(_))
+    matches!(request, CausalRequest::Scan(_) | CausalRequest::Pin { .. })
 }
 
 fn value_bytes(request: &CausalRequest) -> u64 {

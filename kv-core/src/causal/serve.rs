@@ -16,10 +16,10 @@ use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
 use crate::model::error::RequestError;
 use crate::model::id::LogPosition;
 use crate::model::message::causal::Update;
-use crate::model::request::Reply;
 use crate::model::request::causal::{
     Access, CausalPage, CausalReply, CausalRequest, CausalScan, KeyReply,
 };
+use crate::model::request::{Coverage, Reply};
 use crate::model::time::Stamp;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -38,6 +38,9 @@ impl Causal {
                 (key, access, context.clone(), actor)
             }
             (CausalRequest::Scan(scan), _) => return self.scan(env, scan).map(Some),
+            (&CausalRequest::Pin { partition, coverage }, _) => {
+                return Ok(self.pin(env, partition, coverage));
+            }
             _ => return Ok(None),
         };
         let is_old = |dot: CausalDot| dot.actor.generation < actor.generation;
@@ -105,6 +108,25 @@ impl Causal {
         self.tombstones.note(&update, env.settings);
         self.send_after_turn(env.now, Arc::new(update));
         Ok(())
+    }
+
+    /// Pins the partitions of this shard from one on. In the middle of a copy, the store may have effects without their
+    /// causes, so a complete backup waits.
+    fn pin<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        partition: u16,
+        coverage: Coverage,
+    ) -> Option<(Reply, LogPosition)> {
+        if coverage == Coverage::Complete
+            && self.copies.keys().any(|source| self.is_far_behind(*source))
+        {
+            return None;
+        }
+        let end = self.state.serving.end;
+        let range = (stored::key_at(partition, &[]), stored::key_at(end, &[]));
+        let cursor = Some(env.pins.pin(env.now.mono, [range].into(), self.state_at, env.store));
+        Some((Reply::Causal(CausalReply::Pinned { cursor, end }), self.state_at))
     }
 
     fn scan<D: Disk>(

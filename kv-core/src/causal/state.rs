@@ -10,16 +10,15 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
-
 use super::lag::Lag;
 use super::stable::Stability;
-use super::stored::{self, STATE};
-use super::{Causal, Env, TURN_TIMER, copy};
-use crate::codec;
+use super::stored;
+use super::{Causal, Env, State, TURN_TIMER, copy};
 use crate::collections::Map;
+use crate::format;
+use crate::format::keys::CAUSAL;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::causality::{Actor, CausalDot, PARTITIONS, Seen, Span, Version, partition_of};
+use crate::model::causality::{Actor, CausalDot, PARTITIONS, Span, Version, partition_of};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, FileId, Generation, LogPosition};
@@ -30,23 +29,6 @@ use crate::storage::{Batch, StoreError, Unreadable};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
-
-/// The durable state of a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct State {
-    /// The cluster, and the epoch in which it admitted this node. `None` until the state has been read.
-    admission: Option<(ClusterId, Epoch)>,
-    pub(super) generation: Generation,
-    pub(super) seen: Seen,
-    /// The partitions of its shard that the node has kept from the last generation, or has copied.
-    pub(super) serving: Span,
-    /// The last generation in which the node has removed the partitions of other shards.
-    cleaned: Generation,
-    /// The last generation in which the node has found damage.
-    pub(super) damaged: Generation,
-    /// From where on the readable writes must still be rewritten after that.
-    salvage: Option<Cursor>,
-}
 
 impl State {
     /// The first write of a replica of the node's shard that the node lacks.
@@ -106,7 +88,7 @@ impl Causal {
         let empty = State { admission, cleaned: Generation::FIRST, ..State::default() };
         if self.state.admission.is_none() {
             (self.state_at, self.progress_at) = (env.store.end(), env.store.end());
-            let mut read = || env.store.get_with(STATE, &*env.disk, codec::decode);
+            let mut read = || env.store.get_with(CAUSAL, &*env.disk, format::decode);
             match read().or_else(|_| read()) {
                 Ok(Some((Ok(state), _))) => self.state = state,
                 Ok(None) => self.state = empty.clone(),
@@ -211,7 +193,7 @@ impl Causal {
         if env.store.unsynced_bytes() > UNSYNCED_MAX {
             return Err(RequestError::Busy);
         }
-        batch.put(STATE, codec::encode(&state));
+        batch.put_record(CAUSAL, &state);
         let applied = match adds_no_values {
             true => env.store.apply_deletes(&batch, env.disk),
             false => env.store.apply(&batch, env.disk),

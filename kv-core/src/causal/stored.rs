@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Env, State};
-use crate::codec;
+use crate::format;
+use crate::format::keys::{CAUSAL, VERSIONS};
 use crate::model::causality::{PARTITIONS, Seen, Version, partition_of};
 use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
@@ -13,12 +14,6 @@ use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store};
-
-/// The key of the state.
-pub(super) const STATE: &[u8] = b"m/causal";
-
-/// The first byte of the keys of all writes. The partition and the client's key follow.
-const VERSIONS: u8 = b'v';
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
@@ -31,13 +26,13 @@ const UNDECODABLE: ReadFault = ReadFault::Undecodable("a write of the causal key
 /// The write that a node stores under a key, for an observer.
 #[must_use]
 pub fn peek(store: &Store, disk: &impl Disk, key: &[u8]) -> Option<Version> {
-    codec::decode(&store.peek(&version_key(key), disk).ok()??).ok()
+    format::decode(&store.peek(&version_key(key), disk).ok()??).ok()
 }
 
 /// The writes that a node claims to have, for an observer.
 #[must_use]
 pub fn peek_seen(store: &Store, disk: &impl Disk) -> Option<Seen> {
-    codec::decode::<State>(&store.peek(STATE, disk).ok()??).ok().map(|state| state.seen)
+    format::decode::<State>(&store.peek(CAUSAL, disk).ok()??).ok().map(|state| state.seen)
 }
 
 /// Whether the store holds any write, or may do so.
@@ -71,11 +66,11 @@ pub(super) fn range() -> (Vec<u8>, Vec<u8>) {
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Version, ReadFault> {
-    codec::decode(bytes).map_err(|_| UNDECODABLE)
+    format::decode(bytes).map_err(|_| UNDECODABLE)
 }
 
-pub(super) fn put(update: &Update, batch: &mut Batch) {
-    batch.put(version_key(&update.key), codec::encode(&update.version));
+pub(crate) fn put(update: &Update, batch: &mut Batch) {
+    batch.put_record(version_key(&update.key), &update.version);
 }
 
 /// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to

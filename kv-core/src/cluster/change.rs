@@ -6,12 +6,14 @@
 
 use alloc::sync::Arc;
 use alloc::vec;
+use alloc::vec::Vec;
 
 use super::shards;
 use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId};
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::release::ClusterVersion;
 use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
 use crate::model::ring::sharding::{Sharding, ShardingChange};
@@ -36,12 +38,16 @@ pub fn found(
     replicas: u64,
     shards: u32,
 ) -> Layout {
-    let shard = Shard { replicas: [founder].into(), since: Epoch(1), settled: true };
+    let shard =
+        Shard { replicas: [founder].into(), since: Epoch(1), settled: true, ..Shard::default() };
     Layout {
         cluster,
         epoch: Epoch(1),
         at: FOUNDED_AT,
         founder,
+        version: member.release.newest,
+        eras: Vec::new(),
+        recovers_shards: false,
         ring: Ring::new(partitions, founder),
         members: [(founder, Member { since: Epoch(1), ..member })].into(),
         replicas,
@@ -56,18 +62,29 @@ pub fn found(
 /// Whether a command changes a layout at all. An error says why the command is refused.
 pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, RequestError> {
     match command {
-        ClusterCommand::AddMember { name, incarnation, address, placement } => {
+        ClusterCommand::AddMember { name, incarnation, address, placement, release } => {
             let node = NodeId::of_name(name);
             if layout.is_member(node, *incarnation) {
                 return Ok(false);
             }
             placement.check()?;
+            if !release.supports(layout.version) {
+                return Err(JoinConflict::Release {
+                    release: release.name.as_str().into(),
+                    version: layout.version,
+                }
+                .into());
+            }
             check_newcomer(layout, node, name, address).map(|()| true)
         }
-        ClusterCommand::UpdateMember { node, address, placement } => {
-            let differs =
-                |member: &Member| (&member.address, &member.placement) != (address, placement);
-            let is_valid = address.len() <= ADDRESS_BYTES_MAX && placement.check().is_ok();
+        ClusterCommand::UpdateMember { node, address, placement, release } => {
+            let differs = |member: &Member| {
+                (&member.address, &member.placement, &member.release)
+                    != (address, placement, release)
+            };
+            let is_valid = address.len() <= ADDRESS_BYTES_MAX
+                && placement.check().is_ok()
+                && release.supports(layout.version);
             Ok(is_valid && layout.members.get(node).is_some_and(differs))
         }
         ClusterCommand::RemoveMember { node, force } => check_removal(layout, *node, *force),
@@ -84,6 +101,7 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
         }
         ClusterCommand::ChangeAuth(change) => Ok(*layout.auth != layout.auth.after(change)?),
         ClusterCommand::Sharding(change) => Ok(layout.causal != layout.sharding_after(change)?),
+        ClusterCommand::Finalize(version) => check_finalization(layout, *version),
         ClusterCommand::MoveDone { node, since } => {
             let is_known = |moving: &Move| moving.done.contains(node) && !is_done(layout, moving);
             let moving = layout.moving.as_ref().filter(|moving| moving.since == *since);
@@ -105,7 +123,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
     let mut layout = before.clone();
     let next = Epoch(before.epoch.0 + 1);
     match command {
-        ClusterCommand::AddMember { name, incarnation, address, placement } => {
+        ClusterCommand::AddMember { name, incarnation, address, placement, release } => {
             let node = NodeId::of_name(name);
             let member = Member {
                 name: name.clone(),
@@ -115,13 +133,15 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 // A member that returns with an empty folder during its removal is still leaving.
                 leaving: layout.members.get(&node).is_some_and(|member| member.leaving),
                 placement: placement.clone(),
+                release: release.clone(),
             };
             layout.members.insert(node, member);
             member_changed(&mut layout, before, node, next);
         }
-        ClusterCommand::UpdateMember { node, address, placement } => {
+        ClusterCommand::UpdateMember { node, address, placement, release } => {
             if let Some(member) = layout.members.get_mut(node) {
                 member.address.clone_from(address);
+                member.release.clone_from(release);
                 let previous = core::mem::replace(&mut member.placement, placement.clone());
                 if previous != *placement {
                     move_partitions(&mut layout, next);
@@ -149,6 +169,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 return Ok(Some(layout));
             }
         }
+        ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {
             if !note_done(&mut layout, *node) {
                 return Ok(Some(layout));
@@ -202,6 +223,16 @@ fn check_removal(layout: &Layout, node: NodeId, force: bool) -> Result<bool, Req
         return Err(Conflict::NeededForCopies { member: member.name.as_str().into() }.into());
     }
     Ok(force || !member.leaving)
+}
+
+fn check_finalization(layout: &Layout, version: ClusterVersion) -> Result<bool, RequestError> {
+    let raises = layout.version < version;
+    match layout.members.values().find(|member| raises && !member.release.supports(version)) {
+        Some(member) => {
+            Err(Conflict::NotUpgraded { member: member.name.as_str().into(), version }.into())
+        }
+        None => Ok(raises),
+    }
 }
 
 fn stage(layout: &Layout) -> Option<Stage> {
@@ -276,6 +307,7 @@ fn ring_fits_members(layout: &Layout) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use crate::model::release::Release;
     use alloc::string::String;
 
     use alloc::string::ToString;
@@ -291,6 +323,7 @@ mod tests {
             incarnation: Incarnation(incarnation),
             address: String::new(),
             placement: Placement::default(),
+            release: Release::default(),
         }
     }
 
@@ -299,6 +332,7 @@ mod tests {
             node: NodeId::of_name(name),
             address: String::new(),
             placement: Placement { weight, zone: zone.to_string() },
+            release: Release::default(),
         }
     }
 
@@ -310,6 +344,7 @@ mod tests {
             since: Epoch(0),
             leaving: false,
             placement: Placement::default(),
+            release: Release::default(),
         };
         found(ClusterId(1), NodeId::of_name("n1"), member, 8, 3, 2)
     }

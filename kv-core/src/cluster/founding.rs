@@ -18,11 +18,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
-
 use super::{Cluster, RETRY, RETRY_TIMER};
 use crate::codec;
 use crate::collections::Set;
+use crate::format::node::Promise;
 use crate::hash;
 use crate::io::Founding;
 use crate::model::error::JoinConflict;
@@ -37,13 +36,6 @@ const FIRST_WAIT: Micros = Micros::from_millis(1_000);
 
 /// How long a node waits for its cluster before it records an event that says for whom.
 const REPORT_AFTER: Micros = Micros::from_millis(1_000);
-
-/// A promise to let one node found the cluster, and nobody else. It is durable before it is sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Promise {
-    founder: NodeId,
-    round: u64,
-}
 
 /// The progress in founding a listed cluster, as one of its nodes sees it.
 #[derive(Clone, Debug, Default)]

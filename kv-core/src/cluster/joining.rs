@@ -9,17 +9,21 @@
 //! was asked to add it: otherwise, anybody who starts a node could bypass the permissions of the users.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 
 use super::founding::Ballot;
 use super::{Adoption, CHANGE_TIMEOUT, Cluster, PendingChange, change};
 use crate::collections::Set;
+use crate::format::backup::Description;
 use crate::io::Founding;
+use crate::model::auth::Auth;
 use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
 use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, RequestId};
+use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId, RequestId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
 use crate::model::ring::layout::Member;
+use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Mono, Now};
 use crate::outbox::Outbox;
 
@@ -28,6 +32,8 @@ use crate::outbox::Outbox;
 pub(super) struct Joining {
     /// Whether this node is to found a cluster of its own.
     alone: bool,
+    /// If its store was loaded from a backup: the users and roles, and whether there are causal keys.
+    restored: Option<(Arc<Auth>, bool)>,
     pub(super) opened: Mono,
     /// A node that has answered and belongs to a cluster. There is thus a cluster to join, and none to
     /// found.
@@ -42,7 +48,15 @@ pub(super) struct Joining {
 impl Joining {
     pub(super) fn new(opened: Mono, founding: &Founding, entropy: u64) -> Self {
         let (alone, ballot) = (*founding == Founding::Alone, Ballot::new(founding, entropy));
-        Self { alone, opened, known_member: None, ballot, merging: None, refusal: None }
+        Self {
+            alone,
+            restored: None,
+            opened,
+            known_member: None,
+            ballot,
+            merging: None,
+            refusal: None,
+        }
     }
 
     pub(super) fn is_merging(&self) -> bool {
@@ -56,6 +70,13 @@ impl Joining {
 }
 
 impl Cluster {
+    /// Makes this node found a cluster like that of the backup in its store, however it was started.
+    pub fn restore(&mut self, description: &Description, has_causal_keys: bool) {
+        (self.partitions, self.shards) = (description.partitions, description.shards);
+        self.joining.alone = true;
+        self.joining.restored = Some((Arc::new(description.auth.clone()), has_causal_keys));
+    }
+
     /// Takes the next step of a node without a cluster: founds one, or asks others to admit it.
     pub fn seek_membership(
         &mut self,
@@ -75,6 +96,7 @@ impl Cluster {
                 since: Epoch(1),
                 leaving: false,
                 placement: self.me.placement.clone(),
+                release: self.me.release.clone(),
             };
             let cluster = ClusterId(entropy.max(1));
             let mut layout = change::found(
@@ -86,6 +108,17 @@ impl Cluster {
                 self.shards,
             );
             layout.causal.context_key = self.context_key.clone();
+            if let Some((auth, has_causal_keys)) = self.joining.restored.clone() {
+                layout.auth = auth;
+                // Restored writes belong to the first generation, which new replicas copy like any earlier one.
+                for generation in
+                    [Generation(0), Generation::FIRST].into_iter().filter(|_| has_causal_keys)
+                {
+                    let sharding =
+                        layout.sharding_after(&ShardingChange::EndGeneration(generation));
+                    layout.causal = sharding.expect("a generation can always end");
+                }
+            }
             out.event(EventKind::Founded(cluster));
             return Some(Adoption { layout, switched: true });
         }
@@ -129,6 +162,7 @@ impl Cluster {
             incarnation: who.incarnation,
             address: who.address.clone(),
             placement: who.placement.clone(),
+            release: who.release.clone(),
         };
         if let Err(error) = self.propose(command, out) {
             refuse(error, out);

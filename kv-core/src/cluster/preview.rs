@@ -44,6 +44,7 @@ pub fn preview(
 
 #[cfg(test)]
 mod tests {
+    use crate::model::release::Release;
     use alloc::string::{String, ToString};
 
     use super::*;
@@ -57,6 +58,7 @@ mod tests {
             incarnation: Incarnation(1),
             address: String::new(),
             placement: Placement { weight, zone: String::new() },
+            release: Release::default(),
         }
     }
 
@@ -69,6 +71,7 @@ mod tests {
             since: Epoch(1),
             leaving: false,
             placement: Placement::default(),
+            release: Release::default(),
         };
         let alone = change::found(ClusterId(1), NodeId::of_name("n1"), member, 8, replicas, 1);
         ["n2", "n3"]

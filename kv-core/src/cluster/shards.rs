@@ -129,6 +129,7 @@ impl Loads<'_> {
 
 #[cfg(test)]
 mod tests {
+    use crate::model::release::Release;
     use alloc::format;
     use alloc::string::String;
 
@@ -154,6 +155,7 @@ mod tests {
             since: Epoch(1),
             leaving: false,
             placement: placement(0),
+            release: Release::default(),
         };
         let mut layout = change::found(ClusterId(1), node(0), founder, 8, 3, shards);
         for at in 1..members.len() {
@@ -163,6 +165,7 @@ mod tests {
                 incarnation,
                 address: address(),
                 placement: placement(at),
+                release: Release::default(),
             };
             layout = change::apply(&layout, &command).unwrap().unwrap();
         }

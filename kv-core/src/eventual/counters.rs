@@ -12,8 +12,8 @@
 
 use alloc::vec::Vec;
 
-use crate::codec;
 use crate::collections::Map;
+use crate::format::{self, keys::RESERVATIONS, node};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Incarnation, LogPosition, PartitionId};
@@ -123,9 +123,6 @@ impl Counters {
     }
 }
 
-/// The first byte of the keys of all reservations in the store.
-const RESERVATIONS: &[u8; 1] = b"l";
-
 fn reservation_key(partition: PartitionId) -> Vec<u8> {
     let mut key = RESERVATIONS.to_vec();
     key.extend_from_slice(&partition.0.to_be_bytes());
@@ -144,16 +141,13 @@ pub fn parse_reservation_key(bytes: &[u8]) -> Option<PartitionId> {
 }
 
 fn encode(end: u64, renewals: u64) -> Vec<u8> {
-    match renewals {
-        0 => codec::encode(&end),
-        _ => codec::encode(&(end, renewals)),
-    }
+    format::encode(&node::Reservation { end, renewals })
 }
 
 /// Decodes a reservation: its last counter, and how often the node has become a new actor.
 #[must_use]
 pub fn parse_reservation(bytes: &[u8]) -> Option<(u64, u64)> {
-    codec::decode(bytes).map(|end| (end, 0)).or_else(|_| codec::decode(bytes)).ok()
+    format::decode(bytes).map(|node::Reservation { end, renewals }| (end, renewals)).ok()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
 
 use super::{UNDECODABLE, parse_object_key};
-use crate::codec;
+use crate::format;
 use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
@@ -69,7 +69,7 @@ impl<'a> StoredObject<'a> {
 
     /// Returns `None` for a damaged object that is skipped.
     pub(super) fn decode(&self) -> Result<Option<Object>, ReadFault> {
-        match (codec::decode(self.encoded), self.on_damage) {
+        match (format::decode(self.encoded), self.on_damage) {
             (Ok(object), _) => Ok(Some(object)),
             (Err(_), OnDamage::Skip) => Ok(None),
             (Err(_), OnDamage::Fail) => Err(UNDECODABLE),
@@ -92,7 +92,7 @@ mod tests {
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
         let mut batch = Batch::default();
         batch.put(object_key(PartitionId(1), b"a"), b"\xff");
-        batch.put(object_key(PartitionId(2), b"b"), codec::encode(&Object::default()));
+        batch.put_record(object_key(PartitionId(2), b"b"), &Object::default());
         store.apply(&batch, &mut disk).unwrap();
         let read = |on_damage| {
             let mut objects = Objects::new(store.scan_prefix(OBJECTS, &[]), on_damage);

@@ -12,8 +12,9 @@
 
 use alloc::vec::Vec;
 
-use crate::codec;
 use crate::collections::Map;
+use crate::format;
+use crate::format::keys::CLOCKS;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Clock;
 use crate::storage::disk::Disk;
@@ -38,7 +39,7 @@ impl PartitionClocks {
         let mut clocks = Self::default();
         let mut scan = store.scan_prefix(CLOCKS, &[]);
         while let Ok(Some(item)) = scan.next(disk) {
-            let (partition, clock) = (parse_clock_key(item.key)?, codec::decode(item.value).ok()?);
+            let (partition, clock) = (parse_clock_key(item.key)?, format::decode(item.value).ok()?);
             clocks.0.insert(partition, Learned { clock, at: item.at });
         }
         Some(clocks)
@@ -50,8 +51,8 @@ impl PartitionClocks {
     }
 
     /// Adds a clock to `batch`. The caller writes the batch to the log, then calls [`Self::confirm`].
-    pub(super) fn put(partition: PartitionId, clock: &Clock, batch: &mut Batch) {
-        batch.put(clock_key(partition), codec::encode(clock));
+    pub(crate) fn put(partition: PartitionId, clock: &Clock, batch: &mut Batch) {
+        batch.put_record(clock_key(partition), clock);
     }
 
     /// Uses a clock from now on, once its batch is in the log.
@@ -70,9 +71,6 @@ impl PartitionClocks {
         self.0.remove(&partition);
     }
 }
-
-/// The first byte of the keys of all clocks in the store.
-const CLOCKS: &[u8; 1] = b"c";
 
 /// The key under which the clock of a partition is stored.
 pub(super) fn clock_key(partition: PartitionId) -> Vec<u8> {

@@ -193,7 +193,7 @@ impl Changes {
         object: &Object,
     ) {
         self.batch.reserve(key.len() + object.value_bytes() + VERSIONS_BYTES);
-        self.batch.put_encoded(object_key(partition, key), object);
+        self.batch.put_record(object_key(partition, key), object);
         let after = Summary::of(key, Some(object));
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }

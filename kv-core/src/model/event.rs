@@ -15,6 +15,7 @@ use crate::model::id::{
     BootCount, ClusterId, Epoch, EventId, FileId, GroupId, Incarnation, JobId, LogPosition,
     MessageId, NodeId, PartitionId, RequestId, ShardId,
 };
+use crate::model::release::ClusterVersion;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Now};
 use crate::model::version::Dot;
@@ -76,6 +77,8 @@ pub enum Operation {
     Compact,
     Transact,
     Lease,
+    Upgrade,
+    Backup,
 }
 
 /// Why a message was dropped.
@@ -218,6 +221,8 @@ pub enum EventKind {
         /// Whether clients must authenticate.
         enabled: bool,
     },
+    /// An operator has finalized an upgrade, and the cluster has this version now.
+    Upgraded(ClusterVersion),
     /// A client's request arrived.
     Requested {
         /// The id of the request.
@@ -391,7 +396,8 @@ impl EventKind {
             | Self::UnownedRemoved { .. }
             | Self::Recovered { .. }
             | Self::SettingChanged { .. }
-            | Self::AuthChanged { .. }
+            | Self::Upgraded(_)
+| Self::AuthChanged { .. }
             | Self::Repaired { .. }
             // Harmless: while a node joins, some members do not know it yet.
             | Self::Dropped { reason: DropReason::NotAMember, .. }
@@ -444,6 +450,7 @@ impl EventKind {
             Self::TombstonesRemoved { .. } => "tombstones_removed",
             Self::SettingChanged { .. } => "setting_changed",
             Self::AuthChanged { .. } => "auth_changed",
+            Self::Upgraded(_) => "upgraded",
             Self::Requested { .. } => "requested",
             Self::Answered { .. } => "answered",
             Self::Stored { .. } => "stored",

@@ -11,6 +11,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::hash;
+use crate::model::time::Wall;
 
 macro_rules! identifiers {
     ($($(#[$doc:meta])* $name:ident($inner:ty);)*) => {$(
@@ -57,6 +58,9 @@ identifiers! {
     LeaseId(u64);
     /// The version of the sharding of the causal keyspace. Zero stands for the time before its first use.
     Generation(u64);
+    /// The period of a Raft group since it was last recovered without its majority, named by the epoch in which it
+    /// began. Zero if that has never happened. Replicas of different eras ignore each other.
+    Era(u64);
 }
 
 impl Generation {
@@ -94,6 +98,16 @@ impl Revision {
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
+    }
+
+    /// The revision with which a shard continues after a restore or a recovery, if this is the last one that it knows.
+    /// Clients may have seen later ones, which must never name other values.
+    ///
+    /// It is the time in microseconds, because no shard changes that often. So even two restores of one backup use
+    /// different revisions. If the clock is too early for that, 2⁴⁰ revisions are skipped.
+    #[must_use]
+    pub const fn after_loss(self, now: Wall) -> Self {
+        Self(if self.0 < now.0 && now.0 < 1 << 53 { now.0 } else { self.0.saturating_add(1 << 40) })
     }
 
     /// The previous revision. That of zero is zero.

@@ -6,6 +6,7 @@
 pub mod causal;
 pub mod cluster;
 pub mod eventual;
+pub mod export;
 pub mod gossip;
 pub mod raft;
 pub mod strong;
@@ -16,15 +17,17 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{BootCount, ClusterId, Incarnation, MessageId, NodeId};
+use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use causal::CausalMessage;
 use cluster::ClusterMessage;
 use eventual::EventualMessage;
+use export::ExportMessage;
 use gossip::GossipMessage;
 use raft::RaftMessage;
 use strong::StrongMessage;
 
-/// The first message of each side of a link.
+/// The first message of each side of a link. All releases understand it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// Derived from the node's name, so it stays the same when the disk is replaced.
@@ -41,6 +44,10 @@ pub struct Hello {
     pub cluster: Option<ClusterId>,
     /// The sender's weight and zone.
     pub placement: Placement,
+    /// The program that the sender runs.
+    pub release: Release,
+    /// The version of its cluster; 0 if it has none.
+    pub version: ClusterVersion,
 }
 
 /// A message with its addresses.
@@ -87,6 +94,8 @@ pub enum Message {
     Cluster(ClusterMessage),
     /// Heartbeats and settings.
     Gossip(GossipMessage),
+    /// The pages of a backup.
+    Export(ExportMessage),
 }
 
 impl Message {
@@ -94,7 +103,7 @@ impl Message {
     #[must_use]
     pub fn lane(&self) -> Lane {
         match self {
-            Self::Eventual(_) | Self::Causal(_) | Self::Strong(_) => Lane::Bulk,
+            Self::Eventual(_) | Self::Causal(_) | Self::Strong(_) | Self::Export(_) => Lane::Bulk,
             Self::Raft(messages) if messages.iter().any(RaftMessage::is_large) => Lane::Bulk,
             Self::Raft(_) | Self::Cluster(_) | Self::Gossip(_) => Lane::Urgent,
         }
@@ -125,6 +134,8 @@ impl Message {
             Self::Causal(message) => message.name(),
             Self::Cluster(message) => message.name(),
             Self::Gossip(message) => message.name(),
+            Self::Export(ExportMessage::Read { .. }) => "export_read",
+            Self::Export(ExportMessage::Page { .. }) => "export_page",
             Self::Strong(messages) => match messages.first() {
                 Some(StrongMessage::Answer { .. }) => "strong_answer",
                 _ => "strong_ask",

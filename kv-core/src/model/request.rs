@@ -6,6 +6,7 @@
 pub mod admin;
 pub mod causal;
 pub mod eventual;
+pub mod export;
 mod permission;
 mod size;
 pub mod strong;
@@ -18,6 +19,7 @@ use crate::model::time::Micros;
 use admin::AdminRequest;
 use causal::{CausalReply, CausalRequest};
 use eventual::{EventualReply, EventualRequest};
+use export::{ExportCursor, ExportPage};
 use strong::{StrongReply, StrongRequest};
 
 pub(crate) use size::RECORD_BYTES;
@@ -47,6 +49,8 @@ pub enum Request {
     },
     /// A change of settings, members, users or roles.
     Admin(AdminRequest),
+    /// Reads a page of a shard that is pinned for a backup. Answered with [`Reply::Exported`].
+    Export(ExportCursor),
 }
 
 /// The answer to a request that was carried out.
@@ -62,6 +66,8 @@ pub enum Reply {
     Done,
     /// Answers such a change if it has begun and will complete by itself. Repeat the request to wait for the end.
     InProgress,
+    /// Answers a request for a page of a backup.
+    Exported(ExportPage),
 }
 
 impl Request {
@@ -76,7 +82,7 @@ impl Request {
             ) => Some(&mut options.timeout),
             Self::Eventual(EventualRequest::Scan(scan)) => Some(&mut scan.timeout),
             Self::Strong { timeout, .. } | Self::Causal { timeout, .. } => Some(timeout),
-            Self::Eventual(EventualRequest::Watch(_)) | Self::Admin(_) => None,
+            Self::Eventual(EventualRequest::Watch(_)) | Self::Admin(_) | Self::Export(_) => None,
         }
     }
 

@@ -522,6 +522,12 @@ impl SettingsDocument {
         self.0.get(&setting)
     }
 
+    /// Whether all chosen values are within their ranges.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.0.iter().all(|(setting, choice)| setting.check(choice.value).is_ok())
+    }
+
     /// The latest stamp among all choices.
     #[must_use]
     pub fn latest(&self) -> Stamp {

@@ -94,6 +94,10 @@ pub struct ClusterStatus {
     pub id: String,
     /// The version of the layout.
     pub epoch: u64,
+    /// The cluster version, which decides the formats and commands that members use.
+    pub version: u16,
+    /// The newest cluster version that the release of any member supports. It is greater during an upgrade.
+    pub newest_version: u16,
     /// The node that founded the cluster.
     pub founder: String,
     /// The number of members, including those that are being removed.
@@ -104,6 +108,8 @@ pub struct ClusterStatus {
     pub partitions: u16,
     /// How many of them this node claims on the ring.
     pub claimed_partitions: u64,
+    /// The number of shards of the `strong` keyspace.
+    pub shards: u64,
     /// The move of partitions that is in progress, if any.
     pub moving: Option<MoveStatus>,
     /// The number of shards of the `strong` keyspace whose voters are changing.

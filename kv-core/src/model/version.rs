@@ -34,7 +34,7 @@ use crate::codec;
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::hash;
-use crate::model::id::Incarnation;
+use crate::model::id::{ClusterId, Incarnation};
 use crate::model::time::{Stamp, Wall};
 
 /// The unique name of one write.
@@ -177,6 +177,12 @@ impl Context {
     #[must_use]
     pub fn is_of(&self, key: &[u8]) -> bool {
         self.latest().next().is_none() || self.key == hash::of(key)
+    }
+
+    /// Ties a context to a cluster before it goes to a client, or unties one that comes back. In any other cluster, such
+    /// as one that was restored from a backup, the result is not [of](Self::is_of) its key.
+    pub fn toggle_cluster(&mut self, cluster: ClusterId) {
+        self.key ^= cluster.0;
     }
 
     /// Encodes the context as text for a header.

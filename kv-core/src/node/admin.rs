@@ -3,7 +3,7 @@
 use super::Node;
 use crate::causal;
 use crate::cluster::{PendingChange, change};
-use crate::codec;
+use crate::format::keys::SETTINGS;
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable};
 use crate::model::event::{EventKind, Operation};
 use crate::model::id::{LogPosition, NodeId, RequestId, ShardId};
@@ -37,6 +37,7 @@ impl Node {
             AdminRequest::ChangeAuth(change) => {
                 self.request_change(now, id, PendingChange::Auth(change))
             }
+            AdminRequest::FinalizeUpgrade => self.finalize_upgrade(now, id),
             AdminRequest::Compact => {
                 self.compactions.insert(id);
                 self.store.end_segment(disk);
@@ -184,7 +185,7 @@ impl Node {
         disk: &mut impl Disk,
     ) -> Result<LogPosition, RequestError> {
         let mut batch = Batch::default();
-        batch.put(super::opening::SETTINGS, codec::encode(document));
+        batch.put_record(SETTINGS, document);
         self.store.apply(&batch, disk).map_err(|error| match error {
             StoreError::Busy => RequestError::Busy,
             // After a failed write the node halts, so this answer never leaves.
@@ -212,18 +213,21 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             EventualRequest::Watch(_) => Operation::Watch,
             EventualRequest::Scan(_) => Operation::Scan,
         },
+        Request::Export(_) => Operation::Backup,
         Request::Admin(request) => match request {
             AdminRequest::Set { .. } => Operation::Set,
             AdminRequest::AddPeer { .. } => Operation::AddPeer,
             AdminRequest::RemoveMember { .. } => Operation::RemoveMember,
             AdminRequest::ChangeAuth(_) => Operation::ChangeAuth,
             AdminRequest::Compact => Operation::Compact,
+            AdminRequest::FinalizeUpgrade => Operation::Upgrade,
         },
         Request::Causal { request, .. } => match request {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,
             CausalRequest::Key { access: Access::Put(_), .. } => Operation::Put,
             CausalRequest::Key { access: Access::Delete, .. } => Operation::Delete,
             CausalRequest::Scan(_) => Operation::Scan,
+            CausalRequest::Pin { .. } => Operation::Backup,
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => Operation::Reshard,
         },
         Request::Strong { request, .. } => match request {
@@ -232,6 +236,7 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             StrongRequest::Scan { .. } | StrongRequest::Range { .. } => Operation::Scan,
             StrongRequest::Watch { .. } => Operation::Watch,
             StrongRequest::OpenSession { .. } => Operation::OpenSession,
+            StrongRequest::Pin { .. } => Operation::Backup,
             StrongRequest::Leader { .. } | StrongRequest::MoveLeader { .. } => Operation::Leader,
             StrongRequest::Transact { .. } => Operation::Transact,
             StrongRequest::Lease { .. } | StrongRequest::Leases { .. } => Operation::Lease,

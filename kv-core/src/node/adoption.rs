@@ -3,8 +3,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Node, metadata, opening};
+use super::{Node, metadata};
 use crate::cluster::Adoption;
+use crate::format::keys;
 use crate::model::event::EventKind;
 use crate::model::id::NodeId;
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
@@ -18,14 +19,18 @@ impl Node {
     /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
     /// if the disk is full. The layout will arrive again.
     pub(super) fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut impl Disk) -> bool {
+        if !self.check_version(adoption.layout.version) {
+            return false;
+        }
         let mut batch = Batch::default();
-        batch.put(opening::LAYOUT, crate::codec::encode(&adoption.layout));
+        batch.put_record(keys::LAYOUT, &adoption.layout);
         let leaves = adoption.switched && self.cluster.layout().is_some();
         if leaves {
-            batch.remove(opening::SETTINGS);
+            batch.remove(keys::SETTINGS);
         }
         if adoption.switched {
-            batch.remove(opening::PROMISE);
+            batch.remove(keys::PROMISE);
+            batch.remove(keys::RESTORE);
         }
         let group =
             adoption.switched.then(|| self.begin_metadata(now, &adoption.layout, &mut batch));
@@ -55,7 +60,7 @@ impl Node {
             members: layout.members.len() as u64,
             moving: layout.moving.is_some(),
         });
-        self.report_auth_change(&layout);
+        self.report_changes(&layout);
         self.cluster.adopted(now, adoption, at, &mut self.out);
         for node in newcomers {
             // Sent right behind the layout, so that the new member does not serve requests under other
@@ -100,7 +105,11 @@ impl Node {
         }
     }
 
-    fn report_auth_change(&mut self, layout: &Layout) {
+    /// Reports what a layout changes besides the members.
+    fn report_changes(&mut self, layout: &Layout) {
+        if self.cluster.layout().is_some_and(|known| known.version < layout.version) {
+            self.out.event(EventKind::Upgraded(layout.version));
+        }
         let known = self.cluster.layout().map(|known| &known.auth);
         let before = known.map_or_else(Default::default, Arc::clone);
         if before != layout.auth {

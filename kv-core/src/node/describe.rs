@@ -8,10 +8,10 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::causal;
-use crate::codec;
 use crate::eventual::{
     parse_clock_key, parse_object_key, parse_reservation, parse_reservation_key,
 };
+use crate::format;
 use crate::model::causality::Version;
 use crate::model::version::Object;
 use crate::raft;
@@ -57,12 +57,12 @@ pub fn describe_last_key(end: &[u8]) -> String {
 #[must_use]
 pub fn describe_value(key: &[u8], value: &[u8]) -> String {
     if parse_object_key(key).is_some()
-        && let Ok(object) = codec::decode::<Object>(value)
+        && let Ok(object) = format::decode::<Object>(value)
     {
         return describe_object(&object);
     }
     if causal::stored::parse_key(key).is_some()
-        && let Ok(Version { value, .. }) = codec::decode(value)
+        && let Ok(Version { value, .. }) = format::decode(value)
     {
         return value.as_deref().map_or_else(|| "deleted".into(), describe_bytes);
     }
@@ -120,7 +120,13 @@ mod tests {
         assert_eq!(describe_key(b"c\x00\x07"), "clock (partition 7)");
         assert_eq!(describe_key(b"m/layout"), "m/layout");
         assert_eq!(describe_key(b"a\xff\n"), "a\\xff\\n");
-        assert_eq!(describe_value(b"l\x00\x07", &codec::encode(&2_048_u64)), "used up to 2048");
+        assert_eq!(
+            describe_value(
+                b"l\x00\x07",
+                &format::encode(&format::node::Reservation { end: 2_048, renewals: 0 })
+            ),
+            "used up to 2048"
+        );
     }
 
     #[test]
@@ -132,7 +138,7 @@ mod tests {
             let sibling = Sibling { stamp: Stamp::default(), value, expires: None };
             object.write(&Context::default(), dot, sibling);
         }
-        let description = describe_value(&key, &codec::encode(&object));
+        let description = describe_value(&key, &format::encode(&object));
         assert_eq!(description, "one [0000000000000005:1] and deleted [0000000000000005:2]");
         assert_eq!(describe_value(&key, b"\xff"), "\\xff", "not an object");
         let long = "x".repeat(SHOWN + 1);

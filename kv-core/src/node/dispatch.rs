@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 
 use super::Node;
 use super::metadata::METADATA;
-use super::opening::PROMISE;
-use crate::codec;
+
+use crate::format::keys::PROMISE;
 use crate::gossip::Digest;
 use crate::model::event::DropReason;
 use crate::model::id::{ClusterId, Epoch, Incarnation, LogPosition, NodeId, Replica};
@@ -46,6 +46,7 @@ impl Node {
             }
             // The other protocols accept messages only from members.
             _ if !self.is_from_member(cluster, from, incarnation) => {}
+            Message::Export(message) => self.on_export_message(now, from, message, &*disk),
             Message::Gossip(message) => self.on_gossip(now, from, message, disk),
             Message::Eventual(message) => {
                 self.with_eventual(now, disk, |eventual, env| {
@@ -124,7 +125,7 @@ impl Node {
     fn write_promise(&mut self, disk: &mut impl Disk) {
         let mut batch = Batch::default();
         match self.cluster.promise() {
-            Some(promise) => batch.put(PROMISE, codec::encode(&promise)),
+            Some(promise) => batch.put_record(PROMISE, &promise),
             None => batch.remove(PROMISE),
         }
         // If the disk is full, nothing is promised, and the other node asks again.

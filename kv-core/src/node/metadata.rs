@@ -13,12 +13,13 @@ use bytes::Bytes;
 
 use super::Node;
 use crate::cluster::{Adoption, Cluster};
-use crate::codec;
+use crate::format;
+use crate::format::keys::LAYOUT;
+use crate::format::node::Proposal;
 use crate::hash;
 use crate::model::error::ReadFault;
-use crate::model::id::{Epoch, GroupId, Index, Replica, Term};
+use crate::model::id::{GroupId, Index, Replica, Term};
 use crate::model::limit::Limit;
-use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
@@ -96,10 +97,11 @@ impl Node {
 
     /// Appends the commands of this node, and those that it was sent as the leader, to the log.
     pub(super) fn propose_commands(&mut self, now: Now) {
-        for proposal in self.cluster.take_proposals() {
+        for (epoch, command) in self.cluster.take_proposals() {
+            let proposal = Proposal { epoch, command };
             if let Some(group) = self.groups.touch(METADATA) {
                 // If the command is refused, the member that needs it proposes it again.
-                let _ = group.propose(now.mono, Bytes::from(codec::encode(&proposal)));
+                let _ = group.propose(now.mono, Bytes::from(format::encode(&proposal)));
             }
         }
     }
@@ -138,7 +140,7 @@ impl Node {
             return self.adopt(now, adoption, disk);
         }
         let mut batch = Batch::default();
-        batch.put(super::opening::LAYOUT, codec::encode(&adoption.layout));
+        batch.put_record(LAYOUT, &adoption.layout);
         let written = self.store.apply_always(&batch, disk);
         if let Ok(at) = written {
             self.cluster.layout_updated(adoption.layout, at, &mut self.out);
@@ -156,7 +158,7 @@ impl Node {
         // An unreadable chunk is read again with the next input. Until then, nothing is applied.
         let Ok(chunk) = group.received_chunk(0, &mut self.store, disk) else { return false };
         let known = self.cluster.layout().map(|layout| (layout.cluster, layout.at));
-        match chunk.map(|bytes| codec::decode::<Layout>(&bytes)) {
+        match chunk.map(|bytes| format::decode::<Layout>(&bytes)) {
             Some(Ok(layout)) => {
                 let newer =
                     known.is_some_and(|(cluster, at)| cluster == layout.cluster && at < layout.at);
@@ -194,7 +196,7 @@ impl Node {
         }
         let Some(group) = self.groups.touch(METADATA) else { return };
         if group.take_snapshot_request() {
-            let bytes = Bytes::from(codec::encode(layout));
+            let bytes = Bytes::from(format::encode(layout));
             self.metadata_snapshot = group
                 .offer_snapshot(group.applied(), [hash::of(&bytes)].into())
                 .map(|made| (made, bytes));
@@ -270,7 +272,7 @@ fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layout>, ReadFa
     if entry.id.index <= before.at {
         return Ok(None);
     }
-    let (epoch, command): (Epoch, ClusterCommand) = codec::decode(command)
+    let Proposal { epoch, command } = format::decode(command)
         .map_err(|_| ReadFault::Undecodable("a command of the metadata group"))?;
     Ok(Cluster::apply(before, entry.id.index, epoch, &command))
 }

@@ -9,25 +9,30 @@ use alloc::string::String;
 use core::fmt;
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
-use crate::codec;
-use crate::collections::Set;
+use crate::collections::{Map, Set};
 use crate::eventual::{Counters, Eventual, PartitionClocks};
+use crate::format;
+use crate::format::backup::Description;
+use crate::format::keys::{IDENTITY, LAYOUT, PROMISE, RESTORE, SETTINGS};
+use crate::format::node::{Identity, Restore};
 use crate::gossip::Gossip;
+use crate::hash;
 use crate::io::Boot;
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId};
 use crate::model::message::Hello;
+use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::{Layout, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::outbox::Outbox;
+use crate::pins::Pins;
 use crate::raft;
 use crate::raft::groups::Groups;
 use crate::rng::Rng;
@@ -35,25 +40,6 @@ use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
 use crate::strong::Strong;
 use crate::timers::TimerTable;
-
-/// The key of the layout in the store.
-pub(super) const LAYOUT: &[u8] = b"m/layout";
-
-/// The key of the settings document in the store.
-pub(super) const SETTINGS: &[u8] = b"m/settings";
-
-/// The key of the node's promise to let another one found the cluster, while it is in none.
-pub(super) const PROMISE: &[u8] = b"m/promise";
-
-const IDENTITY: &[u8] = b"m/identity";
-
-/// The node that a data folder belongs to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Identity {
-    name: String,
-    incarnation: Incarnation,
-    boot: BootCount,
-}
 
 /// Why a node cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +61,15 @@ pub enum OpenError {
     Damaged(&'static str, storage::Unreadable),
     /// The first record could not be written.
     Write(storage::StoreError),
+    /// This release does not support the version of the folder's cluster. Nothing changed.
+    Version {
+        /// The version of the cluster.
+        version: ClusterVersion,
+        /// The release that was started.
+        release: Release,
+    },
+    /// A backup was loaded only in part. Nothing changed.
+    RestoreInterrupted,
 }
 
 impl fmt::Display for OpenError {
@@ -90,13 +85,33 @@ impl fmt::Display for OpenError {
             Self::Unreadable(what) => write!(
                 f,
                 "the data folder was written by another release ({what} cannot be read); nothing \
-                 was changed. Start the release that wrote it"
+                 was changed. Start the release that wrote it. If that is older than 0.2.0, move \
+                 the keys to a new cluster with kv backup and kv restore"
             ),
             Self::Damaged(what, fault) => write!(
                 f,
                 "{what} cannot be read: {fault}. Nothing was changed. Restore an undamaged copy of \
                  the file, or move the data folder away and start the node under the same name \
                  with an empty one"
+            ),
+            Self::Version { version, release: Release { name, newest, .. } }
+                if newest < version =>
+            {
+                write!(
+                    f,
+                    "its cluster was upgraded to version {version}, which release {name} does not \
+                 support; nothing was changed. Start the release that the other members run"
+                )
+            }
+            Self::Version { version, release: Release { name, oldest, .. } } => write!(
+                f,
+                "its cluster has version {version}, but release {name} needs at least version \
+                 {oldest}; nothing was changed. Upgrade by one release at a time, and run kv \
+                 upgrade finalize after each"
+            ),
+            Self::RestoreInterrupted => f.write_str(
+                "it contains only part of a backup; nothing was changed. Start the node with \
+                 --restore again",
             ),
             Self::Write(error) => write!(f, "the data folder cannot be written: {error}"),
         }
@@ -111,6 +126,8 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let mut rng = Rng::new(boot.entropy);
     let identity = identify(&mut store, &*disk, &boot.name, &mut rng)?;
     let layout: Option<Layout> = read(&mut store, &*disk, LAYOUT, "the layout")?;
+    check_version(layout.as_ref(), &boot.release)?;
+    let restored = restored(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
     let counters = Counters::read(&store, &*disk)
@@ -119,7 +136,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let clocks =
         PartitionClocks::read(&store, &*disk).ok_or(OpenError::Unreadable("a partition clock"))?;
     let mut batch = Batch::default();
-    batch.put(IDENTITY, codec::encode(&identity));
+    batch.put_record(IDENTITY, &identity);
     let at = store.apply_always(&batch, disk).map_err(OpenError::Write)?;
 
     let Identity { incarnation, boot: count, .. } = identity;
@@ -133,18 +150,14 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     if let Some(cut) = recovery.cut {
         out.event(EventKind::LogCut { at: cut.at, bytes: cut.bytes });
     }
-    let hello = Hello {
-        node: me,
-        name: boot.name.clone(),
-        address: boot.address.clone(),
-        incarnation,
-        boot: count,
-        cluster: layout.as_ref().map(|layout| layout.cluster),
-        placement: boot.placement.clone(),
+    let hello = hello(&boot, &identity, layout.as_ref());
+    let replicas = match (&layout, &restored) {
+        (Some(layout), _) => layout.replicas,
+        (None, Some((description, _))) => description.replicas,
+        (None, None) => Settings::default().get(Setting::Replicas),
     };
-    let default = Settings::default().get(Setting::Replicas);
-    let replicas = layout.as_ref().map_or(default, |layout| layout.replicas);
     let settings = document.values(replicas).scaled(boot.scale);
+    let correlation = hash::of_value(&(incarnation, count)) >> 1;
     let mut node = Node {
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, &boot, rng.any(), layout),
@@ -167,12 +180,51 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         released_by: None,
         undecodable_at: None,
         compactions: Set::new(),
+        pins: Pins::new(me, correlation),
+        exports: Map::new(),
+        correlation,
         halted: None,
+        is_too_old: false,
     };
+    if let Some((description, has_causal_keys)) = &restored {
+        node.cluster.restore(description, *has_causal_keys);
+    }
     open_groups(&mut node, now, disk)?;
     node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
     node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
     node.resume(now, at, disk).map(|()| node)
+}
+
+fn hello(boot: &Boot, identity: &Identity, layout: Option<&Layout>) -> Hello {
+    Hello {
+        node: NodeId::of_name(&boot.name),
+        name: boot.name.clone(),
+        address: boot.address.clone(),
+        incarnation: identity.incarnation,
+        boot: identity.boot,
+        cluster: layout.map(|layout| layout.cluster),
+        placement: boot.placement.clone(),
+        release: boot.release.clone(),
+        version: layout.map(|layout| layout.version).unwrap_or_default(),
+    }
+}
+
+pub(super) fn check_version(layout: Option<&Layout>, release: &Release) -> Result<(), OpenError> {
+    match layout.map(|layout| layout.version).filter(|version| !release.supports(*version)) {
+        Some(version) => Err(OpenError::Version { version, release: release.clone() }),
+        None => Ok(()),
+    }
+}
+
+/// The cluster to found if a backup was loaded into the store, and whether it has causal keys.
+fn restored(store: &mut Store, disk: &impl Disk) -> Result<Option<(Description, bool)>, OpenError> {
+    match read(store, disk, RESTORE, "the state of a restore")? {
+        None => Ok(None),
+        Some(Restore::Loading) => Err(OpenError::RestoreInterrupted),
+        Some(Restore::Loaded { description, has_causal_keys }) => {
+            Ok(Some((description, has_causal_keys)))
+        }
+    }
 }
 
 /// Opens the metadata group and the shards of which the node has a replica.
@@ -262,7 +314,7 @@ fn identify(
     }
 }
 
-fn read<T: DeserializeOwned>(
+pub(super) fn read<T: format::Record + DeserializeOwned>(
     store: &mut Store,
     disk: &impl Disk,
     key: &[u8],
@@ -270,5 +322,5 @@ fn read<T: DeserializeOwned>(
 ) -> Result<Option<T>, OpenError> {
     let found = store.get(key, disk).map_err(|fault| OpenError::Damaged(what, fault))?;
     let Some((bytes, _)) = found else { return Ok(None) };
-    codec::decode(&bytes).map(Some).map_err(|_| OpenError::Unreadable(what))
+    format::decode(&bytes).map(Some).map_err(|_| OpenError::Unreadable(what))
 }

@@ -126,10 +126,13 @@ fn cluster(layout: &Layout, me: NodeId) -> ClusterStatus {
     ClusterStatus {
         id: layout.cluster.to_string(),
         epoch: layout.epoch.0,
+        version: layout.version.0,
+        newest_version: layout.newest_version().0,
         founder: layout.name_of(layout.founder),
         members,
         replicas: layout.replicas,
         partitions,
+        shards: layout.shards.len() as u64,
         claimed_partitions: (0..partitions).filter(is_claimed).count() as u64,
         moving: layout.moving.as_ref().map(|moving| MoveStatus {
             stage: String::from(match moving.stage {

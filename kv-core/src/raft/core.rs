@@ -15,7 +15,7 @@ use super::{Limits, RaftEvent, ReadError, ReadId};
 use crate::catch_up::CatchUp;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{
     Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
 };
@@ -26,6 +26,7 @@ use crate::rng::Rng;
 #[derive(Clone, Debug)]
 pub(super) struct Core {
     pub(super) group: GroupId,
+    pub(super) era: Era,
     pub(super) me: Replica,
     pub(super) limits: Limits,
     pub(super) rng: Rng,
@@ -144,7 +145,8 @@ impl Core {
             _ => false,
         };
         let after = if is_early { After::Nothing } else { after };
-        let message = RaftMessage { group: self.group, to: to.incarnation, term, body };
+        let message =
+            RaftMessage { group: self.group, era: self.era, to: to.incarnation, term, body };
         self.out.messages.push_back((to, after, message));
     }
 

@@ -1,20 +1,13 @@
 //! How a Raft group is kept in the node's store.
 //!
-//! Each key begins with `r` and the group's id, so that a group is one key range:
-//!
-//! | rest of the key | value |
-//! | --- | --- |
-//! | `b` | the base of the log: the last compacted entry, and the membership at that point |
-//! | `c` and a number | a chunk of a snapshot that is being received or was installed |
-//! | `e` and an index | an entry: its term and its payload |
-//! | `i` | the manifest of that snapshot |
-//! | `s` | the term and the vote |
+//! Each key begins with the group's id, so that a group is one key range. [`crate::format::keys`] lists the keys.
 //!
 //! All changes of a turn are one batch, so they become durable together or not at all. If the log was cut,
 //! the same batch removes the old entries.
 
 mod persisted_state;
 
+use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
@@ -29,10 +22,13 @@ use super::Group;
 use super::core::Core;
 use super::log::Log;
 use super::snapshot::Incoming;
-use crate::codec;
+use crate::format;
+use crate::format::keys::GROUPS;
+use crate::format::keys::group::{BASE, CHUNK, ENTRY, INCOMING, STATE};
+use crate::format::raft::{Ballot, Base, LogEntry};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
-use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
+use crate::model::message::raft::{Entry, EntryId, Manifest, Membership};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
@@ -40,6 +36,7 @@ use crate::storage::{Batch, Store, Unreadable};
 #[derive(Debug)]
 pub struct Opened {
     pub(super) group: GroupId,
+    pub(super) era: Era,
     pub(super) me: Replica,
     pub(super) term: Term,
     pub(super) vote: Option<Replica>,
@@ -104,6 +101,7 @@ impl Opened {
         let (is_new, has_old_chunks, former_last) = (true, false, EntryId::default());
         Self {
             group,
+            era: Era(0),
             me,
             term,
             vote,
@@ -117,6 +115,12 @@ impl Opened {
         }
     }
 
+    /// Makes a new replica part of an era other than the first.
+    #[must_use]
+    pub fn in_era(self, era: Era) -> Self {
+        Self { era, ..self }
+    }
+
     /// Reads a replica from the store. Returns `None` if the store does not contain the group.
     pub fn read(
         group: GroupId,
@@ -124,12 +128,12 @@ impl Opened {
         store: &Store,
         disk: &impl Disk,
     ) -> Result<Option<Self>, OpenError> {
-        let base: Option<(EntryId, Index, Membership)> =
-            read_value(store, disk, &key(group, BASE), "the base entry")?;
-        let Some((base, membership_at, membership)) = base else { return Ok(None) };
-        let state: Option<(Term, Option<Replica>)> =
-            read_value(store, disk, &key(group, STATE), "the term")?;
-        let (term, mut vote) = state.unwrap_or_default();
+        let base = read_value(store, disk, &key(group, BASE), "the base entry")?;
+        let Some(Base { era, entry: base, membership_at, membership }) = base else {
+            return Ok(None);
+        };
+        let state = read_value(store, disk, &key(group, STATE), "the term")?;
+        let Ballot { term, mut vote } = state.unwrap_or_default();
         if is_injected(Bug::VoteForgotten) {
             vote = None;
         }
@@ -155,6 +159,7 @@ impl Opened {
         let (is_new, former_last) = (false, EntryId::default());
         let opened = Self {
             group,
+            era,
             me,
             term,
             vote,
@@ -221,7 +226,7 @@ impl Group {
         let core = &self.core;
         let unwritten = &core.unwritten;
         if unwritten.state {
-            batch.put(key(core.group, STATE), codec::encode(&(core.term, core.vote)));
+            batch.put_record(key(core.group, STATE), &Ballot { term: core.term, vote: core.vote });
         }
         if unwritten.base {
             write_base(core, batch);
@@ -233,9 +238,9 @@ impl Group {
         if let Some(first) = unwritten.entries {
             batch.reserve(core.log.from(first).map(Entry::bytes).sum::<u64>() as usize);
             for entry in core.log.from(first) {
-                batch.put_encoded(
+                batch.put_record(
                     entry_key(core.group, entry.id.index),
-                    &(entry.id.term, &entry.payload),
+                    &LogEntry { term: entry.id.term, payload: Cow::Borrowed(&entry.payload) },
                 );
             }
         }
@@ -244,7 +249,7 @@ impl Group {
             batch.remove(key(core.group, INCOMING));
         }
         if let Some(manifest) = &unwritten.incoming {
-            batch.put(key(core.group, INCOMING), codec::encode(manifest));
+            batch.put_record(key(core.group, INCOMING), manifest);
         }
         for (number, bytes) in &unwritten.chunks {
             batch.put(chunk_key(core.group, *number), bytes);
@@ -301,18 +306,9 @@ fn parse_entry(key: &[u8], value: &[u8]) -> Option<Entry> {
         return None;
     }
     let index = Index(u64::from_be_bytes(index.try_into().ok()?));
-    let (term, payload): (Term, Payload) = codec::decode(value).ok()?;
-    Some(Entry { id: EntryId { term, index }, payload })
+    let LogEntry { term, payload } = format::decode(value).ok()?;
+    Some(Entry { id: EntryId { term, index }, payload: payload.into_owned() })
 }
-
-/// The first byte of the keys of all groups.
-const GROUPS: &[u8; 1] = b"r";
-
-const BASE: u8 = b'b';
-const CHUNK: u8 = b'c';
-const ENTRY: u8 = b'e';
-const INCOMING: u8 = b'i';
-const STATE: u8 = b's';
 
 fn prefix(group: GroupId) -> [u8; 9] {
     let mut prefix = [GROUPS[0]; 9];
@@ -343,13 +339,17 @@ fn chunk_key(group: GroupId, number: u32) -> [u8; 14] {
 fn write_base(core: &Core, batch: &mut Batch) {
     let base = core.log.base();
     let (at, membership) = core.log.membership_at(base.index);
-    batch.put(key(core.group, BASE), codec::encode(&(base, at, &**membership)));
+    let membership = Membership::clone(membership);
+    batch.put_record(
+        key(core.group, BASE),
+        &Base { era: core.era, entry: base, membership_at: at, membership },
+    );
     let first = entry_key(core.group, Index(0));
     batch.remove_range(first, entry_key(core.group, base.index.next()));
 }
 
 /// Reads and decodes the value of one key.
-fn read_value<T: DeserializeOwned>(
+fn read_value<T: format::Record + DeserializeOwned>(
     store: &Store,
     disk: &impl Disk,
     key: &[u8],
@@ -357,7 +357,7 @@ fn read_value<T: DeserializeOwned>(
 ) -> Result<Option<T>, OpenError> {
     let mut scan = store.scan_prefix(key, key);
     let Some(item) = scan.next(disk)? else { return Ok(None) };
-    codec::decode(item.value).map(Some).map_err(|_| OpenError::Malformed(what))
+    format::decode(item.value).map(Some).map_err(|_| OpenError::Malformed(what))
 }
 
 /// The entries after the base. An error if one is missing.
@@ -398,6 +398,7 @@ fn count_chunks(group: GroupId, store: &Store, disk: &impl Disk) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::message::raft::Payload;
 
     #[test]
     fn keys_contain_the_group_and_the_index() {
@@ -406,7 +407,7 @@ mod tests {
         let key = entry_key(group, id.index);
         assert_eq!(&key, b"r\x11\x12\x13\x14\x15\x16\x17\x18e\x01\x02\x03\x04\x05\x06\x07\x08");
         let payload = Payload::Command(Bytes::from_static(b"put"));
-        let value = codec::encode(&(id.term, &payload));
+        let value = format::encode(&LogEntry { term: id.term, payload: Cow::Borrowed(&payload) });
         assert_eq!(parse_entry(&key, &value), Some(Entry { id, payload }));
         for key in [&key[..], &chunk_key(group, 7), &super::key(group, BASE)] {
             assert_eq!(group_of_key(key), Some(group));

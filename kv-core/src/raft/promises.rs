@@ -4,32 +4,28 @@
 //! added again and begins with nothing, the two would elect a leader that lacks committed entries. So it keeps its term
 //! and its vote, and votes as if it still had its last entry.
 
-use serde::{Deserialize, Serialize};
-
-use super::{Group, Opened};
-use crate::model::id::{Replica, Term};
-use crate::model::message::raft::EntryId;
-
-/// The part of a replica's state that others have relied on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Promises {
-    term: Term,
-    vote: Option<Replica>,
-    last: EntryId,
-}
+use super::{Group, Opened, Promises};
 
 impl Group {
     /// What the owner must store before it removes this replica, if it may ever create it again.
     #[must_use]
     pub fn promises(&self) -> Promises {
         let core = &self.core;
-        Promises { term: core.term, vote: core.vote, last: core.log.last().max(core.former_last) }
+        Promises {
+            era: core.era,
+            term: core.term,
+            vote: core.vote,
+            last: core.log.last().max(core.former_last),
+        }
     }
 }
 
 impl Opened {
     /// Binds this replica to the promises of its predecessor. The owner calls this whenever it opens the replica.
     pub fn keep(&mut self, promises: Promises) {
+        if promises.era != self.era {
+            return;
+        }
         if self.term < promises.term || self.term == promises.term && self.vote.is_none() {
             (self.term, self.vote) = (promises.term, promises.vote);
         }
@@ -40,7 +36,10 @@ impl Opened {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::id::Era;
     use crate::model::id::{GroupId, Incarnation, Index, LogPosition, NodeId};
+    use crate::model::id::{Replica, Term};
+    use crate::model::message::raft::EntryId;
     use crate::model::message::raft::{Membership, RaftBody, RaftMessage};
     use crate::model::time::Mono;
     use crate::raft::Limits;
@@ -74,7 +73,13 @@ mod tests {
         for (last, expected) in [(9, None), (10, Some(replica(2)))] {
             let (mut group, last) = (returned(), EntryId { term: Term(2), index: Index(last) });
             let body = RaftBody::Vote { last, transfer: true };
-            let vote = RaftMessage { group: GroupId(1), to: Incarnation(1), term: Term(3), body };
+            let vote = RaftMessage {
+                group: GroupId(1),
+                to: Incarnation(1),
+                term: Term(3),
+                body,
+                era: Era(0),
+            };
             group.step(Mono(0), replica(2), vote);
             assert_eq!(group.promises().vote, expected);
         }

@@ -6,7 +6,7 @@
 //! the leader itself ordered the election.
 
 use super::candidate::{Candidate, Stage};
-use super::core::After;
+use super::core::{After, Core};
 use super::follower::{Follower, may_vote};
 use super::leader::{Leader, Leadership};
 use super::quorum::Election;
@@ -30,7 +30,8 @@ impl Group {
         from: Replica,
         message: &RaftMessage,
     ) -> Option<DropReason> {
-        if message.to != self.core.me.incarnation || message.group != self.core.group {
+        let Core { me, group, era, .. } = self.core;
+        if (message.to, message.group, message.era) != (me.incarnation, group, era) {
             Some(DropReason::Misdirected)
         } else if self.core.term.0.saturating_add(TERM_LEAP_MAX) < message.term.0 {
             Some(DropReason::FutureTerm)

@@ -6,10 +6,8 @@
 
 use alloc::vec::Vec;
 
-use serde::Serialize;
-
 use super::varint;
-use crate::codec;
+use crate::format::{self, Record};
 
 /// A group of changes that is applied atomically. If two changes affect the same key, the later one wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,10 +25,11 @@ impl Batch {
         varint::put_bytes(&mut self.payload, value);
     }
 
-    /// Sets a key to the [encoding](codec) of a value, without a copy in between.
-    pub fn put_encoded(&mut self, key: impl AsRef<[u8]>, value: &impl Serialize) {
+    /// Sets a key to a record, without a copy in between.
+    #[doc(hidden)]
+    pub fn put_record(&mut self, key: impl AsRef<[u8]>, record: &impl Record) {
         self.change(PUT, key.as_ref());
-        varint::put_written(&mut self.payload, |payload| codec::encode_onto(value, payload));
+        varint::put_written(&mut self.payload, |payload| format::encode_onto(record, payload));
     }
 
     /// Makes room for changes of about this many bytes, so that the batch need not grow step by step.

@@ -6,6 +6,7 @@
 //! continues.
 
 mod loan;
+mod offline;
 mod read;
 mod reclaim;
 mod scan;

@@ -6,7 +6,9 @@
 use alloc::vec::Vec;
 
 use super::{Env, Strong};
-use crate::codec;
+use crate::format;
+use crate::format::keys::COMMITS;
+use crate::format::strong::NotedCommit;
 use crate::model::id::{Index, ShardId};
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -19,7 +21,7 @@ impl Strong {
             let applied = replica.state.applied();
             if replica.noted_commit < applied && !env.store.is_full() {
                 replica.noted_commit = applied;
-                batch.put(commit_key(*shard), codec::encode(&applied));
+                batch.put_record(commit_key(*shard), &NotedCommit(applied));
             }
         }
         if !batch.is_empty() {
@@ -31,9 +33,9 @@ impl Strong {
 /// The index that was last noted for a shard. Zero if none can be read, which is always safe.
 pub(super) fn noted<D: Disk>(env: &Env<'_, D>, shard: ShardId) -> Index {
     let bytes = env.store.peek(&commit_key(shard), &*env.disk).ok().flatten();
-    bytes.and_then(|bytes| codec::decode(&bytes).ok()).unwrap_or_default()
+    bytes.and_then(|bytes| format::decode(&bytes).ok()).map_or(Index(0), |NotedCommit(index)| index)
 }
 
 pub(super) fn commit_key(shard: ShardId) -> Vec<u8> {
-    [b"m/commit/", &shard.0.to_be_bytes()[..]].concat()
+    [COMMITS, &shard.0.to_be_bytes()[..]].concat()
 }

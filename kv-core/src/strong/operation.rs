@@ -119,6 +119,7 @@ impl Operation {
             | StrongRequest::Scan { freshness: Freshness::Stale, .. }
             | StrongRequest::Range { freshness: Freshness::Stale, .. }
             | StrongRequest::Transact { freshness: Freshness::Stale, .. }
+            | StrongRequest::Pin { freshness: Freshness::Stale, .. }
             | StrongRequest::Watch { .. } => Need::Replica,
             StrongRequest::Leader { .. } => Need::Follower,
             _ => Need::Fresh,
@@ -243,6 +244,7 @@ fn shard_of<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<ShardId, Req
         | StrongRequest::Compact { shard, .. }
         | StrongRequest::Advance { shard, .. }
         | StrongRequest::MoveLeader { shard, .. }
+        | StrongRequest::Pin { shard, .. }
         | StrongRequest::Leader { shard } => Some(*shard),
     };
     shard

@@ -13,8 +13,10 @@ use alloc::vec::Vec;
 
 use super::shard::ShardReplica;
 use super::{Env, Strong, commits};
-use crate::codec;
 use crate::collections::Map;
+use crate::format;
+use crate::format::keys::{PROMISES, STREAMS};
+use crate::format::strong::Stream;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
@@ -26,12 +28,6 @@ use crate::model::settings::{Setting, Settings};
 use crate::raft::{Group, Limits, OpenError, Opened, Promises, RaftEvent};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
-
-/// The prefix of the keys that contain the stream of each shard.
-const STREAMS: &[u8] = b"m/stream/";
-
-/// The prefix of the keys that contain the [`Promises`] for each shard that this node has left, and the end of them.
-const PROMISES: (&[u8], &[u8]) = (b"m/promises/", b"m/promises0");
 
 /// The log of a single shard may always reach [`memory::LOGS`] divided by this.
 const LOG_SHARES_MAX: usize = 16;
@@ -205,7 +201,7 @@ impl Strong {
                 continue;
             }
             let (mut batch, promises) = (Batch::default(), group.promises());
-            batch.put([PROMISES.0, &shard.0.to_be_bytes()].concat(), codec::encode(&promises));
+            batch.put_record([PROMISES.0, &shard.0.to_be_bytes()].concat(), &promises);
             if env.store.apply_always(&batch, env.disk).is_err() {
                 continue;
             }
@@ -334,7 +330,7 @@ fn create_shard<D>(
     batch: &mut Batch,
 ) -> NewShard {
     let stream = env.rng.any();
-    batch.put(stream_key(shard), codec::encode(&stream));
+    batch.put_record(stream_key(shard), &Stream(stream));
     NewShard { group: open_group(env, opened), stream }
 }
 
@@ -350,14 +346,14 @@ pub(super) fn stream_key(shard: ShardId) -> Vec<u8> {
 
 fn stream_of(shard: ShardId, store: &Store, disk: &impl Disk) -> Result<Option<u64>, Unreadable> {
     let found = store.peek(&stream_key(shard), disk)?;
-    Ok(found.and_then(|bytes| codec::decode(&bytes).ok()))
+    Ok(found.and_then(|bytes| format::decode(&bytes).ok()).map(|Stream(stream)| stream))
 }
 
 fn read_promises(store: &Store, disk: &impl Disk) -> Result<Map<ShardId, Promises>, OpenError> {
     let (mut all, mut scan) = (Map::new(), store.scan_prefix(PROMISES.0, &[]));
     while let Some(item) = scan.next(disk)? {
         let shard = item.key[PROMISES.0.len()..].try_into().map(u32::from_be_bytes);
-        let (Ok(shard), Ok(promises)) = (shard, codec::decode(item.value)) else {
+        let (Ok(shard), Ok(promises)) = (shard, format::decode(item.value)) else {
             return Err(OpenError::Malformed("the last vote in a shard"));
         };
         all.insert(ShardId(shard), promises);

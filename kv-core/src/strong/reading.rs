@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 
 use super::feed::Feed;
 use super::state::{Failure, View, fitting};
-use super::{Env, Strong};
+use super::{Env, Strong, store_key};
 use crate::model::auth::KeyRange;
 use crate::model::error::{ReadFault, Unavailable};
-use crate::model::id::Revision;
+use crate::model::id::{LogPosition, Revision};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
@@ -27,6 +27,12 @@ impl Strong {
     pub(super) fn read<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
+        if let StrongRequest::Pin { shard, .. } = operation.request {
+            // Applied entries are already durable.
+            let cursor =
+                env.pins.pin(self.now, store_key::saved(shard), LogPosition::START, env.store);
+            return self.finish(env, correlation, Ok(StrongReply::Pinned(cursor)));
+        }
         let mut reader = Reader {
             view: replica.state.view(replica.clock.at(self.now), env.store, &*env.disk),
             feed: &replica.feed,
@@ -135,6 +141,7 @@ impl<D: Disk> Reader<'_, D> {
             | StrongRequest::Leader { .. }
             | StrongRequest::Compact { .. }
             | StrongRequest::Advance { .. }
+            | StrongRequest::Pin { .. }
             | StrongRequest::MoveLeader { .. } => unreachable!("only reads are routed here"),
         })
     }

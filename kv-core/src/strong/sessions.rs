@@ -11,10 +11,9 @@
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
-
 use super::command::WriteId;
 use crate::collections::{Map, Set};
+use crate::format::strong::Session;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
@@ -34,17 +33,6 @@ pub(super) struct Sessions {
     /// The same sessions in the order in which they are replaced: those without answers first, and the
     /// longest idle first within each kind.
     idle: Set<(bool, LogTime, Index)>,
-}
-
-/// The session of one client.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Session {
-    /// When the session was opened or last wrote, by the clock of the log.
-    last_active: LogTime,
-    /// The client has the answers to all writes up to this number.
-    floor: u64,
-    /// The answers to later writes, by number.
-    replies: Map<u64, StrongReply>,
 }
 
 /// What to do with a numbered write.

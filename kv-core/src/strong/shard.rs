@@ -490,6 +490,7 @@ fn change_of(Operation { request, shard, room, .. }: &Operation) -> Option<Chang
         | StrongRequest::Watch { .. }
         | StrongRequest::Leases { .. }
         | StrongRequest::Leader { .. }
+        | StrongRequest::Pin { .. }
         | StrongRequest::MoveLeader { .. } => return None,
     })
 }

@@ -15,8 +15,10 @@ use super::placement::stream_key;
 use super::shard::ShardReplica;
 use super::state::{NotApplied, State};
 use super::{Env, Strong, store_key};
-use crate::codec;
 use crate::collections::Set;
+use crate::format;
+use crate::format::Entry;
+use crate::format::strong::{Chunk, Stream};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
@@ -198,7 +200,7 @@ impl Strong {
         let mut batch = Batch::default();
         Self::remove(shard, &mut batch);
         let stream = env.rng.any();
-        batch.put(stream_key(shard), codec::encode(&stream));
+        batch.put_record(stream_key(shard), &Stream(stream));
         if env.store.apply_always(&batch, env.disk).is_err() {
             return false;
         }
@@ -345,9 +347,9 @@ impl Strong {
     ) -> Result<(), NotApplied> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
         let mut batch = Batch::default();
-        let entries: Vec<(&[u8], &[u8])> = codec::decode_borrowed(bytes)
+        let Chunk(entries) = format::decode_borrowed(bytes)
             .map_err(|_| ReadFault::Undecodable("a snapshot of a shard"))?;
-        for (key, value) in entries {
+        for Entry { key, value } in entries {
             if is_injected(Bug::SessionsNotInSnapshot) && key.first() == Some(&store_key::SESSIONS)
             {
                 continue;
@@ -420,5 +422,6 @@ fn read_chunk(
         let key = item.key.get(prefix..).unwrap_or_default();
         entries.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(item.value)));
     }
-    Ok((Bytes::from(codec::encode(&entries)), next))
+    let chunk = Chunk(entries.iter().map(|(key, value)| Entry { key, value }).collect());
+    Ok((Bytes::from(format::encode(&chunk)), next))
 }

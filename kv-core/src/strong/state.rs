@@ -22,15 +22,14 @@ mod view;
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
-
 use self::draft::Draft;
-use self::history::History;
+
 pub(super) use self::view::View;
 use super::command::{Change, Command, Retention, WriteId};
-use super::sessions::{Session, SessionCheck, Sessions};
+use super::sessions::{SessionCheck, Sessions};
 use super::store_key;
-use crate::codec;
+use crate::format;
+use crate::format::strong::{History, Info, Session};
 use crate::model::error::{Conflict, ReadFault, RequestError, Unreadable};
 use crate::model::id::{Index, Revision, ShardId};
 use crate::model::message::raft::{Entry, Payload};
@@ -54,19 +53,6 @@ pub(super) struct State {
     sessions: Sessions,
     /// Nothing expires before this time, and nothing at all if it is `None`. Each tick makes it exact.
     next_expiry: Option<LogTime>,
-}
-
-/// How far a shard has come. It is stored with every command.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Info {
-    /// The last applied entry.
-    applied: Index,
-    /// The clock of the log.
-    clock: LogTime,
-    revision: Revision,
-    history: History,
-    /// The expiry index has only removed entries before this time.
-    expiries_from: LogTime,
 }
 
 /// Why an entry was not applied. It must be applied again before any later one.
@@ -106,6 +92,7 @@ impl State {
             clock: LogTime(0),
             revision: Revision::FIRST,
             history: History::default(),
+            session_base: 0,
             expiries_from: LogTime(0),
         };
         Self { shard, stream, info, sessions: Sessions::default(), next_expiry: None }
@@ -120,14 +107,14 @@ impl State {
     ) -> Result<Self, ReadFault> {
         let mut state = Self::empty(shard, stream);
         if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::INFO), disk)? {
-            state.info = codec::decode(&bytes)
+            state.info = format::decode(&bytes)
                 .map_err(|_| ReadFault::Undecodable("the position of a shard"))?;
         }
         let prefix = store_key::kind(shard, store_key::SESSIONS);
         let mut scan = store.scan_prefix(&prefix, &prefix);
         while let Some(item) = scan.next(disk)? {
             let id = item.key.get(prefix.len()..).and_then(|id| id.try_into().ok());
-            let (Some(id), Ok(session)) = (id, codec::decode(item.value)) else {
+            let (Some(id), Ok(session)) = (id, format::decode(item.value)) else {
                 return Err(ReadFault::Undecodable("a session of a shard"));
             };
             state.sessions.restore(Index(u64::from_be_bytes(id)), session);
@@ -235,12 +222,13 @@ impl State {
                 return Ok(None);
             }
             Change::OpenSession => {
-                let Info { applied, clock, .. } = draft.info;
+                let Info { applied, clock, session_base, .. } = draft.info;
+                let name = Index(session_base.saturating_add(applied.0));
                 let replaced =
                     self.sessions.session_to_replace(clock, draft.ended_sessions.len())?;
                 draft.ended_sessions.extend(replaced);
-                draft.session = Some((applied, Session::opened(clock)));
-                StrongReply::Session(applied)
+                draft.session = Some((name, Session::opened(clock)));
+                StrongReply::Session(name)
             }
             Change::Write { operations, id } => self.once(id, draft, |draft| {
                 let outcome =

@@ -1,65 +1,27 @@
 //! The keys under which the node's store contains the state of a shard.
 //!
-//! Each key begins with `s` and the number of the shard, so that a shard is one key range:
-//!
-//! | rest of the key | value |
-//! | --- | --- |
-//! | `c` and an index | a session, named after the entry that opened it |
-//! | `d` and a client's key | the value under that key: [`Stored`] |
-//! | `h`, a revision and a position in it | which key has changed |
-//! | `i` | the last applied entry, the clock of the log, the revision, and the extent of the history |
-//! | `k`, a lease and a client's key | nothing: the key belongs to that lease |
-//! | `l` and a lease | the lease |
-//! | `o`, an escaped client's key and a revision | the value that this revision has replaced or deleted: [`Stored`] |
-//! | `x`, a time, and `d` with a client's key or `l` with a lease | nothing: it expires at that time |
+//! [`crate::format::keys`] lists them.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize, Serializer};
 
-use crate::codec;
+use crate::format;
+use crate::format::keys::SHARDS;
+pub(super) use crate::format::keys::shard::{
+    DATA, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, SESSIONS,
+};
+pub(super) use crate::format::strong::{End, Stored};
 use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::Record;
 use crate::model::time::LogTime;
 
-/// The first byte of the keys of all shards.
-const SHARDS: u8 = b's';
-
-pub(super) const SESSIONS: u8 = b'c';
-pub(super) const DATA: u8 = b'd';
-pub(super) const HISTORY: u8 = b'h';
-pub(super) const INFO: u8 = b'i';
-pub(super) const LEASED: u8 = b'k';
-pub(super) const LEASES: u8 = b'l';
-pub(super) const OLD: u8 = b'o';
-pub(super) const EXPIRING: u8 = b'x';
-
 /// The most bytes of an encoded [`Stored`] besides its value.
-const STORED_HEAD_BYTES: usize = 46;
-
-/// What the store keeps under a client's key.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Stored<'a> {
-    pub(super) revision: Revision,
-    pub(super) created: Revision,
-    pub(super) version: u64,
-    pub(super) end: End,
-    #[serde(borrow, serialize_with = "as_bytes")]
-    pub(super) value: &'a [u8],
-}
-
-/// When a record is deleted by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum End {
-    Never,
-    At(LogTime),
-    With(LeaseId),
-}
+const STORED_HEAD_BYTES: usize = 47;
 
 /// What an entry of the expiry index stands for.
 #[derive(Clone, Copy, Debug)]
@@ -68,19 +30,14 @@ pub(super) enum Expiring<'a> {
     Lease(LeaseId),
 }
 
-/// Serializes the value as one byte string, not byte by byte.
-fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_bytes(bytes)
-}
-
 impl Stored<'_> {
     pub(super) fn decode(bytes: &[u8]) -> Result<Stored<'_>, ReadFault> {
-        codec::decode_borrowed(bytes).map_err(|_| ReadFault::Undecodable("a record of a shard"))
+        format::decode_borrowed(bytes).map_err(|_| ReadFault::Undecodable("a record of a shard"))
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(STORED_HEAD_BYTES + self.value.len());
-        codec::encode_onto(self, &mut bytes);
+        format::encode_onto(self, &mut bytes);
         bytes
     }
 
@@ -120,6 +77,12 @@ pub(super) fn kind(shard: ShardId, kind: u8) -> [u8; 6] {
     let mut key = [kind; 6];
     key[..5].copy_from_slice(&prefix(shard));
     key
+}
+
+/// The ranges of store keys that a backup saves: all but the sessions and the history.
+pub(super) fn saved(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let range = |tag: u8| (kind(shard, tag).into(), kind(shard, tag + 1).into());
+    [DATA, INFO, LEASED, LEASES, EXPIRING].map(range).into()
 }
 
 /// A store key of one kind, built from parts.

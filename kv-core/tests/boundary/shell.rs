@@ -8,6 +8,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{LogPosition, RequestId};
 use kv_core::model::limit::Scale;
+use kv_core::model::release::Release;
 use kv_core::model::request::Room;
 use kv_core::model::request::eventual::{
     Basis, EventualReply, EventualRequest, QuorumOptions, Record, ScanRequest,
@@ -150,6 +151,7 @@ fn open(entropy: u64, now: Now, disk: &mut MemoryDisk) -> Node {
         // Each batch starts a segment, so the next write notices a full disk.
         scale: Scale::Full,
         storage: StoreOptions { segment_bytes: 1, ..StoreOptions::SIMULATED },
+        release: Release::default(),
     };
     Node::open(boot, now, disk).expect("the disk is not damaged")
 }

@@ -4,6 +4,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, Incarnation};
 use kv_core::model::message::Message;
 use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
+use kv_core::model::release::Release;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::request::{Reply, Request};
@@ -94,7 +95,13 @@ fn a_member_with_an_overlong_name_address_or_zone_is_refused() {
     ] {
         let placement = Placement { weight: 1, zone };
         let incarnation = Incarnation(7);
-        let command = ClusterCommand::AddMember { name, incarnation, address, placement };
+        let command = ClusterCommand::AddMember {
+            name,
+            incarnation,
+            address,
+            placement,
+            release: Release::default(),
+        };
         net.inject(1, 0, Message::Cluster(ClusterMessage::Propose { epoch, command }));
     }
     assert_eq!(net.node(0).epoch(), epoch);

@@ -10,6 +10,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::release::Release;
 use kv_core::model::request::Room;
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
@@ -110,6 +111,7 @@ impl Net {
             placement: Placement::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
+            release: Release::default(),
         };
         let disk = MemoryDisk::default();
         self.hosts.push(Host { boot, node: None, disk, answers: BTreeMap::new() });

@@ -1,6 +1,7 @@
 //! The native API: `/v1`, and the paths for monitoring and documentation.
 
 mod auth;
+mod backup;
 mod batch;
 pub(crate) mod bodies;
 mod causal;
@@ -16,6 +17,7 @@ mod settings;
 mod shards;
 mod status;
 mod strong;
+mod upgrade;
 
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
@@ -41,6 +43,8 @@ pub(crate) fn routes() -> Routes {
         .merge(members::routes())
         .merge(plan::routes())
         .merge(compact::routes())
+        .merge(backup::routes())
+        .merge(upgrade::routes())
         .merge(settings::routes())
         .merge(auth::routes())
         .merge(metrics::routes())

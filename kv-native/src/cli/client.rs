@@ -5,7 +5,7 @@
 
 pub(crate) mod args;
 mod auth;
-mod backup;
+
 mod compact;
 mod failover;
 mod keys;
@@ -17,17 +17,20 @@ mod scan;
 mod settings;
 mod status;
 mod strong;
+mod upgrade;
 mod watch;
 
 pub(crate) use auth::auth;
-pub(crate) use backup::{backup, restore};
+
 pub(crate) use compact::compact;
 pub(crate) use failover::Client;
 pub(crate) use keys::{delete, get, put};
 pub(crate) use members::members;
+pub(crate) use node::CONNECTIONS_MAX;
 pub(crate) use request::{Request, Response, encoded};
 pub(crate) use scan::{each_page, scan};
 pub(crate) use settings::settings;
 pub(crate) use status::status;
 pub(crate) use strong::{HistoryCommand, LeaseCommand, history, lease, txn};
+pub(crate) use upgrade::{UpgradeCommand, upgrade};
 pub(crate) use watch::watch;

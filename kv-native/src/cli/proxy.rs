@@ -86,6 +86,7 @@ async fn run_until_stopped(
     servers: Vec<String>,
 ) -> Result<(), Exit> {
     let stop = serve::stop_requested(false)?;
+    serve::survive_reload_signals()?;
     let limits = args.limits.of_process(Program::Proxy, serve::allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = serve::listen(std::slice::from_ref(listen)).await?;

@@ -3,14 +3,15 @@
 use std::future::Future;
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kv_core::io::Boot;
+use kv_core::io::{Boot, Founding};
 use kv_core::model::auth::Hidden;
 use kv_core::model::limit::Scale;
+use kv_core::model::release::Release;
 use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
@@ -21,7 +22,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::Exit;
+use super::{Exit, backup};
 use crate::api;
 use crate::api::http::app::App;
 use crate::server::clock::Clock;
@@ -51,7 +52,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<(), Exit> {
     }
     keep_files_private();
     let runtime = runtime()?;
-    let result = runtime.block_on(serve(config, args.with_parent));
+    let result = runtime.block_on(serve(config, args));
     // Only connections of clients and nodes are still open, and they can be cut safely.
     runtime.shutdown_background();
     result
@@ -109,23 +110,27 @@ fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit
     Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
 }
 
-async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
+async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
     // Before everything else, so that a signal during the start is not missed.
-    let mut stop = Box::pin(stop_requested(with_parent)?);
+    let mut stop = Box::pin(stop_requested(args.with_parent)?);
+    survive_reload_signals()?;
     check_clock(SystemTime::now())?;
     let limits = config.limits.of_process(Program::Node, allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = listen(&config.listen).await?;
     let setup = NodeSetup::of(&config, &listeners)?;
     let (security, audit_log) = load_security(&config.access)?;
-    let mut disk = FileDisk::open(&setup.data).map_err(|error| unusable_folder(&error))?;
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = boot(&config, &setup, limits.budget)?;
-    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
-        // The error names a segment by its number, which is also the name of its file.
-        Exit::failed(format!("the data folder {} cannot be used: {error}", setup.data.display()))
-    })?;
+    let (data, backup, own_clock) = (setup.data.clone(), args.restore.clone(), clock.clone());
+    let opening =
+        tokio::task::spawn_blocking(move || open(boot, &data, backup.as_deref(), &own_clock));
+    let (node, disk) = tokio::select! {
+        opened = opening => opened.map_err(|_| Exit::failed("internal error: the node panicked while it started (see above)"))??,
+        // Nothing has been served, and opening or restoring can be repeated after any interruption.
+        () = &mut stop, if args.restore.is_some() => return Err(Exit::failed("stopped before the backup was restored; start the node with --restore again")),
+    };
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
     let (handle, mut ended) = driver::start(node, disk, clock, &limits).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle);
@@ -158,21 +163,48 @@ async fn serve(config: NodeConfig, with_parent: bool) -> Result<(), Exit> {
     );
 
     tokio::select! {
-        ending = &mut ended => {
-            // Open watches are sent the reason why they end.
-            closing.send_replace(true);
-            servers.wait().await;
-            finish(ending)
-        }
-        () = &mut stop => {
-            info!(node = setup.name, "stopping");
-            handle.hand_over().await;
-            closing.send_replace(true);
-            servers.wait().await;
-            handle.control(Control::Stop);
-            finish(ended.await)
-        }
+            ending = &mut ended => {
+                // Open watches are sent the reason why they end.
+                closing.send_replace(true);
+                servers.wait().await;
+                finish(ending)
+            }
+            () = &mut stop => {
+                info!(node = setup.name, "stopping");
+                tokio::select! {
+    () = handle.hand_over() => {}
+    () = asked_again(args.with_parent) => warn!("asked again; stopping without a hand-over"),
     }
+                closing.send_replace(true);
+                servers.wait().await;
+                handle.control(Control::Stop);
+                finish(ended.await)
+            }
+        }
+}
+
+/// Opens the node on its data folder, after loading a backup if there is one.
+fn open(
+    mut boot: Boot,
+    data: &Path,
+    backup: Option<&Path>,
+    clock: &Clock,
+) -> Result<(Node, FileDisk), Exit> {
+    let mut disk = FileDisk::open(data).map_err(|error| unusable_folder(&error))?;
+    match (backup, &boot.founding) {
+        (None, _) => {}
+        (Some(_), Founding::Listed { nodes }) if nodes.first() != Some(&boot.name) => {
+            info!("waiting for {} to restore the backup", nodes[0]);
+            // Together with others, this node could found an empty cluster meanwhile.
+            boot.founding = Founding::Join;
+        }
+        (Some(backup), _) => backup::restore(backup, &boot, clock.now().wall, (data, &mut disk))?,
+    }
+    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
+        // The error names a segment by its number, which is also the name of its file.
+        Exit::failed(format!("the data folder {} cannot be used: {error}", data.display()))
+    })?;
+    Ok((node, disk))
 }
 
 fn boot(config: &NodeConfig, setup: &NodeSetup, Budget { mib, .. }: Budget) -> Result<Boot, Exit> {
@@ -185,6 +217,7 @@ fn boot(config: &NodeConfig, setup: &NodeSetup, Budget { mib, .. }: Budget) -> R
         shards: config.shards.unwrap_or(1),
         founding: config.founding.clone(),
         placement: config.placement.clone(),
+        release: Release::default(),
         scale: Scale::Budget(mib),
         storage: StoreOptions::within(mib),
     })
@@ -383,11 +416,47 @@ async fn turn_grpc_away_while_removed(handle: Handle, connections: Arc<Connectio
     }
 }
 
+/// Completes at another SIGINT or SIGTERM. A parent process may pass on a signal that this one has got, too.
+async fn asked_again(with_parent: bool) {
+    match signals_to_stop().ok().filter(|_| !with_parent) {
+        Some(signals) => signals.await,
+        None => std::future::pending().await,
+    }
+}
+
+fn signals_to_stop() -> io::Result<impl Future<Output = ()>> {
+    let (mut interrupt, mut terminate) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
+}
+
+/// Keeps the signals with which operators ask a server to reload, or to reopen its log, from ending the process.
+pub(crate) fn survive_reload_signals() -> Result<(), Exit> {
+    for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
+        let mut signals = signal(kind).map_err(no_signals)?;
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                info!(
+                    "nothing to reload: changed secrets and certificates are used within a second, and settings are live"
+                );
+            }
+        });
+    }
+    Ok(())
+}
+
+fn no_signals(error: io::Error) -> Exit {
+    Exit::failed(format!("cannot handle signals: {error}"))
+}
+
 /// Completes when the process should stop: at SIGINT or SIGTERM, or when the parent process has ended.
 pub(crate) fn stop_requested(with_parent: bool) -> Result<impl Future<Output = ()>, Exit> {
-    let no_signals = |error| Exit::failed(format!("cannot handle signals: {error}"));
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
+    let signals = signals_to_stop().map_err(no_signals)?;
     let (parent_ended, mut parent) = watch::channel(false);
     if with_parent {
         let watching = thread::Builder::new().spawn(move || {
@@ -405,10 +474,9 @@ pub(crate) fn stop_requested(with_parent: bool) -> Result<impl Future<Output = (
             }
         };
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            () = parent_gone => {}
-        }
+                    () = signals => {}
+        () = parent_gone => {}
+                }
     })
 }
 

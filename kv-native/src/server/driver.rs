@@ -432,6 +432,11 @@ impl Driver {
     /// Whether and why the driver ends now. A clean stop first answers open requests, then records in the
     /// log that everything is durable.
     fn ending(&mut self) -> Option<Ending> {
+        if self.node.is_too_old() {
+            return Some(Ending::Refused(
+                "the cluster was upgraded, and this release is too old for it; nothing was changed. Start the node with the release that the other members run",
+            ));
+        }
         if let Some(reason) = self.node.halted() {
             return Some(Ending::Halted(reason.to_owned()));
         }

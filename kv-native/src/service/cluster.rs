@@ -5,6 +5,7 @@ mod ready;
 
 use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::ring::layout::Layout;
@@ -64,6 +65,12 @@ impl Cluster<'_> {
         self.0.check_administrator()?;
         let node = find(self.0.status().layout.as_ref(), name)?;
         self.request(AdminRequest::RemoveMember { node, force }).await
+    }
+
+    /// Raises the cluster version to the newest one that the members support, and returns the version afterwards.
+    pub(crate) async fn finalize_upgrade(self) -> Result<ClusterVersion, Error> {
+        self.request(AdminRequest::FinalizeUpgrade).await?;
+        Ok(self.0.status().layout.as_ref().map(|layout| layout.version).unwrap_or_default())
     }
 
     /// Frees the disk space of deleted and replaced data on this node.

@@ -105,8 +105,31 @@ impl Eventual<'_> {
         Ok(members.map(|member| member.address.clone()).collect())
     }
 
-    async fn request(self, request: EventualRequest) -> Result<Reply, Error> {
-        Ok(self.0.handle.request(Request::Eventual(request)).await?)
+    /// Sends a request. Clients get contexts that are tied to this cluster, so that no other one accepts them.
+    async fn request(self, mut request: EventualRequest) -> Result<Reply, Error> {
+        let cluster = self.0.status().hello.cluster.unwrap_or_default();
+        let untie = |basis: &mut Basis| {
+            if let Basis::Context(context) = basis {
+                context.toggle_cluster(cluster);
+            }
+        };
+        match &mut request {
+            EventualRequest::Put { basis, .. } | EventualRequest::Delete { basis, .. } => {
+                untie(basis)
+            }
+            EventualRequest::Batch { writes, .. } => {
+                writes.iter_mut().for_each(|write| untie(&mut write.basis))
+            }
+            EventualRequest::Get { .. } | EventualRequest::Scan(_) | EventualRequest::Watch(_) => {}
+        }
+        let mut reply = self.0.handle.request(Request::Eventual(request)).await?;
+        if let Reply::Eventual(
+            EventualReply::Read { context, .. } | EventualReply::Written { context, .. },
+        ) = &mut reply
+        {
+            context.toggle_cluster(cluster);
+        }
+        Ok(reply)
     }
 }
 

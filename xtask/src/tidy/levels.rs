@@ -21,7 +21,7 @@ enum Level {
 use Level::{Independent, Ordered};
 
 /// All modules of kv-core, from the bottom up. See ARCHITECTURE.md.
-const CORE: [Level; 8] = [
+const CORE: [Level; 9] = [
     Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
     // The modules in `model`.
     Ordered(&[
@@ -29,6 +29,7 @@ const CORE: [Level; 8] = [
         "status",
         "time",
         "id",
+        "release",
         "keyspace",
         "limit",
         "memory",
@@ -42,12 +43,13 @@ const CORE: [Level; 8] = [
         "request",
         "message",
     ]),
+    Ordered(&["format"]),
     Ordered(&["timers", "requests", "catch_up"]),
     Ordered(&["storage"]),
-    Ordered(&["io", "outbox"]),
+    Ordered(&["io", "outbox", "pins"]),
     Ordered(&["raft"]),
     Independent(&["gossip", "cluster", "eventual", "strong", "causal"]),
-    Ordered(&["node"]),
+    Ordered(&["backup", "node"]),
 ];
 
 /// The modules of kv-native that are divided into levels, each with its children from the bottom up.

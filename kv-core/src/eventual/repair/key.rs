@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::codec;
 use crate::eventual::operation::{Intent, Operation, Phase};
 use crate::eventual::partition_clock::PartitionClocks;
 use crate::eventual::replica::Changes;
@@ -126,7 +125,7 @@ impl Eventual {
         match *object == Object::default() {
             // A removal is written as well, because a key that cannot be read is not known to be absent.
             true => changes.batch.remove(store_key),
-            false => changes.batch.put(store_key, codec::encode(object)),
+            false => changes.batch.put_record(store_key, object),
         }
         PartitionClocks::remove(partition, &mut changes.batch);
         self.counters.renew(partition, &mut changes.batch);

@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::codec;
 use crate::collections::{Map, Set};
 use crate::eventual::objects::{Objects, OnDamage};
 use crate::eventual::partition_clock::PartitionClocks;
@@ -222,7 +221,7 @@ impl Eventual {
         let mut changes = Changes::default();
         changes.batch.remove_range(start, end);
         for (key, object) in objects {
-            changes.batch.put(object_key(partition, key), codec::encode(object));
+            changes.batch.put_record(object_key(partition, key), object);
         }
         if is_first {
             PartitionClocks::remove(partition, &mut changes.batch);

@@ -104,6 +104,8 @@ codes! {
     RemovalRefused,
     /// The change does not fit the current causal shards.
     ShardingRefused,
+    /// A member has not been upgraded or is down, or the request needs an upgrade that is not finalized.
+    UpgradeIncomplete,
     /// The change does not fit the current users, roles or cluster secret.
     AuthConflict,
     /// The revision to read, or the changes to watch, are no longer available.

@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::Code;
 use crate::model::id::{LeaseId, Revision, ShardId};
+use crate::model::release::ClusterVersion;
 
 /// What stands in the way of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
@@ -100,6 +101,16 @@ pub enum Conflict {
          some first"
     )]
     AuthSize { max: u64 },
+    #[error(
+        "the release of {member} does not support cluster version {version}; nothing was changed. \
+         Upgrade that member first"
+    )]
+    NotUpgraded { member: Box<str>, version: ClusterVersion },
+    #[error(
+        "{member} cannot be reached, so it is unknown which release it runs; nothing was changed. \
+         Start it, or remove it if it is permanently lost"
+    )]
+    ReleaseUnknown { member: Box<str> },
 }
 
 impl Conflict {
@@ -122,6 +133,7 @@ impl Conflict {
             | Self::CannotHandOver { .. }
             | Self::NeededForMajority { .. }
             | Self::NeededForCopies { .. } => Code::RemovalRefused,
+            Self::NotUpgraded { .. } | Self::ReleaseUnknown { .. } => Code::UpgradeIncomplete,
             Self::Sharding(_) => Code::ShardingRefused,
             Self::UserRemoved { .. }
             | Self::BuiltInRole { .. }
@@ -174,6 +186,11 @@ pub enum JoinConflict {
          founded: start all of them with the same --cluster list, in any order"
     )]
     DifferentFounders,
+    #[error(
+        "release {release} does not support cluster version {version}: start the new node with \
+         the release that the members run"
+    )]
+    Release { release: Box<str>, version: ClusterVersion },
 }
 
 /// Why the shards of the `causal` keyspace cannot be changed in this way.

@@ -111,6 +111,12 @@ pub enum Unavailable {
         "the answer has at least {bytes} bytes, which is too many for the memory budget of this node; nothing was changed. Ask for less, or give the node more memory"
     )]
     NoRoom { bytes: u32 },
+    #[error("{member} has only just been restarted; nothing was changed. Try again shortly")]
+    JustRestarted { member: Box<str> },
+    #[error(
+        "the replica no longer has the snapshot for this backup; nothing was changed. Start again"
+    )]
+    PinLost,
 }
 
 impl Unavailable {
@@ -129,9 +135,12 @@ impl Unavailable {
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
             Self::NoRoom { .. } => Code::Busy,
+            Self::JustRestarted { .. } => Code::CatchingUp,
             Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
-            Self::MemberUnreachable | Self::PeerUnreachable => Code::NodeUnreachable,
+            Self::MemberUnreachable | Self::PeerUnreachable | Self::PinLost => {
+                Code::NodeUnreachable
+            }
             Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) | Self::Undecodable => {
                 Code::DataUnreadable
             }

@@ -46,6 +46,7 @@ impl EventKind {
                 format!("{} is now {value}, set on {}", setting.spec().name, name(*author))
             }
             Self::AuthChanged { users, enabled } => describe_auth(*users, *enabled),
+            Self::Upgraded(version) => format!("the cluster has version {version} now"),
             Self::Dropped { from, reason } => {
                 format!("dropped a message from {}: {}", name(*from), reason.describe())
             }

@@ -19,6 +19,7 @@ use super::Hello;
 use crate::model::auth::AuthChange;
 use crate::model::error::RequestError;
 use crate::model::id::{Epoch, Incarnation, NodeId, ShardId};
+use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
@@ -98,6 +99,8 @@ pub enum ClusterCommand {
         address: String,
         /// Its weight and its zone.
         placement: Placement,
+        /// The program that it runs.
+        release: Release,
     },
     /// Change what a member has stated at its start.
     UpdateMember {
@@ -107,6 +110,8 @@ pub enum ClusterCommand {
         address: String,
         /// Its weight and its zone now. If they differ, partitions move.
         placement: Placement,
+        /// The program that it runs now.
+        release: Release,
     },
     /// Remove a member.
     RemoveMember {
@@ -141,6 +146,8 @@ pub enum ClusterCommand {
     },
     /// Change the sharding of the `causal` keyspace.
     Sharding(ShardingChange),
+    /// Raise the cluster version to this one, which all members must support.
+    Finalize(ClusterVersion),
 }
 
 impl ClusterMessage {

@@ -26,13 +26,15 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::collections::Set;
 use crate::hash;
-use crate::model::id::{GroupId, Incarnation, Index, Replica, Term};
+use crate::model::id::{Era, GroupId, Incarnation, Index, Replica, Term};
 
 /// A message from one replica of a Raft group to another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftMessage {
     /// The Raft group.
     pub group: GroupId,
+    /// The era of the sender's replica.
+    pub era: Era,
     /// The incarnation of the receiver.
     pub to: Incarnation,
     /// The sender's term. In a [`RaftBody::PreVote`] and a granted [`RaftBody::PreVoteReply`], the term in

@@ -34,4 +34,7 @@ pub enum AdminRequest {
     /// Frees the disk space of deleted and replaced data on the node that gets the request. It is answered when
     /// that is done.
     Compact,
+    /// Raises the cluster version to the newest one that the members support. All of them must be running and
+    /// support it. Afterwards, their earlier release cannot return.
+    FinalizeUpgrade,
 }

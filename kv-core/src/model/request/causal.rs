@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::causality::{CausalContext, Version};
 use crate::model::id::NodeId;
+use crate::model::request::export::ExportCursor;
 use crate::model::ring::sharding::ShardingChange;
 
 /// A request for the `causal` keyspace.
@@ -28,6 +29,13 @@ pub enum CausalRequest {
     Reshard(u32),
     /// Changes the sharding in another way.
     Change(ShardingChange),
+    /// Pins the state of a shard for a backup. Answered with [`CausalReply::Pinned`].
+    Pin {
+        /// The first partition to save.
+        partition: u16,
+        /// Which replicas must have a say.
+        coverage: super::Coverage,
+    },
 }
 
 /// What a request does with a key.
@@ -80,6 +88,13 @@ pub enum CausalReply {
     Key(Box<KeyReply>),
     /// Answers a scan.
     Page(CausalPage),
+    /// Answers a request to pin a shard.
+    Pinned {
+        /// The cursor of its first page. `None` if the shard is empty, or is skipped because it cannot be reached.
+        cursor: Option<ExportCursor>,
+        /// The partition after its last one.
+        end: u16,
+    },
 }
 
 /// The answer to a read or write of a key.

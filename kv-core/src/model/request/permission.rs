@@ -10,6 +10,7 @@
 //! | open a session, grant a lease, or list leases | write at least one key of the keyspace |
 //! | ask for the leader of a shard | view the state of the cluster |
 //! | change settings, members, shards, leaders, the revision, users or roles | administer the cluster |
+//! | make a backup | administer the cluster |
 
 use super::Request;
 use super::causal::{Access, CausalRequest};
@@ -24,7 +25,7 @@ impl Request {
     pub fn is_allowed_by(&self, rights: &Rights<'_>) -> bool {
         match self {
             Self::Eventual(request) => is_eventual_allowed(request, rights),
-            Self::Admin(_) => rights.administers(),
+            Self::Admin(_) | Self::Export(_) => rights.administers(),
             Self::Strong { request, .. } => is_strong_allowed(request, rights),
             Self::Causal { request, .. } => is_causal_allowed(request, rights),
         }
@@ -58,7 +59,9 @@ fn is_causal_allowed(request: &CausalRequest, rights: &Rights<'_>) -> bool {
         }
         CausalRequest::Key { key, .. } => rights.writes(causal, &KeyRange::of_key(key)),
         CausalRequest::Scan(scan) => rights.reads(causal, &KeyRange::of_prefix(&scan.prefix)),
-        CausalRequest::Reshard(_) | CausalRequest::Change(_) => rights.administers(),
+        CausalRequest::Reshard(_) | CausalRequest::Change(_) | CausalRequest::Pin { .. } => {
+            rights.administers()
+        }
     }
 }
 
@@ -92,7 +95,9 @@ fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
         | StrongRequest::Lease { .. }
         | StrongRequest::Leases { .. } => uses_leases(),
         StrongRequest::Compact { .. } => writes(&KeyRange::ALL),
-        StrongRequest::Advance { .. } | StrongRequest::MoveLeader { .. } => rights.administers(),
+        StrongRequest::Advance { .. }
+        | StrongRequest::MoveLeader { .. }
+        | StrongRequest::Pin { .. } => rights.administers(),
         StrongRequest::Leader { .. } => rights.views(),
     }
 }

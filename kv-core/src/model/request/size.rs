@@ -77,7 +77,11 @@ impl Reply {
             Self::Causal(CausalReply::Page(page)) => {
                 page.records.iter().map(|(key, value)| of_key(key) + len(value)).sum()
             }
-            Self::Eventual(EventualReply::Written { .. }) | Self::Done | Self::InProgress => 0,
+            Self::Exported(exported) => len(&exported.page),
+            Self::Eventual(EventualReply::Written { .. })
+            | Self::Causal(CausalReply::Pinned { .. })
+            | Self::Done
+            | Self::InProgress => 0,
         }
     }
 }

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::auth::KeyRange;
 use crate::model::id::{Index, LeaseId, NodeId, Revision, ShardId};
+use crate::model::request::export::ExportCursor;
 use crate::model::time::Micros;
 pub use lease::{LEASE_TTL_MAX, Lease, LeaseAction, Scope};
 pub use range::{Detail, Listing, Order, Range};
@@ -161,6 +162,14 @@ pub enum StrongRequest {
         /// A node with a replica that votes.
         to: NodeId,
     },
+    /// Pins the state of a shard for a backup, without its history and its sessions. Answered with
+    /// [`StrongReply::Pinned`].
+    Pin {
+        /// The shard to save.
+        shard: ShardId,
+        /// Whether the state may be stale.
+        freshness: Freshness,
+    },
 }
 
 impl StrongRequest {
@@ -180,6 +189,7 @@ impl StrongRequest {
             | Self::Leader { .. }
             | Self::Range { .. }
             | Self::Leases { .. }
+            | Self::Pin { .. }
             | Self::MoveLeader { .. } => false,
         }
     }
@@ -236,8 +246,8 @@ pub enum Action {
     Check,
 }
 
-/// The sessions of one client, one per shard, in the order of the shards. Each is identified by the
-/// index of the entry that opened it.
+/// The sessions of one client, one per shard, in the order of the shards. Each is identified by a
+/// number that follows from the entry that opened it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session(pub Vec<Index>);
 
@@ -356,4 +366,6 @@ pub enum StrongReply {
     },
     /// Answers a change of the history with the revision of the shard.
     Revision(Revision),
+    /// Answers a request to pin the state with the cursor of its first page.
+    Pinned(ExportCursor),
 }

@@ -26,9 +26,10 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Auth;
 use crate::model::error::RequestError;
 use crate::model::id::{
-    ClusterId, Epoch, GroupId, Incarnation, Index, NodeId, PartitionId, Replica, ShardId,
+    ClusterId, Epoch, Era, GroupId, Incarnation, Index, NodeId, PartitionId, Replica, ShardId,
 };
 use crate::model::limit::Limit;
+use crate::model::release::{ClusterVersion, Release};
 use crate::model::settings::Setting;
 use crate::model::settings::Settings;
 
@@ -50,6 +51,8 @@ pub struct Member {
     pub leaving: bool,
     /// Its weight and its zone.
     pub placement: Placement,
+    /// The program that it has last said it runs.
+    pub release: Release,
 }
 
 /// The stages of a move.
@@ -107,6 +110,12 @@ pub struct Layout {
     pub auth: Arc<Auth>,
     /// The shards of the causal keyspace.
     pub causal: Sharding,
+    /// The formats and commands that members may use.
+    pub version: ClusterVersion,
+    /// The eras of the metadata group after the first, oldest first.
+    pub eras: Vec<Era>,
+    /// Whether the metadata group was recovered, and its leader has yet to recover the shards that need it.
+    pub recovers_shards: bool,
 }
 
 /// A shard of the strong keyspace: an equal part of the hash space, replicated by its own Raft group.
@@ -120,6 +129,10 @@ pub struct Shard {
     /// Whether the leader has reported that exactly these members vote. Until then, the shard may still
     /// need its previous replicas.
     pub settled: bool,
+    /// The current era of its Raft group.
+    pub era: Era,
+    /// The replica that begins this era as the only voter. `None` once the shard has settled in it.
+    pub survivor: Option<Replica>,
 }
 
 /// The index that stands for the founding of a cluster and of its shards. No log contains this entry, so a
@@ -228,6 +241,18 @@ impl Layout {
     /// Whether a member was admitted by this epoch, so that it holds its part of the ring of that time.
     fn holds_since(&self, node: NodeId, epoch: Epoch) -> bool {
         self.members.get(&node).is_some_and(|member| member.since <= epoch)
+    }
+
+    /// The current era of the metadata group.
+    #[must_use]
+    pub fn era(&self) -> Era {
+        self.eras.last().copied().unwrap_or_default()
+    }
+
+    /// The newest cluster version that the release of any member supports.
+    #[must_use]
+    pub fn newest_version(&self) -> ClusterVersion {
+        self.members.values().map(|member| member.release.newest).fold(self.version, Ord::max)
     }
 
     /// Whether this node, with this data folder, is a member.

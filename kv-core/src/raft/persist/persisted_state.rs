@@ -6,8 +6,10 @@
 use serde::de::DeserializeOwned;
 
 use super::{BASE, STATE, entry_key, key, parse_entry, read_value};
+use crate::format::Record;
+use crate::format::raft::{Ballot, Base};
 use crate::model::id::{GroupId, Index, Replica, Term};
-use crate::model::message::raft::{EntryId, Membership};
+use crate::model::message::raft::EntryId;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 
@@ -35,7 +37,8 @@ impl<'a, D: Disk> PersistedState<'a, D> {
     /// The term and the vote in it. Term 0 without a vote if nothing is stored.
     #[must_use]
     pub fn state(&self) -> (Term, Option<Replica>) {
-        self.read(STATE).unwrap_or_default()
+        let Ballot { term, vote } = self.read(STATE).unwrap_or_default();
+        (term, vote)
     }
 
     /// Whether an entry is in the log or compacted.
@@ -55,10 +58,10 @@ impl<'a, D: Disk> PersistedState<'a, D> {
     }
 
     fn base(&self) -> Option<EntryId> {
-        self.read::<(EntryId, Index, Membership)>(BASE).map(|(base, _, _)| base)
+        self.read::<Base>(BASE).map(|base| base.entry)
     }
 
-    fn read<T: DeserializeOwned>(&self, kind: u8) -> Option<T> {
+    fn read<T: Record + DeserializeOwned>(&self, kind: u8) -> Option<T> {
         read_value(self.store, self.disk, &key(self.group, kind), "a value").ok().flatten()
     }
 

@@ -5,16 +5,15 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::history::Event;
-use super::leases::StoredLease;
 use super::{Failure, Info, View};
 use crate::collections::Map;
+use crate::format::strong::{Event, Session, StoredLease};
 use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
-use crate::strong::sessions::Session;
+
 use crate::strong::store_key::{self, End, Expiring, Stored};
 use crate::timers::earliest;
 
@@ -140,7 +139,7 @@ impl Draft {
     pub(super) fn complete(&mut self) {
         for (id, lease) in &self.leases {
             match lease {
-                Some(lease) => self.batch.put_encoded(store_key::lease(self.shard, *id), lease),
+                Some(lease) => self.batch.put_record(store_key::lease(self.shard, *id), lease),
                 None => self.batch.remove(store_key::lease(self.shard, *id)),
             }
         }
@@ -148,9 +147,9 @@ impl Draft {
             self.batch.remove(store_key::session(self.shard, *id));
         }
         if let Some((id, session)) = &self.session {
-            self.batch.put_encoded(store_key::session(self.shard, *id), session);
+            self.batch.put_record(store_key::session(self.shard, *id), session);
         }
-        self.batch.put_encoded(store_key::kind(self.shard, store_key::INFO), &self.info);
+        self.batch.put_record(store_key::kind(self.shard, store_key::INFO), &self.info);
     }
 
     /// Adds a change to the history.
@@ -165,7 +164,7 @@ impl Draft {
             at: self.info.clock,
             old_bytes: old.map_or(0, <[u8]>::len) as u64,
         };
-        self.batch.put_encoded(store_key::history(self.shard, revision, self.position), &event);
+        self.batch.put_record(store_key::history(self.shard, revision, self.position), &event);
         self.info.history.add(revision, &event);
         self.position += 1;
     }

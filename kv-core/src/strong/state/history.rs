@@ -7,12 +7,10 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use super::draft::Draft;
 use super::{Failure, View};
-use crate::codec;
+use crate::format;
+use crate::format::strong::{Event, History};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
@@ -29,27 +27,6 @@ use crate::strong::store_key::{self, Stored};
 const SLACK: u64 = 8;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("the history of a shard");
-
-/// The extent of the history.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct History {
-    /// The oldest revision that can be read, and whose changes can be watched.
-    pub(super) oldest: Revision,
-    /// The revision and the time of the first event that is still stored.
-    first: Option<(Revision, LogTime)>,
-    /// The approximate size of all events with their old values.
-    bytes: u64,
-}
-
-/// A change of a key.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Event {
-    pub(super) key: Bytes,
-    pub(super) is_delete: bool,
-    pub(super) at: LogTime,
-    /// The size of the old value that is kept; 0 if none is.
-    pub(super) old_bytes: u64,
-}
 
 impl History {
     pub(super) fn add(&mut self, revision: Revision, event: &Event) {
@@ -99,7 +76,7 @@ impl History {
 impl Event {
     fn of(item: &Item<'_>) -> Result<(Revision, Self), ReadFault> {
         let (revision, _) = store_key::parse_numbered(item.key).ok_or(UNDECODABLE)?;
-        Ok((Revision(revision), codec::decode(item.value).map_err(|_| UNDECODABLE)?))
+        Ok((Revision(revision), format::decode(item.value).map_err(|_| UNDECODABLE)?))
     }
 
     fn bytes(&self) -> u64 {

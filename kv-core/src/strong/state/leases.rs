@@ -6,32 +6,22 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
 use super::{Failure, View};
-use crate::codec;
+use crate::format;
+use crate::format::strong::StoredLease;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Denied, ReadFault, RequestError};
 use crate::model::id::LeaseId;
 use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
-use crate::model::time::{LogTime, Micros};
+use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
 use crate::strong::store_key::{self, Expiring};
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a lease of a shard");
-
-/// What the store keeps of a lease.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct StoredLease {
-    granted: Micros,
-    expires: LogTime,
-    keys: u64,
-    /// The size of its records.
-    bytes: u64,
-}
 
 impl Draft {
     /// Grants, renews or revokes a lease, and returns its state afterwards.
@@ -166,7 +156,7 @@ impl<D: Disk> View<'_, D> {
 
     pub(super) fn lease(&mut self, id: LeaseId) -> Result<Option<StoredLease>, ReadFault> {
         let found =
-            self.store.get_with(&store_key::lease(self.shard, id), self.disk, codec::decode)?;
+            self.store.get_with(&store_key::lease(self.shard, id), self.disk, format::decode)?;
         found.map(|(lease, _)| lease.map_err(|_| UNDECODABLE)).transpose()
     }
 

@@ -5,6 +5,7 @@ use std::error::Error;
 
 use goldenscript::{Command, Context, Runner};
 use kv_core::collections::Set;
+use kv_core::model::id::Era;
 use kv_core::model::id::{Incarnation, Index, NodeId, Replica, Term};
 use kv_core::model::message::raft::{EntryId, RaftBody, RaftMessage};
 use kv_core::model::time::Micros;
@@ -295,7 +296,8 @@ impl ScriptRunner {
         let body = forge::body(kind, pairs, members)?;
         let (from, to, term) =
             (self.replica(from)?, self.replica(to)?, Term(number(pairs, "term")?));
-        let message = RaftMessage { group: GROUP, to: to.incarnation, term, body: body.clone() };
+        let message =
+            RaftMessage { group: GROUP, to: to.incarnation, term, body: body.clone(), era: Era(0) };
         let what = describe::envelope(&Envelope { from, to, message });
         let cluster = self.cluster_mut()?;
         let mut result = Ok(());

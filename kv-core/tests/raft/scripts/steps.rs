@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use kv_core::model::id::Era;
 use kv_core::model::id::{GroupId, Incarnation, Replica, Term};
 use kv_core::model::message::raft::{RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, Limits};
@@ -103,7 +104,7 @@ pub(super) fn inject(
     let now = cluster.host(number).clock(cluster.now);
     let process = cluster.host_mut(number).process.as_mut().ok_or("the host is down")?;
     let member = process.members.get_mut(&GROUP).ok_or("the host has no replica of the group")?;
-    member.group.step(now, from, RaftMessage { group: GROUP, to, term, body });
+    member.group.step(now, from, RaftMessage { group: GROUP, to, term, body, era: Era(0) });
     cluster.turn(number);
     Ok(())
 }

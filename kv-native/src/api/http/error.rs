@@ -219,6 +219,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         | Code::JoinRefused
         | Code::RemovalRefused
         | Code::ShardingRefused
+        | Code::UpgradeIncomplete
         | Code::AuthConflict => StatusCode::CONFLICT,
         Code::Compacted => StatusCode::GONE,
         Code::ConditionFailed => StatusCode::PRECONDITION_FAILED,

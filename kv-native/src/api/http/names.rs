@@ -16,3 +16,5 @@ pub(crate) const VERSION: HeaderName = HeaderName::from_static("kv-version");
 pub(crate) const LEASE: HeaderName = HeaderName::from_static("kv-lease");
 /// The number of siblings under the key, if there is more than one.
 pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");
+/// The cursor of the next page of a backup, if there is one.
+pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");

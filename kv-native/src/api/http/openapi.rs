@@ -26,7 +26,7 @@ pub(crate) type Routes = OpenApiRouter<Arc<App>>;
 pub(crate) const BEARER: &str = "bearer";
 
 /// The headers that responses refer to by name.
-const HEADERS: [(&str, Type, &str); 9] = [
+const HEADERS: [(&str, Type, &str); 10] = [
     ("ETag", Type::String, "The revision of the value, in quotes."),
     ("KV-Context", Type::String, "What the client has now seen. Send it back unchanged."),
     ("KV-Created", Type::Integer, "The revision that created the key."),
@@ -36,6 +36,7 @@ const HEADERS: [(&str, Type, &str); 9] = [
         Type::String,
         "The id of the lease with which the key ends; absent if it has none.",
     ),
+    ("KV-Next", Type::String, "The cursor of the next page; absent after the last one."),
     (
         "KV-Receipt",
         Type::String,

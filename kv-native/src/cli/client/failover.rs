@@ -86,7 +86,7 @@ impl Client {
     }
 
     /// Like [`Self::call`], but waits some seconds for an unavailable cluster.
-    pub(super) fn call_with_retries(&self, request: &Request) -> Result<Response, Exit> {
+    pub(crate) fn call_with_retries(&self, request: &Request) -> Result<Response, Exit> {
         for _ in 1..ROUNDS {
             match self.call(request) {
                 Err(exit) if exit.kind() == Kind::Unavailable => thread::sleep(PAUSE),

@@ -23,7 +23,7 @@ use crate::cli::{Exit, Kind, warn};
 use crate::server::secure::tls_error;
 
 /// The most requests that a command sends at the same time. As many connections stay open for the next ones.
-pub(super) const CONNECTIONS_MAX: usize = 16;
+pub(crate) const CONNECTIONS_MAX: usize = 16;
 /// The time limit for opening a connection.
 const CONNECT_WAIT: Duration = Duration::from_secs(5);
 /// After this silence, a stream counts as broken. Nodes send something every 10 seconds.

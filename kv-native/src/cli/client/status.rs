@@ -36,7 +36,7 @@ pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
 pub(super) fn members_text(list: &MemberList) -> String {
     let has_placements =
         list.members.iter().any(|member| member.weight != 1 || !member.zone.is_empty());
-    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST CONTACT"];
+    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST CONTACT", "RELEASE"];
     if has_placements {
         heading.extend(["WEIGHT", "ZONE"]);
     }
@@ -48,13 +48,10 @@ pub(super) fn members_text(list: &MemberList) -> String {
         }
         table.row(cells);
     }
-    match &list.warning {
-        Some(warning) => format!("{table}\n{warning}\n"),
-        None => table.to_string(),
-    }
+    let notes = list.warning.iter().cloned().chain(list.upgrade());
+    notes.fold(table.to_string(), |text, note| format!("{text}\n{note}\n"))
 }
 
-/// A line for each part of a node, and then the members.
 fn status_text(status: &Status, members: &MemberList) -> String {
     let Status { core, server } = status;
     let NodeIdentity { name, address, boot, version, .. } = &core.node;
@@ -99,12 +96,19 @@ fn member_cells(member: &MemberStatus) -> Vec<String> {
         None if member.this_node => String::new(),
         None => "never".into(),
     };
-    vec![member.name.clone(), member.address.clone(), format!("{state}{leaving}"), last_contact]
+    vec![
+        member.name.clone(),
+        member.address.clone(),
+        format!("{state}{leaving}"),
+        last_contact,
+        member.release.clone(),
+    ]
 }
 
 fn cluster_text(cluster: &ClusterStatus) -> String {
-    let ClusterStatus { id, members, epoch, progress, .. } = cluster;
-    let mut text = format!("cluster  {id} of {members} members, epoch {epoch}\n");
+    let ClusterStatus { id, members, epoch, version, progress, .. } = cluster;
+    let mut text =
+        format!("cluster  {id} of {members} members, epoch {epoch}, cluster version {version}\n");
     text.extend(progress.iter().map(|progress| format!("moving   {progress}\n")));
     text
 }

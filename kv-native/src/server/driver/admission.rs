@@ -15,6 +15,7 @@ use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::strong::StrongRequest;
 use kv_core::model::request::{Reply, Request, Room};
 use kv_core::model::time::Micros;
+use kv_core::pins;
 use tokio::time::{Instant, sleep};
 
 use super::Handle;
@@ -36,9 +37,10 @@ const WATCH_TIMEOUTS: u32 = 5;
 /// The first and the longest pause before a request is offered again to a node that is busy.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
 
-/// The windows of a node: for each keyspace, one for each [`Kind`]. So an outage of one does not fill the others.
+/// The windows of a node: for each keyspace and for backups, one for each [`Kind`]. So an outage of one does not fill
+/// the others.
 #[derive(Default)]
-pub(super) struct Admission([[Lane; 4]; 3]);
+pub(super) struct Admission([[Lane; 4]; 4]);
 
 #[derive(Default)]
 struct Lane {
@@ -208,6 +210,7 @@ fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
             CausalRequest::Key { access: Access::Get, .. } => (1, Kind::Read, *timeout),
             CausalRequest::Key { .. } => (1, Kind::Write, *timeout),
             CausalRequest::Scan(_) => (1, Kind::Scan, *timeout),
+            CausalRequest::Pin { .. } => (1, Kind::Read, *timeout),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return None,
         },
         Request::Strong { request, timeout } => match request {
@@ -222,6 +225,7 @@ fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
             StrongRequest::Scan { .. } => (2, Kind::Scan, *timeout),
             _ => (2, Kind::Read, *timeout),
         },
+        Request::Export(_) => (3, Kind::Scan, Some(pins::PATIENCE)),
         Request::Admin(_) => return None,
     })
 }

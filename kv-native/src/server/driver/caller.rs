@@ -112,6 +112,7 @@ fn describe_change(request: &Request) -> Option<String> {
                 Some(format!("set {}", changes.collect::<Vec<_>>().join(", ")))
             }
             AdminRequest::Compact => Some("compact".into()),
+            AdminRequest::FinalizeUpgrade => Some("finalize the upgrade".into()),
             AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
             AdminRequest::RemoveMember { node, force } => {
                 Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))
@@ -134,6 +135,9 @@ fn describe_change(request: &Request) -> Option<String> {
         Request::Strong { request: StrongRequest::Advance { shard, revision }, .. } => {
             Some(format!("raise the revision of shard {} to {}", shard.0, revision.0))
         }
-        Request::Eventual(_) | Request::Causal { .. } | Request::Strong { .. } => None,
+        Request::Eventual(_)
+        | Request::Causal { .. }
+        | Request::Strong { .. }
+        | Request::Export(_) => None,
     }
 }

@@ -204,6 +204,8 @@ fn replaces(new: &Connection, old: &Connection, own: NodeId) -> bool {
 mod tests {
     use super::*;
     use kv_core::model::id::{BootCount, Incarnation};
+    use kv_core::model::release::ClusterVersion;
+    use kv_core::model::release::Release;
     use kv_core::model::ring::Placement;
 
     pub(super) fn connection(
@@ -220,6 +222,8 @@ mod tests {
             boot: BootCount(boot),
             cluster: None,
             placement: Placement::default(),
+            release: Release::default(),
+            version: ClusterVersion::NEWEST,
         };
         let (urgent, _) = mpsc::unbounded_channel();
         let (bulk, _) = mpsc::unbounded_channel();

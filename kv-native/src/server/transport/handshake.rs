@@ -1,7 +1,7 @@
-//! The first frames of a link, and the version check: whether the peer is another node of the same release.
+//! The first frames of a link.
 //!
-//! Every frame begins with [`codec::WIRE_VERSION`]. A hello with another version does not decode, so such a node
-//! never gets a link, and the log names both versions.
+//! All releases since 0.2.0 understand each other's hello. The core then decides whether they can share a cluster. The
+//! hello of an earlier one does not decode, so it never gets a link, and the log says why.
 
 use std::time::Duration;
 

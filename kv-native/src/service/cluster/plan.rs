@@ -4,6 +4,7 @@ use kv_core::cluster::preview::{Share, preview};
 use kv_core::model::error::Unavailable;
 use kv_core::model::id::Incarnation;
 use kv_core::model::message::cluster::ClusterCommand;
+use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 
@@ -65,7 +66,13 @@ fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, E
                 return Err(Error::AlreadyMember { address });
             }
             let (name, incarnation) = (NEW_NODE.to_owned(), Incarnation::default());
-            Ok(ClusterCommand::AddMember { name, incarnation, address, placement })
+            Ok(ClusterCommand::AddMember {
+                name,
+                incarnation,
+                address,
+                placement,
+                release: Release::default(),
+            })
         }
         MemberChange::Remove { name } => {
             Ok(ClusterCommand::RemoveMember { node: find(Some(layout), &name)?, force: false })

@@ -14,6 +14,8 @@ pub(crate) struct MemberList {
     pub(crate) moving: Option<String>,
     /// Why some replicas share a zone, if they do.
     pub(crate) warning: Option<String>,
+    /// The cluster version; 0 until the node has joined a cluster.
+    pub(crate) version: u16,
 }
 
 /// One member, as the node that answers sees it.
@@ -29,6 +31,10 @@ pub(crate) struct MemberStatus {
     pub(crate) weight: u8,
     /// Its zone; empty if it has none.
     pub(crate) zone: String,
+    /// The release of kv that it has last said it runs.
+    pub(crate) release: String,
+    /// The newest cluster version that this release supports.
+    pub(crate) newest_version: u16,
     /// The id of its data folder, in hexadecimal.
     pub(crate) incarnation: String,
     /// The epoch in which it was admitted.
@@ -62,6 +68,19 @@ pub(crate) struct DataAtRisk {
 }
 
 impl MemberList {
+    /// What remains to be done, if an upgrade has begun.
+    pub(crate) fn upgrade(&self) -> Option<String> {
+        let versions = self.members.iter().map(|member| member.newest_version);
+        let newest = versions.max().filter(|newest| self.version < *newest)?;
+        let older = self.members.iter().filter(|member| member.newest_version < newest);
+        let older: Vec<&str> = older.map(|member| member.name.as_str()).collect();
+        let next = match older.is_empty() {
+            true => "run kv upgrade finalize, after which the earlier release cannot return".into(),
+            false => format!("upgrade {} first", older.join(", ")),
+        };
+        Some(format!("the cluster has version {}; to reach version {newest}, {next}", self.version))
+    }
+
     /// The members that a node knows.
     pub(crate) fn of(view: &NodeView) -> Self {
         let Some(layout) = &view.layout else { return Self::default() };
@@ -80,6 +99,8 @@ impl MemberList {
                 address: member.address.clone(),
                 weight: member.placement.weight,
                 zone: member.placement.zone.clone(),
+                release: member.release.name.clone(),
+                newest_version: member.release.newest.0,
                 incarnation: member.incarnation.to_string(),
                 since_epoch: member.since.0,
                 this_node,
@@ -92,7 +113,12 @@ impl MemberList {
             }
         });
         let warning = zone_warning(layout).map(str::to_owned);
-        Self { members: members.collect(), moving: layout.progress(), warning }
+        Self {
+            members: members.collect(),
+            moving: layout.progress(),
+            warning,
+            version: layout.version.0,
+        }
     }
 }
 

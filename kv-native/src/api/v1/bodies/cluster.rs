@@ -78,3 +78,12 @@ pub(crate) struct Compacted {
     /// Their size now.
     pub(crate) bytes_after: u64,
 }
+
+/// The end of an upgrade.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Finalized {
+    /// The cluster version now.
+    pub(crate) version: u16,
+    /// False if the cluster had this version before.
+    pub(crate) raised: bool,
+}

@@ -1,0 +1,168 @@
+//! Loads a backup into an empty data folder. The node that opens it founds a new cluster with this data.
+//!
+//! The data goes straight into tables. The first table says that the folder is incomplete, and the last one takes that
+//! back, so a node never serves part of a backup.
+//!
+//! | keyspace | what stays | what is new |
+//! | --- | --- | --- |
+//! | `strong` | values, their revisions, lifetimes and leases | the revision of each shard; no history, no sessions |
+//! | `causal` | values and stamps | the dots |
+//! | `eventual` | siblings, their stamps and remaining lifetimes | the dots |
+
+use bytes::Bytes;
+use thiserror::Error;
+
+use super::reader::{self, Item, Malformed, Reader};
+use crate::causal;
+use crate::eventual::{PartitionClocks, object_key};
+use crate::format::backup::{Description, Page, Part, SavedKey};
+use crate::format::keys::shard::INFO;
+use crate::format::keys::{RESTORE, SETTINGS};
+use crate::format::node::Restore;
+use crate::format::strong::{History, Info};
+use crate::model::causality::{Actor, CausalContext, CausalDot, Span, Version};
+use crate::model::id::{Generation, Incarnation, Index, PartitionId, Revision, ShardId};
+use crate::model::message::causal::Update;
+use crate::model::ring::partition_of;
+use crate::model::time::{LogTime, Stamp, Wall};
+use crate::model::version::{Clock, Context, Dot, Object, Sibling};
+use crate::storage::disk::{DiskError, JobDisk};
+use crate::storage::{self, Batch, Store, StoreOptions};
+use crate::strong::Strong;
+
+/// A restore in progress.
+#[derive(Debug)]
+pub struct Loader {
+    store: Store,
+    reader: Reader,
+    now: Wall,
+    /// The last dot that was given to a value of `eventual`. Its actor is no node.
+    dot: Dot,
+    /// The number of causal keys so far.
+    causal_keys: u64,
+}
+
+/// Why a backup was not loaded.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum LoadError {
+    /// The folder has been used by a node. Nothing changed.
+    #[error("the data folder is not empty")]
+    NotEmpty,
+    /// The folder cannot be opened. Nothing changed.
+    #[error(transparent)]
+    Open(#[from] storage::OpenError),
+    /// A page is invalid. No node can start on the folder until a restore succeeds.
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    /// The disk failed or is full. No node can start on the folder until a restore succeeds.
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+}
+
+impl Loader {
+    /// Prepares a folder that is empty, or in which an earlier restore has not ended. `entropy` must be random.
+    pub fn begin(
+        options: StoreOptions,
+        now: Wall,
+        entropy: u64,
+        disk: &mut impl JobDisk,
+    ) -> Result<Self, LoadError> {
+        let (store, _) = Store::open(options, disk)?;
+        let is_empty = matches!(store.scan_prefix(&[], &[]).next(&*disk), Ok(None));
+        if !is_empty && !matches!(store.peek(RESTORE, &*disk), Ok(Some(_))) {
+            return Err(LoadError::NotEmpty);
+        }
+        let dot = Dot { actor: Incarnation(entropy), counter: 0 };
+        let mut loader = Self { store, reader: Reader::default(), now, dot, causal_keys: 0 };
+        let mut batch = Batch::default();
+        if !is_empty {
+            batch.remove_range([0], [u8::MAX]);
+        }
+        batch.put_record(RESTORE, &Restore::Loading);
+        loader.store.load(&batch, true, disk)?;
+        Ok(loader)
+    }
+
+    /// Loads the next page.
+    pub fn load(&mut self, page: &[u8], disk: &mut impl JobDisk) -> Result<(), LoadError> {
+        let (page, mut batch) = (reader::decode(page)?, Batch::default());
+        let items = self.reader.items(page.clone())?;
+        match (page, self.reader.part()) {
+            // A shard without any entry must skip revisions, too.
+            (Page::Begin(Part::Strong(shard)), _) => {
+                self.put_shard(shard, Revision::FIRST, LogTime(0), &mut batch)
+            }
+            (Page::Entries(entries), Some(Part::Strong(_))) => {
+                entries.iter().for_each(|entry| batch.put(entry.key, entry.value));
+            }
+            _ => {}
+        }
+        for item in items {
+            match item {
+                Item::Shard { shard, revision, clock } => {
+                    self.put_shard(shard, revision, clock, &mut batch)
+                }
+                Item::Causal { key, value, stamp } => {
+                    self.put_causal(key, value, stamp, &mut batch)
+                }
+                Item::Eventual(saved) => self.put_eventual(saved, &mut batch),
+                Item::Strong { .. } | Item::Lease { .. } => {}
+            }
+        }
+        Ok(self.store.load(&batch, false, disk)?)
+    }
+
+    /// Completes the folder and makes it durable. Returns the cluster that the backup was made of.
+    pub fn finish(mut self, disk: &mut impl JobDisk) -> Result<Description, LoadError> {
+        let (description, mut batch) = (self.reader.finish()?, Batch::default());
+        // A delete leaves no tombstone only if the owners know that they have seen the write.
+        let mut clock = Clock::default();
+        clock.advance(self.dot, Stamp::at(self.now));
+        for partition in (0..description.partitions).filter(|_| self.dot.counter > 0) {
+            PartitionClocks::put(PartitionId(partition), &clock, &mut batch);
+        }
+        batch.put_record(SETTINGS, &description.settings);
+        let has_causal_keys = self.causal_keys > 0;
+        batch.put_record(
+            RESTORE,
+            &Restore::Loaded { description: description.clone(), has_causal_keys },
+        );
+        self.store.load(&batch, true, disk)?;
+        Ok(description)
+    }
+
+    fn put_shard(&self, shard: ShardId, saved: Revision, clock: LogTime, batch: &mut Batch) {
+        let revision = saved.after_loss(self.now);
+        let info = Info {
+            applied: Index(0),
+            clock,
+            revision,
+            history: History { oldest: revision, ..History::default() },
+            session_base: revision.0,
+            expiries_from: LogTime(0),
+        };
+        batch.put_record([&Strong::range(shard).0[..], &[INFO]].concat(), &info);
+    }
+
+    fn put_causal(&mut self, key: &[u8], value: Bytes, stamp: Stamp, batch: &mut Batch) {
+        self.causal_keys += 1;
+        let actor = Actor { generation: Generation::FIRST, span: Span::ALL, replica: 0 };
+        let dot = CausalDot { actor, counter: self.causal_keys };
+        let mut context = CausalContext { stamp, ..CausalContext::default() };
+        context.writes.add(dot);
+        let version = Version { dot, context, value: Some(value) };
+        causal::stored::put(&Update { key: Bytes::copy_from_slice(key), version }, batch);
+    }
+
+    fn put_eventual(&mut self, SavedKey { key, values }: SavedKey, batch: &mut Batch) {
+        let mut object = Object::default();
+        for saved in values.into_iter().rev() {
+            self.dot.counter += 1;
+            let expires = saved.ttl.map(|ttl| Wall(self.now.0.saturating_add(ttl.0)));
+            let sibling = Sibling { stamp: saved.stamp, value: Some(saved.value), expires };
+            object.write(&Context::default(), self.dot, sibling);
+        }
+        let partitions = self.reader.description().map_or(1, |description| description.partitions);
+        batch.put_record(object_key(PartitionId(partition_of(&key, partitions)), &key), &object);
+    }
+}

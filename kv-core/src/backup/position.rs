@@ -1,0 +1,157 @@
+//! The way through a cluster: its description, each shard of `strong` and `causal`, and the keys of `eventual`.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::format;
+use crate::format::backup::{Description, Page, Part, SavedKey, SavedValue};
+use crate::model::causality::PARTITIONS;
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::id::ShardId;
+use crate::model::request::causal::{CausalReply, CausalRequest};
+use crate::model::request::eventual::{
+    EventualReply, EventualRequest, ReadValue, Record, ScanRequest,
+};
+use crate::model::request::export::{ExportCursor, ExportPage};
+use crate::model::request::strong::{Freshness, PAGE_MAX, StrongReply, StrongRequest};
+use crate::model::request::{Coverage, Reply, Request};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::SettingsDocument;
+
+/// Where a backup continues. Any member can go on from there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Position {
+    /// At the beginning of a part.
+    Begin(Part),
+    /// In the middle of a shard.
+    Pinned {
+        /// The shard.
+        part: Part,
+        /// Its next page.
+        cursor: ExportCursor,
+        /// The part that follows it.
+        then: Part,
+    },
+    /// In the `eventual` keyspace, after this key.
+    Eventual(Option<Bytes>),
+}
+
+/// A step of a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// An encoded [`Page`].
+    pub page: Bytes,
+    /// Where the backup continues; `None` if it is complete.
+    pub next: Option<Position>,
+}
+
+impl Progress {
+    /// The first step.
+    #[must_use]
+    pub fn first(layout: &Layout, settings: &SettingsDocument) -> Self {
+        let description = Description {
+            cluster: layout.cluster,
+            partitions: layout.ring.partitions(),
+            shards: layout.shards.len() as u32,
+            replicas: layout.replicas,
+            settings: settings.clone(),
+            auth: (*layout.auth).clone(),
+        };
+        Self::of(&Page::Cluster(description), Some(Position::Begin(Part::Strong(ShardId(0)))))
+    }
+
+    fn of(page: &Page<'_>, next: Option<Position>) -> Self {
+        Self { page: format::encode(page).into(), next }
+    }
+}
+
+impl Position {
+    /// The request for the next step. With `stale`, it needs no quorum.
+    #[must_use]
+    pub fn request(&self, stale: bool) -> Request {
+        let (freshness, coverage) = match stale {
+            true => (Freshness::Stale, Coverage::Reachable),
+            false => (Freshness::Linearizable, Coverage::Complete),
+        };
+        let scan = |after, limit| {
+            let scan =
+                ScanRequest { after, limit, values: true, coverage, ..ScanRequest::default() };
+            Request::Eventual(EventualRequest::Scan(scan))
+        };
+        match self.clone() {
+            Self::Begin(Part::Strong(shard)) => {
+                Request::Strong { request: StrongRequest::Pin { shard, freshness }, timeout: None }
+            }
+            Self::Begin(Part::Causal(partition)) => Request::Causal {
+                request: CausalRequest::Pin { partition, coverage },
+                timeout: None,
+            },
+            // This only finds out whether the replicas answer.
+            Self::Begin(Part::Eventual) => scan(None, 1),
+            Self::Pinned { cursor, .. } => Request::Export(cursor),
+            Self::Eventual(after) => scan(after, PAGE_MAX),
+        }
+    }
+
+    /// The step that a reply makes, in a cluster with this many shards of `strong`. `None` if the reply does not
+    /// belong to the request.
+    #[must_use]
+    pub fn advance(&self, reply: Reply, shards: u32) -> Option<Progress> {
+        let begin = |part, cursor: Option<ExportCursor>, then| {
+            let next =
+                cursor.map_or(Self::Begin(then), |cursor| Self::Pinned { part, cursor, then });
+            Progress::of(&Page::Begin(part), Some(next))
+        };
+        Some(match (self, reply) {
+            (
+                &Self::Begin(part @ Part::Strong(ShardId(shard))),
+                Reply::Strong(StrongReply::Pinned(cursor)),
+            ) => {
+                let then = if shard + 1 < shards {
+                    Part::Strong(ShardId(shard + 1))
+                } else {
+                    Part::Causal(0)
+                };
+                begin(part, Some(cursor), then)
+            }
+            (&Self::Begin(part), Reply::Causal(CausalReply::Pinned { cursor, end })) => begin(
+                part,
+                cursor,
+                if end < PARTITIONS { Part::Causal(end) } else { Part::Eventual },
+            ),
+            (&Self::Pinned { part, then, .. }, Reply::Exported(ExportPage { page, next })) => {
+                let next =
+                    next.map_or(Self::Begin(then), |cursor| Self::Pinned { part, cursor, then });
+                Progress { page, next: Some(next) }
+            }
+            (Self::Begin(Part::Eventual), _) => {
+                Progress::of(&Page::Begin(Part::Eventual), Some(Self::Eventual(None)))
+            }
+            (Self::Eventual(_), Reply::Eventual(EventualReply::Page { records, next })) => {
+                Progress::of(&Page::Keys(saved(records)), next.map(|key| Self::Eventual(Some(key))))
+            }
+            _ => return None,
+        })
+    }
+
+    /// The beginning of the shard, if this error means that its pinned state can no longer be read.
+    #[must_use]
+    pub fn start_over(&self, error: &RequestError) -> Option<Self> {
+        match (self, error) {
+            (
+                Self::Pinned { part, .. },
+                RequestError::Unavailable(Unavailable::PinLost | Unavailable::Unreadable(_)),
+            ) => Some(Self::Begin(*part)),
+            _ => None,
+        }
+    }
+}
+
+fn saved(records: Vec<Record>) -> Vec<SavedKey> {
+    let value = |ReadValue { stamp, ttl, value, .. }| SavedValue { stamp, ttl, value };
+    let key =
+        |Record { key, values }| SavedKey { key, values: values.into_iter().map(value).collect() };
+    records.into_iter().map(key).collect()
+}

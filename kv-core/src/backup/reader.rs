@@ -1,0 +1,184 @@
+//! Reads the pages of a backup, and checks that they are what a cluster would have saved.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use thiserror::Error;
+
+use crate::causal;
+use crate::format::backup::{Description, Page, Part, SavedKey};
+use crate::format::keys::shard::{DATA, EXPIRING, INFO, LEASED, LEASES};
+use crate::format::strong::{End, Info, Stored, StoredLease};
+use crate::format::{self, Entry};
+use crate::model::causality::{Version, partition_of};
+use crate::model::id::{LeaseId, Revision, ShardId};
+use crate::model::request::KEY_BYTES;
+use crate::model::ring::PARTITIONS;
+use crate::model::ring::layout::SHARDS;
+use crate::model::settings::Setting;
+use crate::model::time::{LogTime, Stamp};
+use crate::strong::Strong;
+
+/// The progress in reading one backup.
+#[derive(Clone, Debug, Default)]
+pub struct Reader {
+    description: Option<Description>,
+    part: Option<Part>,
+}
+
+/// Something that a backup contains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum Item<'a> {
+    /// The revision of a shard of `strong`, and the clock by which its keys and leases expire.
+    Shard { shard: ShardId, revision: Revision, clock: LogTime },
+    /// A key of `strong`, which may expire at a time or with a lease.
+    Strong {
+        shard: ShardId,
+        key: &'a [u8],
+        value: &'a [u8],
+        expires: Option<LogTime>,
+        lease: Option<LeaseId>,
+    },
+    /// A lease of `strong`.
+    Lease { id: LeaseId, expires: LogTime },
+    /// A key of `causal`.
+    Causal { key: &'a [u8], value: Bytes, stamp: Stamp },
+    /// A key of `eventual`.
+    Eventual(SavedKey),
+}
+
+/// A page cannot be decoded, or does not belong where it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("{0} is invalid")]
+pub struct Malformed(pub &'static str);
+
+impl Reader {
+    /// Checks the next page, and returns what it contains.
+    pub fn read<'a>(&mut self, page: &'a [u8]) -> Result<Vec<Item<'a>>, Malformed> {
+        self.items(decode(page)?)
+    }
+
+    /// The cluster, once the first page has been read.
+    #[must_use]
+    pub fn description(&self) -> Option<&Description> {
+        self.description.as_ref()
+    }
+
+    /// The part that the last page belongs to.
+    #[must_use]
+    pub fn part(&self) -> Option<Part> {
+        self.part
+    }
+
+    /// Checks that the last part has begun, and returns the cluster.
+    pub fn finish(self) -> Result<Description, Malformed> {
+        self.description
+            .filter(|_| self.part == Some(Part::Eventual))
+            .ok_or(Malformed("the end of the backup"))
+    }
+
+    pub(super) fn items<'a>(&mut self, page: Page<'a>) -> Result<Vec<Item<'a>>, Malformed> {
+        let shards = self.description.as_ref().map(|description| description.shards);
+        match (page, shards, self.part) {
+            (Page::Cluster(description), None, _) if is_valid(&description) => {
+                self.description = Some(description)
+            }
+            (Page::Begin(part), Some(shards), before) if follows(part, before, shards) => {
+                self.part = Some(part)
+            }
+            (Page::Entries(entries), _, Some(Part::Strong(shard))) => {
+                return entries
+                    .into_iter()
+                    .filter_map(|entry| strong_item(shard, entry).transpose())
+                    .collect();
+            }
+            (Page::Entries(entries), _, Some(Part::Causal(_))) => {
+                return entries
+                    .into_iter()
+                    .filter_map(|entry| causal_item(entry).transpose())
+                    .collect();
+            }
+            (Page::Keys(keys), _, Some(Part::Eventual))
+                if keys.iter().all(|saved| is_key(&saved.key)) =>
+            {
+                return Ok(keys.into_iter().map(Item::Eventual).collect());
+            }
+            _ => return Err(Malformed("the order or the content of the pages")),
+        }
+        Ok(Vec::new())
+    }
+}
+
+pub(super) fn decode(page: &[u8]) -> Result<Page<'_>, Malformed> {
+    format::decode_borrowed(page).map_err(|_| Malformed("a page"))
+}
+
+fn is_valid(Description { partitions, shards, replicas, settings, .. }: &Description) -> bool {
+    partitions.is_power_of_two()
+        && PARTITIONS.contains(partitions)
+        && SHARDS.contains(shards)
+        && Setting::Replicas.check(*replicas).is_ok()
+        && settings.is_valid()
+}
+
+/// Whether a part may come after another one. No shard of `strong` may be missing.
+fn follows(part: Part, before: Option<Part>, shards: u32) -> bool {
+    match before {
+        None => part == Part::Strong(ShardId(0)),
+        Some(Part::Strong(ShardId(shard))) if shard + 1 < shards => {
+            part == Part::Strong(ShardId(shard + 1))
+        }
+        Some(Part::Strong(_)) => part == Part::Causal(0),
+        Some(before) => before < part,
+    }
+}
+
+fn is_key(key: &[u8]) -> bool {
+    KEY_BYTES.contains(&key.len())
+}
+
+/// `None` for an entry of an index.
+fn strong_item(
+    shard: ShardId,
+    Entry { key, value }: Entry<'_>,
+) -> Result<Option<Item<'_>>, Malformed> {
+    let malformed = Malformed("an entry of a strong shard");
+    let rest = key.strip_prefix(&Strong::range(shard).0).ok_or(malformed)?;
+    Ok(Some(match rest {
+        [DATA, key @ ..] if is_key(key) => {
+            let Stored { end, value, .. } =
+                format::decode_borrowed(value).map_err(|_| malformed)?;
+            let (expires, lease) = match end {
+                End::Never => (None, None),
+                End::At(time) => (Some(time), None),
+                End::With(lease) => (None, Some(lease)),
+            };
+            Item::Strong { shard, key, value, expires, lease }
+        }
+        [INFO] => {
+            let Info { revision, clock, .. } = format::decode(value).map_err(|_| malformed)?;
+            Item::Shard { shard, revision, clock }
+        }
+        [LEASES, id @ ..] => {
+            let StoredLease { expires, .. } = format::decode(value).map_err(|_| malformed)?;
+            Item::Lease {
+                id: LeaseId(u64::from_be_bytes(id.try_into().map_err(|_| malformed)?)),
+                expires,
+            }
+        }
+        [LEASED | EXPIRING, ..] => return Ok(None),
+        _ => return Err(malformed),
+    }))
+}
+
+/// `None` for a tombstone.
+fn causal_item(Entry { key, value }: Entry<'_>) -> Result<Option<Item<'_>>, Malformed> {
+    let malformed = Malformed("an entry of a causal shard");
+    let parsed = causal::stored::parse_key(key);
+    let (_, key) = parsed
+        .filter(|(partition, key)| is_key(key) && *partition == partition_of(key))
+        .ok_or(malformed)?;
+    let Version { value, context, .. } = format::decode(value).map_err(|_| malformed)?;
+    Ok(value.map(|value| Item::Causal { key, value, stamp: context.stamp }))
+}

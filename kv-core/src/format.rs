@@ -1,0 +1,146 @@
+//! The formats of kv: everything that a node stores, sends to other nodes, or saves in a backup.
+//!
+//! | what | where |
+//! | --- | --- |
+//! | the keys in a node's store | [`keys`] |
+//! | their values, the commands in Raft logs, and the pages of backups | the table of [`Record`]s below |
+//! | the frames of a link | a [`Hello`](crate::Hello), and then [`Envelope`](crate::Envelope)s |
+//! | every type that occurs in these, and sample bytes | `kv-core/tests/formats/` |
+//! | the files that contain a store | [`crate::storage`] |
+//!
+//! # Changing a format
+//!
+//! The encoding is positional, so a released type never changes: no field is added, removed or moved. There are two
+//! ways to extend a format, and both need a new [`ClusterVersion`]:
+//!
+//! - Append a variant to an enum.
+//! - Add a record with a new tag, and convert the old one when it is read.
+//!
+//! A node writes or sends neither until the cluster has that version. [`version_of`] must know of the addition, so
+//! that the simulator can check this. What cannot be decoded is never skipped: the read fails, or the replica stops.
+//!
+//! The limits that decide replicated state, such as the lifetime of a session, are part of the format too.
+
+pub mod backup;
+pub(crate) mod causal;
+pub mod keys;
+pub(crate) mod node;
+pub(crate) mod raft;
+pub(crate) mod strong;
+#[cfg(test)]
+mod tests;
+
+use alloc::vec::Vec;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::codec::{self, DecodeError};
+use crate::model::causality::Version;
+use crate::model::message::Message;
+use crate::model::message::raft::Manifest;
+use crate::model::release::ClusterVersion;
+use crate::model::ring::layout::Layout;
+use crate::model::settings::SettingsDocument;
+use crate::model::version::{Clock, Object};
+
+/// A value that is stored. Its encoding begins with a tag, so it is never mistaken for another record or version.
+pub trait Record: Serialize {
+    /// The first byte of the encoding. It is never used again for anything else.
+    const TAG: u8;
+}
+
+/// Gives each record its tag.
+macro_rules! records {
+    ($($tag:literal => $record:ty,)*) => {
+        $(impl Record for $record {
+            const TAG: u8 = $tag;
+        })*
+
+        #[cfg(test)]
+        fn list_records(listing: &mut tests::Listing) {
+            $(listing.record::<$record>();)*
+        }
+    };
+}
+
+// Before there were tags, an identity began with the length of a name, which is less than any of these.
+records! {
+    100 => node::Identity,
+    101 => Layout,
+    102 => SettingsDocument,
+    103 => node::Promise,
+    104 => node::Proposal,
+    105 => node::Restore,
+    110 => raft::Base,
+    111 => raft::Ballot,
+    112 => raft::LogEntry<'_>,
+    113 => Manifest,
+    114 => raft::Promises,
+    120 => Object,
+    121 => Clock,
+    122 => node::Reservation,
+    130 => causal::State,
+    131 => Version,
+    140 => strong::Command,
+    141 => strong::Info,
+    142 => strong::Stored<'_>,
+    143 => strong::Session,
+    144 => strong::StoredLease,
+    145 => strong::Event,
+    146 => strong::Stream,
+    147 => strong::NotedCommit,
+    148 => strong::Chunk<'_>,
+    150 => backup::Page<'_>,
+}
+
+/// A key of the store with its value, which is itself a record or empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+
+pub struct Entry<'a> {
+    /// One of the [`keys`].
+    #[serde(borrow, serialize_with = "as_bytes")]
+    pub key: &'a [u8],
+    /// The value, as it is stored.
+    #[serde(borrow, serialize_with = "as_bytes")]
+    pub value: &'a [u8],
+}
+
+/// Encodes a record with its tag.
+#[must_use]
+pub fn encode<T: Record>(record: &T) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(256);
+    encode_onto(record, &mut bytes);
+    bytes
+}
+
+/// Appends the encoding of a record to `bytes`.
+pub fn encode_onto<T: Record>(record: &T, bytes: &mut Vec<u8>) {
+    bytes.push(T::TAG);
+    codec::encode_onto(record, bytes);
+}
+
+/// Decodes a record that takes up all of the bytes.
+pub fn decode<T: Record + DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    decode_borrowed(bytes)
+}
+
+/// Like [`decode`], for a record that may borrow from the bytes.
+pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
+    match bytes.split_first() {
+        None => Err(DecodeError::Short),
+        Some((tag, rest)) if *tag == T::TAG => codec::decode_borrowed(rest),
+        Some(_) => Err(DecodeError::Malformed),
+    }
+}
+
+/// The first cluster version whose nodes understand a message, including the commands in it.
+#[must_use]
+pub fn version_of(_: &Message) -> ClusterVersion {
+    ClusterVersion::FIRST
+}
+
+/// Serializes a slice as one byte string, not byte by byte.
+fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
+}

@@ -1,0 +1,80 @@
+//! The pages of a backup.
+//!
+//! ```text
+//! Cluster   Begin(Strong(0)) Entries…   Begin(Strong(1)) Entries…   Begin(Causal(0)) Entries…   Begin(Eventual) Keys…
+//! ```
+//!
+//! The entries of a shard are all from one instant. If the replica that sends them fails, the shard begins again, and
+//! whoever saves the pages discards those since its first beginning.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Entry;
+use crate::model::auth::Auth;
+use crate::model::id::{ClusterId, ShardId};
+use crate::model::settings::SettingsDocument;
+use crate::model::time::{Micros, Stamp};
+
+/// A piece of a backup, of about a mebibyte at most, plus one value.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Page<'a> {
+    /// The first page.
+    Cluster(Description),
+    /// The following pages belong to this part.
+    Begin(Part),
+    /// Entries of a shard, in the order of their keys.
+    Entries(#[serde(borrow)] Vec<Entry<'a>>),
+    /// Keys of the `eventual` keyspace.
+    Keys(Vec<SavedKey>),
+}
+
+/// What a backup says about its cluster. The members are not part of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    /// The id of the cluster.
+    pub cluster: ClusterId,
+    /// The number of partitions of the `eventual` keyspace.
+    pub partitions: u16,
+    /// The number of shards of the `strong` keyspace.
+    pub shards: u32,
+    /// N: how many nodes store each key.
+    pub replicas: u64,
+    /// The other settings.
+    pub settings: SettingsDocument,
+    /// The users and roles.
+    pub auth: Auth,
+}
+
+/// A part of a backup. The parts follow each other in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Part {
+    /// A shard of the `strong` keyspace.
+    Strong(ShardId),
+    /// The shard of the `causal` keyspace that begins with this partition.
+    Causal(u16),
+    /// The `eventual` keyspace.
+    Eventual,
+}
+
+/// A key of the `eventual` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedKey {
+    /// The key as the client gave it.
+    pub key: Bytes,
+    /// Its siblings, newest first.
+    pub values: Vec<SavedValue>,
+}
+
+/// One value of such a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedValue {
+    /// When it was written.
+    pub stamp: Stamp,
+    /// How much longer it lives; `None` if it does not expire.
+    pub ttl: Option<Micros>,
+    /// The value itself.
+    pub value: Bytes,
+}

@@ -1,0 +1,24 @@
+//! The records of the `causal` keyspace, besides its writes.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::causality::{Seen, Span};
+use crate::model::id::{ClusterId, Epoch, Generation};
+use crate::model::request::causal::Cursor;
+
+/// The durable state of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct State {
+    /// The cluster, and the epoch in which it admitted this node. `None` until the state has been read.
+    pub(crate) admission: Option<(ClusterId, Epoch)>,
+    pub(crate) generation: Generation,
+    pub(crate) seen: Seen,
+    /// The partitions of its shard that the node has kept from the last generation, or has copied.
+    pub(crate) serving: Span,
+    /// The last generation in which the node has removed the partitions of other shards.
+    pub(crate) cleaned: Generation,
+    /// The last generation in which the node has found damage.
+    pub(crate) damaged: Generation,
+    /// From where on the readable writes must still be rewritten after that.
+    pub(crate) salvage: Option<Cursor>,
+}

@@ -1,0 +1,50 @@
+//! The records about a node and its cluster.
+
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use super::backup::Description;
+use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
+use crate::model::message::cluster::ClusterCommand;
+
+/// The node that a data folder belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    pub(crate) name: String,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) boot: BootCount,
+}
+
+/// A promise to let one node found the cluster, and nobody else. It is durable before it is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Promise {
+    pub(crate) founder: NodeId,
+    pub(crate) round: u64,
+}
+
+/// An entry in the log of the metadata group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Proposal {
+    /// The epoch under which the command was proposed.
+    pub(crate) epoch: Epoch,
+    pub(crate) command: ClusterCommand,
+}
+
+/// How far a backup has been loaded into a data folder.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Restore {
+    /// Only in part. The node must not start.
+    Loading,
+    /// Completely. The node founds a cluster like the one that is described.
+    Loaded { description: Description, has_causal_keys: bool },
+}
+
+/// The counters that a node has reserved in a partition of the `eventual` keyspace.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Reservation {
+    /// The last counter that may be in use.
+    pub(crate) end: u64,
+    /// How often the node has become a new actor in the partition.
+    pub(crate) renewals: u64,
+}

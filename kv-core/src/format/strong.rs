@@ -1,0 +1,160 @@
+//! The records of the `strong` keyspace: the commands in the log of a shard, and the state that they produce.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::collections::Map;
+use crate::model::id::{Index, LeaseId, Revision};
+use crate::model::request::Room;
+use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
+use crate::model::time::{LogTime, Micros};
+
+/// A command in the log of a shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Command {
+    /// The time of the log's clock on the leader that created the command.
+    pub(crate) stamp: LogTime,
+    /// Whether the values that it replaces are kept. On a full disk, a delete must not copy them.
+    pub(crate) keeps_history: bool,
+    /// The change to make.
+    pub(crate) change: Change,
+}
+
+/// The change that a command makes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    /// The short form of a transaction.
+    Write {
+        /// One or more operations, each on a different key.
+        operations: Vec<WriteOperation>,
+        /// Identifies the write in a session, if the client uses one.
+        id: Option<WriteId>,
+    },
+    /// Opens a session, which is named after the index of this entry.
+    OpenSession,
+    /// Moves the clock, deletes what has expired, and removes history. No other command does the last two.
+    Tick {
+        /// How much history to keep.
+        retention: Retention,
+        /// How many keys may expire, and how many changes may be removed. Further ticks do the rest.
+        most: u32,
+    },
+    /// Carries out a transaction, unless its answer needs more than `room`.
+    Transact { transaction: Transaction, scope: Scope, room: Room, id: Option<WriteId> },
+    /// Grants, renews or revokes a lease.
+    Lease { id: LeaseId, action: LeaseAction, scope: Scope },
+    /// Makes the history before this revision unavailable. Ticks then remove it.
+    Compact(Revision),
+    /// Raises the revision to this one.
+    Advance(Revision),
+}
+
+/// How much history a shard keeps. It is part of a command, because the settings of replicas may differ for a while.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Retention {
+    pub(crate) age: Micros,
+    pub(crate) bytes: u64,
+}
+
+/// Identifies a write in its shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WriteId {
+    /// The index of the entry that opened the session.
+    pub(crate) session: Index,
+    /// The number of the write in the session.
+    pub(crate) seq: u64,
+    /// The client has the answers to all writes up to this number.
+    pub(crate) acknowledged: u64,
+}
+
+/// How far a shard has come. It is stored with every command.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Info {
+    /// The last applied entry.
+    pub(crate) applied: Index,
+    /// The clock of the log.
+    pub(crate) clock: LogTime,
+    pub(crate) revision: Revision,
+    pub(crate) history: History,
+    /// A session is named by this number plus the index of its entry. After a restore or a recovery, clients may have
+    /// sessions whose indexes are used again.
+    pub(crate) session_base: u64,
+    /// The expiry index has only removed entries before this time.
+    pub(crate) expiries_from: LogTime,
+}
+
+/// What the store keeps under a client's key.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Stored<'a> {
+    pub(crate) revision: Revision,
+    pub(crate) created: Revision,
+    pub(crate) version: u64,
+    pub(crate) end: End,
+    #[serde(borrow, serialize_with = "super::as_bytes")]
+    pub(crate) value: &'a [u8],
+}
+
+/// When a record is deleted by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum End {
+    Never,
+    At(LogTime),
+    With(LeaseId),
+}
+
+/// The extent of the history.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// The oldest revision that can be read, and whose changes can be watched.
+    pub(crate) oldest: Revision,
+    /// The revision and the time of the first event that is still stored.
+    pub(crate) first: Option<(Revision, LogTime)>,
+    /// The approximate size of all events with their old values.
+    pub(crate) bytes: u64,
+}
+
+/// A change of a key.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Event {
+    pub(crate) key: Bytes,
+    pub(crate) is_delete: bool,
+    pub(crate) at: LogTime,
+    /// The size of the old value that is kept; 0 if none is.
+    pub(crate) old_bytes: u64,
+}
+
+/// What the store keeps of a lease.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct StoredLease {
+    pub(crate) granted: Micros,
+    pub(crate) expires: LogTime,
+    pub(crate) keys: u64,
+    /// The size of its records.
+    pub(crate) bytes: u64,
+}
+
+/// The session of one client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+
+pub(crate) struct Session {
+    /// When the session was opened or last wrote, by the clock of the log.
+    pub(crate) last_active: LogTime,
+    /// The client has the answers to all writes up to this number.
+    pub(crate) floor: u64,
+    /// The answers to later writes, by number.
+    pub(crate) replies: Map<u64, StrongReply>,
+}
+
+/// Identifies one copy of a shard in the store, which records how much of its state is in tables.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Stream(pub(crate) u64);
+
+/// An index that is known to be committed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct NotedCommit(pub(crate) Index);
+
+/// A part of the snapshot of a shard. Its keys lack the prefix of the shard.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Chunk<'a>(#[serde(borrow)] pub(crate) Vec<super::Entry<'a>>);

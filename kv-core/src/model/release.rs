@@ -1,0 +1,60 @@
+//! Releases of kv, and the cluster versions that they support.
+//!
+//! A node reads everything that its release knows, but writes and sends only what the [`ClusterVersion`] allows. So
+//! two releases can share a cluster, and the earlier one can return until an operator raises that version.
+
+use alloc::string::String;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The formats and commands that the members of a cluster may use. It never decreases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ClusterVersion(pub u16);
+
+impl ClusterVersion {
+    /// The first version whose formats are stable.
+    pub const FIRST: Self = Self(1);
+    /// The oldest version that this release supports.
+    pub const OLDEST: Self = Self::FIRST;
+    /// The newest version that this release supports. New clusters begin with it.
+    pub const NEWEST: Self = Self::FIRST;
+}
+
+/// The program that a node runs. The default is this one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Release {
+    /// Its number, such as `0.2.0`. It is only for people.
+    pub name: String,
+    /// The oldest cluster version that it supports.
+    pub oldest: ClusterVersion,
+    /// The newest cluster version that it supports.
+    pub newest: ClusterVersion,
+}
+
+impl Release {
+    /// The maximum length of a name, in bytes.
+    const NAME_BYTES_MAX: usize = 64;
+
+    /// Whether it can be a member of a cluster with this version.
+    #[must_use]
+    pub fn supports(&self, version: ClusterVersion) -> bool {
+        (self.oldest..=self.newest).contains(&version) && self.name.len() <= Self::NAME_BYTES_MAX
+    }
+}
+
+impl Default for Release {
+    fn default() -> Self {
+        Self {
+            name: env!("CARGO_PKG_VERSION").into(),
+            oldest: ClusterVersion::OLDEST,
+            newest: ClusterVersion::NEWEST,
+        }
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}

@@ -1,0 +1,164 @@
+//! The states that a node keeps readable for backups.
+//!
+//! A pin is a snapshot of the store with the ranges of keys to read. It keeps the store from freeing what is replaced
+//! meanwhile, so it ends with its last page, or when nobody reads it.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::collections::Map;
+use crate::format::backup::Page;
+use crate::format::{self, Entry};
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
+use crate::model::request::Room;
+use crate::model::request::export::{ExportCursor, ExportPage};
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+use crate::storage::disk::Disk;
+use crate::storage::{Direction, Snapshot, Step, Store};
+
+/// How long a pin lasts without a read, and how long a page may take to arrive.
+pub const PATIENCE: Micros = Micros::from_millis(60_000);
+
+/// The most pins on a node. Another one replaces the one that has been idle for the longest time.
+const PINS_MAX: usize = 32;
+
+/// The size after which a page ends, in bytes.
+const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 512 };
+
+/// How many deleted keys are passed for one page at most, so that other work does not wait for long.
+const PASSED_MAX: Limit = Limit { usual: 20_000, lowest: 8 };
+
+/// The pins of one node.
+#[derive(Clone, Debug)]
+pub struct Pins {
+    me: NodeId,
+    last: u64,
+    pins: Map<u64, Pin>,
+}
+
+#[derive(Clone, Debug)]
+struct Pin {
+    snapshot: Snapshot,
+    /// Ascending ranges of keys, each with an exclusive end.
+    ranges: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The log must be durable up to here before a page leaves.
+    at: LogPosition,
+    read_at: Mono,
+}
+
+impl Pins {
+    /// Creates the pins of a node that was just opened. Their ids follow `last`, which must differ for each start.
+    #[must_use]
+    pub fn new(me: NodeId, last: u64) -> Self {
+        Self { me, last, pins: Map::new() }
+    }
+
+    /// Pins ascending ranges of keys as they are now, and returns the cursor of the first page. No page leaves before
+    /// the log is durable up to `at`.
+    pub fn pin(
+        &mut self,
+        now: Mono,
+        ranges: Vec<(Vec<u8>, Vec<u8>)>,
+        at: LogPosition,
+        store: &mut Store,
+    ) -> ExportCursor {
+        if PINS_MAX <= self.pins.len()
+            && let Some(idlest) =
+                self.pins.iter().min_by_key(|(_, pin)| pin.read_at).map(|(id, _)| *id)
+        {
+            self.release(idlest, store);
+        }
+        self.last += 1;
+        self.pins.insert(self.last, Pin { snapshot: store.snapshot(), ranges, at, read_at: now });
+        ExportCursor { node: self.me, pin: self.last, from: Bytes::new() }
+    }
+
+    /// Reads a page. Also returns the log position that it depends on.
+    pub fn read(
+        &mut self,
+        now: Mono,
+        (cursor, room): (&ExportCursor, Room),
+        settings: &Settings,
+        store: &mut Store,
+        disk: &impl Disk,
+    ) -> Result<(ExportPage, LogPosition), RequestError> {
+        let pin = self.pins.get_mut(&cursor.pin).ok_or(Unavailable::PinLost)?;
+        pin.read_at = now;
+        let (page, next) = pin.page(&cursor.from, settings, store, disk)?;
+        room.check(page.len() as u64)?;
+        let at = pin.at;
+        if next.is_none() {
+            self.release(cursor.pin, store);
+        }
+        Ok((
+            ExportPage { page, next: next.map(|from| ExportCursor { from, ..cursor.clone() }) },
+            at,
+        ))
+    }
+
+    /// Ends the pins that nobody reads any more.
+    pub fn expire(&mut self, now: Mono, store: &mut Store) {
+        for (_, pin) in self.pins.extract(|_, pin| pin.read_at + PATIENCE <= now) {
+            store.release(pin.snapshot);
+        }
+    }
+
+    /// The number of pins.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.pins.len()
+    }
+
+    fn release(&mut self, id: u64, store: &mut Store) {
+        if let Some(pin) = self.pins.remove(&id) {
+            store.release(pin.snapshot);
+        }
+    }
+}
+
+impl Pin {
+    /// The encoded page that begins at a key, and the first key of the next one.
+    fn page(
+        &self,
+        from: &[u8],
+        settings: &Settings,
+        store: &Store,
+        disk: &impl Disk,
+    ) -> Result<(Bytes, Option<Bytes>), RequestError> {
+        let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
+        let mut patience = settings.limit(PASSED_MAX);
+        for (start, end) in self.ranges.iter().filter(|(_, end)| from < end.as_slice()) {
+            let mut scan =
+                store.scan_at(&self.snapshot, from.max(start), Some(end), Direction::Forward);
+            while next.is_none()
+                && let Some(step) = scan.step(disk, &mut patience)?
+            {
+                let last = match step {
+                    Step::Found(item) => {
+                        bytes.extend_from_slice(item.key);
+                        bytes.extend_from_slice(item.value);
+                        lengths.push((item.key.len(), item.value.len()));
+                        Some(item.key).filter(|_| settings.limit(PAGE_BYTES) <= bytes.len())
+                    }
+                    Step::Passed(key) => Some(key),
+                };
+                next = last.map(|key| Bytes::from([key, &[0]].concat()));
+            }
+        }
+        let mut rest = bytes.as_slice();
+        let entry = |(key, value)| {
+            let (key, after_key) = rest.split_at(key);
+            let (value, after_value) = after_key.split_at(value);
+            rest = after_value;
+            Entry { key, value }
+        };
+        let page = Page::Entries(lengths.into_iter().map(entry).collect());
+        let mut encoded = Vec::with_capacity(bytes.len() + bytes.len() / 8);
+        format::encode_onto(&page, &mut encoded);
+        Ok((encoded.into(), next))
+    }
+}

@@ -1,0 +1,80 @@
+//! Backups on disk, and the commands that make, check and use them.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `pages.bin` | the [pages](kv_core::format::backup) of the cluster, each compressed |
+//! | `manifest.json` | where and when they were saved, what they contain, and their checksum |
+//!
+//! The manifest is written last, so a folder without one contains no complete backup.
+
+mod create;
+mod import;
+mod json_lines;
+mod manifest;
+mod pages;
+mod restore;
+
+pub(super) use create::create;
+pub(super) use import::import;
+pub(super) use restore::restore;
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use self::manifest::{Counts, Manifest};
+use super::{Exit, Kind, report};
+
+/// Runs `kv backup --verify`.
+pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
+    let manifest = Manifest::read(folder)?;
+    let mut found = Counts::default();
+    let read = pages::read_items(folder, &manifest, Some("checked"), |items| {
+        found.add(&items);
+        Ok(())
+    });
+    let description = read.map_err(|exit| exit.into_kind(Kind::Violation))?;
+    if found != manifest.counts {
+        return Err(unusable(folder, "its manifest was changed").into_kind(Kind::Violation));
+    }
+    let text = format!(
+        "the backup is intact{}\nsaved    from cluster {} by release {}, at {}\nkeys     {}\nbesides  {} leases, {} users, {} roles, and the settings\n",
+        manifest.warning(),
+        manifest.cluster,
+        manifest.release,
+        manifest.started(),
+        found.keys(),
+        found.leases,
+        description.auth.users.len(),
+        description.auth.roles.len(),
+    );
+    report(&manifest, &text)
+}
+
+/// The failure for a file that cannot be restored.
+fn unusable(path: &Path, reason: &str) -> Exit {
+    Exit::misuse(format!(
+        "{} cannot be used: {reason}; nothing was restored. If you cannot repair it, use another backup",
+        path.display()
+    ))
+}
+
+/// Creates a file that other users of the machine cannot read.
+fn create_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Gives a progress bar its style. It is visible only if standard error is a terminal.
+fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template);
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+        .with_finish(indicatif::ProgressFinish::AndClear)
+}
+
+/// A SHA-256 digest in hexadecimal digits, as `sha256sum` prints it.
+fn hexadecimal(digest: ring::digest::Context) -> String {
+    digest.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}

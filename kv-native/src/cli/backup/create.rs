@@ -1,0 +1,177 @@
+//! `kv backup`: saves the pages of a cluster. One thread fetches them, and another compresses and writes them.
+
+use std::path::Path;
+use std::sync::mpsc::{self, SyncSender};
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io, thread};
+
+use bytes::Bytes;
+use indicatif::{HumanBytes, ProgressBar};
+use kv_core::backup::Reader;
+use kv_core::format;
+use kv_core::format::backup::Page;
+use serde_json::json;
+
+use super::manifest::{Counts, FORMAT, Manifest};
+use super::pages::{End, PageWriter};
+use super::styled;
+use crate::api::http::names::NEXT;
+use crate::cli::client::args::AtArgs;
+use crate::cli::client::{Client, Request};
+use crate::cli::{Exit, Kind, confirm};
+use crate::server::disk::{make_folder, sync_folder};
+
+/// How often one shard may start over before the backup is given up.
+const RESTARTS_MAX: u32 = 10;
+
+/// How many pages may wait to be written.
+const PAGES_WAITING: usize = 4;
+
+/// Runs `kv backup`.
+pub(in crate::cli) fn create(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
+    Client::run(at, |client| {
+        prepare(folder)?;
+        let manifest = save(client, folder, stale).map_err(|exit| {
+            let exit = match exit.kind() {
+                Kind::Unavailable if !stale => exit.also("--stale saves what can be reached"),
+                _ => exit,
+            };
+            match clear(folder) {
+                Ok(()) => exit.also("nothing was saved"),
+                Err(_) => exit.into_kind(Kind::Partial).also(&format!(
+                    "the backup is incomplete; delete {} before you run the command again",
+                    folder.display()
+                )),
+            }
+        })?;
+        let (name, keys) = (folder.to_string_lossy(), manifest.counts);
+        let message = format!("saved {} in {name}{}", keys.keys(), manifest.warning());
+        confirm(&json!({ "folder": name, "keys": keys.by_keyspace(), "stale": stale }), &message)
+    })
+}
+
+/// Creates the folder if necessary, and checks that it is empty.
+fn prepare(folder: &Path) -> Result<(), Exit> {
+    let entries = make_folder(folder).and_then(|()| fs::read_dir(folder));
+    match entries.map_err(|error| cannot_write(folder, &error))?.next() {
+        None => Ok(()),
+        Some(_) => Err(Exit::misuse(format!(
+            "{} is not empty; nothing was changed. Choose a new folder, or delete this one if it contains only an interrupted backup",
+            folder.display()
+        ))),
+    }
+}
+
+/// Removes the files of a backup that has failed.
+fn clear(folder: &Path) -> io::Result<()> {
+    [super::manifest::path_in(folder), super::pages::path_in(folder)]
+        .into_iter()
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
+}
+
+/// Saves all pages, and then the manifest.
+fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
+    let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let failed = |error| cannot_write(folder, &error);
+    let file = PageWriter::create(folder).map_err(failed)?;
+    let mut saving = Saving {
+        folder,
+        file,
+        reader: Reader::default(),
+        counts: Counts::default(),
+        before_part: None,
+        restarts: 0,
+    };
+    let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved, {msg}");
+    thread::scope(|scope| {
+        let (sender, pages) = mpsc::sync_channel(PAGES_WAITING);
+        scope.spawn(move || fetch(client, stale, &sender));
+        let mut bytes = 0;
+        pages.into_iter().try_for_each(|page| {
+            let page = page?;
+            bytes += page.len() as u64;
+            saving.add(&page)?;
+            bar.set_position(saving.counts.total());
+            bar.set_message(HumanBytes(bytes).to_string());
+            Ok(())
+        })
+    })?;
+    let Saving { file, reader, counts, .. } = saving;
+    let cluster = reader.finish().map_err(not_understood)?.cluster.to_string();
+    let (bytes, sha256) = file.finish().map_err(failed)?;
+    let (release, started_s) = (env!("CARGO_PKG_VERSION").into(), started.as_secs());
+    let manifest =
+        Manifest { format: FORMAT, release, cluster, started_s, stale, counts, bytes, sha256 };
+    manifest.write(folder).and_then(|()| sync_folder(folder)).map_err(failed)?;
+    Ok(manifest)
+}
+
+/// Requests the pages, until the last one, the first failure, or the end of the receiver.
+fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Bytes, Exit>>) {
+    let mut cursor = None;
+    loop {
+        let request =
+            Request::get("/v1/backup").option("stale", stale.then_some(1)).option("cursor", cursor);
+        let response = client.call_with_retries(&request);
+        cursor =
+            response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);
+        if pages.send(response.map(|response| response.body)).is_err() || cursor.is_none() {
+            return;
+        }
+    }
+}
+
+/// A backup while it is written.
+struct Saving<'a> {
+    folder: &'a Path,
+    file: PageWriter,
+    reader: Reader,
+    counts: Counts,
+    /// The state before the current part, and how often that part has started over.
+    before_part: Option<(End, Reader, Counts)>,
+    restarts: u32,
+}
+
+impl Saving<'_> {
+    fn add(&mut self, page: &[u8]) -> Result<(), Exit> {
+        let failed = |error| cannot_write(self.folder, &error);
+        // Only a small page can be a beginning, so the others need not be decoded twice.
+        if page.len() < 16
+            && let Ok(Page::Begin(part)) = format::decode_borrowed(page)
+        {
+            match self.before_part.take().filter(|_| self.reader.part() == Some(part)) {
+                Some(_) if self.restarts == RESTARTS_MAX => {
+                    return Err(Exit::new(
+                        Kind::Unavailable,
+                        "the replicas of a shard keep failing while they send it",
+                    ));
+                }
+                Some((end, reader, counts)) => {
+                    self.file.return_to(end).map_err(failed)?;
+                    (self.reader, self.counts, self.restarts) = (reader, counts, self.restarts + 1);
+                }
+                None => self.restarts = 0,
+            }
+            self.before_part = Some((self.file.end(), self.reader.clone(), self.counts));
+        }
+        self.counts.add(&self.reader.read(page).map_err(not_understood)?);
+        self.file.add(page).map_err(failed)
+    }
+}
+
+fn not_understood(error: kv_core::backup::Malformed) -> Exit {
+    Exit::failed(format!(
+        "the node's response cannot be read: {error}; use the same version of kv as the node"
+    ))
+}
+
+fn cannot_write(folder: &Path, error: &io::Error) -> Exit {
+    let advice = match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            "; free some space, or choose another disk"
+        }
+        _ => "",
+    };
+    Exit::misuse(format!("{} cannot be written: {error}{advice}", folder.display()))
+}

@@ -1,0 +1,272 @@
+//! `kv restore`: writes all keys of a backup to a running cluster, each as a new write.
+//!
+//! Keys that were deleted since the backup therefore exist again, and keys that it does not contain stay as
+//! they are. A first pass checks the backup, so nothing is written if any of it cannot be.
+//!
+//! A write with an unknown outcome is not repeated. The import continues with the other keys, and names that key
+//! at the end.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::mpsc::{self, SyncSender};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use bytes::Bytes;
+use indicatif::{HumanCount, ProgressBar};
+use kv_core::backup::Item;
+use kv_core::model::id::{LeaseId, Revision, ShardId};
+use kv_core::model::request::strong::TTL_MAX;
+use kv_core::model::time::{LogTime, Micros};
+use kv_core::model::version::Context;
+use serde_json::{Value, json};
+use ureq::http::Method;
+
+use super::manifest::{self, Counts, Manifest};
+use super::{json_lines, pages, styled};
+use crate::api::http::names::CONTEXT;
+use crate::api::http::query::encoded;
+use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
+use crate::cli::client::args::AtArgs;
+use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
+use crate::cli::{Exit, Kind, confirm};
+use crate::server::clock::Clock;
+use crate::service::status::Status;
+
+/// The import stops after this many writes with an unknown outcome. A node that fails causes at most one for each
+/// connection.
+const UNKNOWN_MAX: usize = 4 * CONNECTIONS_MAX;
+
+/// A key to write.
+pub(super) struct Write {
+    pub(super) keyspace: &'static str,
+    /// Percent-encoded, as in a path.
+    pub(super) key: String,
+    /// The siblings, newest first, each with its remaining lifetime in milliseconds.
+    pub(super) values: Vec<(Bytes, Option<u64>)>,
+}
+
+/// What the first pass over a backup finds.
+#[derive(Default)]
+pub(super) struct Summary {
+    /// The id of its cluster, if the format has that.
+    pub(super) cluster: Option<String>,
+    pub(super) stale: bool,
+    pub(super) counts: Counts,
+    /// The highest revision of any shard.
+    pub(super) revision: Revision,
+    /// The size of the largest value, and its key.
+    largest: (u64, String),
+    clocks: BTreeMap<ShardId, LogTime>,
+    leases: BTreeMap<LeaseId, LogTime>,
+}
+
+/// Runs `kv restore`.
+pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
+    Client::run(at, |client| {
+        let manifest = match manifest::format_of(folder)? {
+            json_lines::FORMAT => None,
+            _ => Some(Manifest::read(folder)?),
+        };
+        let summary = match &manifest {
+            Some(manifest) => summarize(folder, manifest)?,
+            None => json_lines::summarize(folder)?,
+        };
+        check_limit(client, &summary)?;
+        skip_revisions(client, &summary)?;
+        write_all(client, &summary, |send| match &manifest {
+            Some(manifest) => {
+                let visit = |items: Vec<Item<'_>>| {
+                    items.into_iter().filter_map(|item| summary.write_of(item)).try_for_each(send)
+                };
+                pages::read_items(folder, manifest, None, visit).map(drop)
+            }
+            None => json_lines::read(folder, send),
+        })?;
+        let message =
+            format!("restored {}{}", summary.counts.keys(), manifest::warning(summary.stale));
+        confirm(&json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }), &message)
+    })
+}
+
+fn summarize(folder: &Path, manifest: &Manifest) -> Result<Summary, Exit> {
+    let mut summary = Summary { stale: manifest.stale, ..Summary::default() };
+    let description = pages::read_items(folder, manifest, Some("checked"), |items| {
+        summary.counts.add(&items);
+        for item in items {
+            match item {
+                Item::Shard { shard, revision, clock } => {
+                    summary.revision = summary.revision.max(revision);
+                    summary.clocks.insert(shard, clock);
+                }
+                Item::Lease { id, expires } => drop(summary.leases.insert(id, expires)),
+                item => summary.write_of(item).iter().for_each(|write| summary.note(write)),
+            }
+        }
+        Ok(())
+    })?;
+    Ok(Summary { cluster: Some(description.cluster.to_string()), ..summary })
+}
+
+impl Summary {
+    pub(super) fn note(&mut self, write: &Write) {
+        let bytes =
+            write.values.iter().map(|(value, _)| value.len() as u64).max().unwrap_or_default();
+        if self.largest.0 < bytes {
+            self.largest = (bytes, write.name());
+        }
+    }
+
+    /// A key with a lease gets the time that the lease had left, so that an imported lock still ends.
+    fn write_of(&self, item: Item<'_>) -> Option<Write> {
+        let millis = |ttl: Option<Micros>| ttl.map(|ttl| ttl.min(TTL_MAX).as_millis());
+        let (keyspace, key, values) = match item {
+            Item::Strong { shard, key, value, expires, lease } => {
+                let end = expires
+                    .or_else(|| lease.map(|id| self.leases.get(&id).copied().unwrap_or_default()));
+                let ttl = end.map(|end| end - self.clocks.get(&shard).copied().unwrap_or_default());
+                ("strong", encoded(key), vec![(Bytes::copy_from_slice(value), millis(ttl))])
+            }
+            Item::Causal { key, value, .. } => ("causal", encoded(key), vec![(value, None)]),
+            Item::Eventual(saved) => {
+                let values = saved.values.into_iter().map(|saved| (saved.value, millis(saved.ttl)));
+                ("eventual", encoded(&saved.key), values.collect())
+            }
+            Item::Shard { .. } | Item::Lease { .. } => return None,
+        };
+        Some(Write { keyspace, key, values })
+    }
+}
+
+fn check_limit(
+    client: &Client,
+    Summary { largest: (bytes, key), .. }: &Summary,
+) -> Result<(), Exit> {
+    let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
+    match settings["value_bytes_max"].as_u64().filter(|max| max < bytes) {
+        None => Ok(()),
+        Some(max) => Err(Exit::misuse(format!(
+            "the value of {key} has {bytes} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings value_bytes_max {bytes}"
+        ))),
+    }
+}
+
+/// If the backup is of another cluster, makes sure that its revisions mean nothing here: no new value gets one of
+/// them, and no watch continues from one.
+fn skip_revisions(client: &Client, summary: &Summary) -> Result<(), Exit> {
+    let status: Status = client.call_with_retries(&Request::get("/v1/status"))?.parse()?;
+    let Some(cluster) =
+        status.core.cluster.filter(|cluster| Some(&cluster.id) != summary.cluster.as_ref())
+    else {
+        return Ok(());
+    };
+    let change = |name: &str, shard, revision| {
+        let body = HistoryChange { revision, shard: Some(shard) };
+        client.call_with_retries(
+            &Request::new(Method::POST, format!("/v1/strong/history/{name}")).json(&body),
+        )
+    };
+    let least = summary.revision.after_loss(Clock::new().now().wall).0;
+    for shard in 0..cluster.shards as u32 {
+        let ShardRevision { revision, .. } = change("advance", shard, least)?.parse()?;
+        match change("compact", shard, revision) {
+            Err(exit) if exit.kind() != Kind::Missed => return Err(exit),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// What the writing threads share.
+#[derive(Default)]
+struct Outcome {
+    /// The keys whose write has an unknown outcome.
+    unknown: Vec<String>,
+    /// The first failure. After it, no thread begins another key.
+    failure: Option<Exit>,
+}
+
+/// Writes all keys that `read` passes on, many at a time, because each waits for the disks of several nodes.
+fn write_all(
+    client: &Client,
+    summary: &Summary,
+    read: impl FnOnce(&dyn Fn(Write) -> Result<(), Exit>) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    let template = "{wide_bar} {human_pos} of {human_len} keys restored, {eta} left";
+    let bar = styled(ProgressBar::new(summary.counts.total()), template);
+    let (sender, writes): (SyncSender<Write>, _) = mpsc::sync_channel(CONNECTIONS_MAX);
+    let (writes, outcome) = (Mutex::new(writes), Mutex::new(Outcome::default()));
+    let next = || lock(&writes).recv().ok();
+    let read = thread::scope(|scope| {
+        for _ in 0..CONNECTIONS_MAX {
+            scope.spawn(|| {
+                for write in std::iter::from_fn(next).filter(|_| lock(&outcome).failure.is_none()) {
+                    match write.send(client) {
+                        Ok(()) => bar.inc(1),
+                        Err(exit) => lock(&outcome).note(&write, exit),
+                    }
+                }
+            });
+        }
+        let sender = sender;
+        read(&|write| {
+            let is_running = lock(&outcome).failure.is_none();
+            (is_running && sender.send(write).is_ok())
+                .then_some(())
+                .ok_or_else(|| Exit::failed("stopped"))
+        })
+    });
+    let Outcome { unknown, failure } = std::mem::take(&mut *lock(&outcome));
+    let in_doubt = (!unknown.is_empty()).then(|| {
+        Exit::new(
+            Kind::Unknown,
+            format!("it is unknown whether these keys were written: {}", unknown.join(", ")),
+        )
+    });
+    let exit = match (failure.or(read.err()), in_doubt) {
+        (None, None) => return Ok(()),
+        (None, Some(exit)) | (Some(exit), None) => exit,
+        (Some(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),
+    };
+    let restored = bar.position();
+    let exit = if restored > 0 { exit.into_kind(Kind::Partial) } else { exit };
+    Err(exit.with("restored", restored).with("unknown_keys", unknown).also(&format!(
+        "{} keys were restored. You can safely run the command again, which restores all keys",
+        HumanCount(restored)
+    )))
+}
+
+impl Outcome {
+    fn note(&mut self, write: &Write, exit: Exit) {
+        if exit.kind() == Kind::Unknown {
+            self.unknown.push(write.name());
+        }
+        if exit.kind() != Kind::Unknown || UNKNOWN_MAX <= self.unknown.len() {
+            self.failure
+                .get_or_insert_with(|| exit.during(&format!("writing the key {}", write.key)));
+        }
+    }
+}
+
+impl Write {
+    fn name(&self) -> String {
+        format!("{}/{}", self.keyspace, self.key)
+    }
+
+    fn send(&self, client: &Client) -> Result<(), Exit> {
+        let put = Request::new(Method::PUT, format!("/v1/{}/keys/{}", self.keyspace, self.key));
+        // Without a context, the first value replaces all present ones. With an empty context, the others become its
+        // siblings. The newest comes last, so that it is the newest again.
+        for (number, (value, ttl_ms)) in self.values.iter().rev().enumerate() {
+            let context = (number > 0).then(|| Context::default().to_text());
+            // Less than a millisecond may be left, but zero is not a valid lifetime.
+            let put = put.clone().option("ttl_ms", ttl_ms.map(|ttl| ttl.max(1)));
+            client.call_with_retries(&put.header(CONTEXT, context).body(value.clone()))?;
+        }
+        Ok(())
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

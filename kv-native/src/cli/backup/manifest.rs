@@ -1,0 +1,140 @@
+//! The manifest of a backup.
+
+use std::fs;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use indicatif::HumanCount;
+use kv_core::backup::Item;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{create_private, unusable};
+use crate::cli::Exit;
+
+/// The format of backups since release 0.2.0.
+pub(super) const FORMAT: u64 = 2;
+
+/// The path of the manifest in the folder of a backup.
+pub(super) fn path_in(folder: &Path) -> PathBuf {
+    folder.join("manifest.json")
+}
+
+/// What a backup contains. Later releases may add fields.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) format: u64,
+    /// The release of the program that has saved it.
+    pub(super) release: String,
+    /// The id of the cluster.
+    pub(super) cluster: String,
+    /// When the backup was started, in seconds since 1970.
+    pub(super) started_s: u64,
+    /// Whether it was made with `--stale`, so that acknowledged writes may be missing.
+    pub(super) stale: bool,
+    pub(super) counts: Counts,
+    /// The size of the file with the pages, and its SHA-256 digest.
+    pub(super) bytes: u64,
+    pub(super) sha256: String,
+}
+
+/// The number of keys in each keyspace, and of leases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub(super) eventual: u64,
+    pub(super) strong: u64,
+    pub(super) causal: u64,
+    pub(super) leases: u64,
+}
+
+impl Manifest {
+    /// Writes the manifest to a folder, and makes it durable.
+    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
+        let mut file = create_private(&path_in(folder))?;
+        file.write_all(&serde_json::to_vec_pretty(self)?)?;
+        file.sync_all()
+    }
+
+    /// Reads the manifest in a folder.
+    pub(super) fn read(folder: &Path) -> Result<Self, Exit> {
+        let (path, format) = (path_in(folder), format_of(folder)?);
+        let advice = match format {
+            FORMAT => return read_as(folder),
+            ..FORMAT => "Start an empty cluster, and import the backup with kv restore",
+            _ => "Use the release that made it, or a later one",
+        };
+        Err(Exit::misuse(format!(
+            "{} cannot be used: another release of kv made it (format {format}); nothing was restored. {advice}",
+            path.display()
+        )))
+    }
+
+    /// When the backup was started, for people.
+    pub(super) fn started(&self) -> String {
+        // The library panics at the year 10000.
+        let seconds = Duration::from_secs(self.started_s.min(200_000_000_000));
+        httpdate::fmt_http_date(UNIX_EPOCH + seconds)
+    }
+
+    /// What to add to a message about this backup.
+    pub(super) fn warning(&self) -> &'static str {
+        warning(self.stale)
+    }
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, items: &[Item<'_>]) {
+        for item in items {
+            match item {
+                Item::Eventual(_) => self.eventual += 1,
+                Item::Strong { .. } => self.strong += 1,
+                Item::Causal { .. } => self.causal += 1,
+                Item::Lease { .. } => self.leases += 1,
+                Item::Shard { .. } => {}
+            }
+        }
+    }
+
+    /// The number of all keys.
+    pub(super) fn total(&self) -> u64 {
+        self.eventual.saturating_add(self.strong).saturating_add(self.causal)
+    }
+
+    /// The numbers of keys, for people.
+    pub(super) fn keys(&self) -> String {
+        let [eventual, strong, causal] = [self.eventual, self.strong, self.causal].map(HumanCount);
+        let noun = if self.eventual == 1 { "key" } else { "keys" };
+        let causal = if self.causal > 0 { format!(", {causal} in causal") } else { String::new() };
+        format!("{eventual} {noun} in eventual{causal} and {strong} in strong")
+    }
+
+    /// The numbers of keys, for `--json`.
+    pub(super) fn by_keyspace(&self) -> Value {
+        serde_json::json!({ "eventual": self.eventual, "strong": self.strong, "causal": self.causal })
+    }
+}
+
+pub(super) fn warning(stale: bool) -> &'static str {
+    if stale { "; it is marked as stale, because acknowledged writes may be missing" } else { "" }
+}
+
+/// The format of the backup in a folder.
+pub(super) fn format_of(folder: &Path) -> Result<u64, Exit> {
+    let format = read_as::<Value>(folder)?["format"].as_u64();
+    format.ok_or_else(|| unusable(&path_in(folder), "it is not the manifest of a backup of kv"))
+}
+
+/// Reads the manifest in a folder as one of the formats.
+pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
+    let path = path_in(folder);
+    let bytes = fs::read(&path).map_err(|error| match error.kind() {
+        ErrorKind::NotFound => Exit::misuse(format!(
+            "{} contains no complete backup: manifest.json is missing; nothing was restored. Either this is the wrong folder, or kv backup was interrupted",
+            folder.display()
+        )),
+        _ => unusable(&path, &error.to_string()),
+    })?;
+    serde_json::from_slice(&bytes).map_err(|_| unusable(&path, "it is damaged"))
+}
