@@ -1,4 +1,4 @@
-# For a tag such as v0.1.0: builds kv with its page for each platform, and drafts a release with these files.
+# For a tag such as v0.2.0: builds kv with its page for each platform, and drafts a release with these files.
 name: release
 
 on:

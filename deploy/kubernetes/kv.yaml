@@ -6,7 +6,8 @@
 #   kubectl apply -f deploy/kubernetes/kv.yaml
 #
 # Clients in the namespace use http://kv:7101. Every pod that reaches this port can read and change everything
-# until you run `kv auth enable`. docs/scaling.md explains how to add and remove nodes.
+# until you run `kv auth enable`. docs/scaling.md explains how to add and remove nodes, and
+# docs/runbook.md how to upgrade and restore them.
 
 # Gives each node a stable name, such as kv-0.kv-nodes.
 apiVersion: v1
@@ -75,7 +76,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: kv }
       containers:
         - name: kv
-          image: kv:0.1.0
+          image: kv:0.2.0
           command: ["sh", "-ec"]
           args:
             - |

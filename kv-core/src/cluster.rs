@@ -9,14 +9,14 @@
 //! A node without a cluster founds one or asks others to admit it ([`joining`]). A request that changes
 //! the cluster waits as a [`PendingChange`] until a layout fulfils it.
 //!
-//! Left out: repairing a metadata group that has lost its majority for good. Its cluster continues to
-//! serve data, but its membership is frozen.
+//! A Raft group that has lost its majority for good needs an operator ([`recovery`]).
 
 pub mod change;
 mod founding;
 mod joining;
 mod pending;
 pub mod preview;
+pub mod recovery;
 mod shards;
 
 use alloc::boxed::Box;
@@ -351,7 +351,8 @@ impl Cluster {
             return None; // The keys stored here would no longer be found.
         }
         if mine.is_some_and(|mine| mine.cluster == layout.cluster) {
-            let newer = mine.is_some_and(|mine| layout.epoch > mine.epoch);
+            let me = Replica { node: self.me.node, incarnation: self.me.incarnation };
+            let newer = mine.is_some_and(|mine| layout.replaces(mine, me));
             return newer.then_some(Adoption { layout, switched: false });
         }
         // A cluster admits this node only if asked to. The node may have forgotten that in a restart.

@@ -38,7 +38,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::codec::{self, DecodeError};
 use crate::model::causality::Version;
 use crate::model::message::Message;
-use crate::model::message::raft::Manifest;
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
+use crate::model::message::raft::{Entry as LogEntry, Manifest, Payload, RaftBody};
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
@@ -136,8 +137,26 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 
 /// The first cluster version whose nodes understand a message, including the commands in it.
 #[must_use]
-pub fn version_of(_: &Message) -> ClusterVersion {
-    ClusterVersion::FIRST
+pub fn version_of(message: &Message) -> ClusterVersion {
+    let is_recovery =
+        |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));
+    let has_recovery = |entry: &LogEntry| {
+        let Payload::Command(bytes) = &entry.payload else { return false };
+        decode(bytes).is_ok_and(|node::Proposal { command, .. }| is_recovery(&command))
+            || decode(bytes).is_ok_and(|strong::Command { change, .. }| {
+                matches!(change, strong::Change::Resume(_))
+            })
+    };
+    let needs_recovery = match message {
+        Message::Cluster(ClusterMessage::Survey { .. } | ClusterMessage::Replicas { .. }) => true,
+        Message::Cluster(ClusterMessage::Propose { command, .. }) => is_recovery(command),
+        Message::Raft(messages) => messages.iter().any(|message| match &message.body {
+            RaftBody::Append { entries, .. } => entries.iter().any(has_recovery),
+            _ => false,
+        }),
+        _ => false,
+    };
+    if needs_recovery { ClusterVersion::RECOVERY } else { ClusterVersion::FIRST }
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

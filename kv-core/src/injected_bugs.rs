@@ -187,6 +187,16 @@ pub enum Bug {
     DifferentCopyCalledEqual,
     /// A read never asks its spare readers.
     LateReadNotHedged,
+    /// A node sends a new kind of message before the upgrade is finalized.
+    VersionIgnored,
+    /// The pages of a backup show the current state, and not the pinned one.
+    PinIgnored,
+    /// After a recovery, a shard goes on counting from the last revision that its survivor knows.
+    RevisionsReused,
+    /// A replica from before a recovery is taken for a current one.
+    OutdatedReplicaServes,
+    /// A recovery continues with the replica that is furthest behind.
+    WorstSurvivorChosen,
 }
 
 impl Bug {
@@ -269,7 +279,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 24] = [
+    pub const PROMISES: [Self; 29] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -294,6 +304,11 @@ impl Bug {
         Self::GapNeverForgotten,
         Self::SlowReplicaIgnored,
         Self::LateReadNotHedged,
+        Self::VersionIgnored,
+        Self::PinIgnored,
+        Self::RevisionsReused,
+        Self::OutdatedReplicaServes,
+        Self::WorstSurvivorChosen,
     ];
 }
 

@@ -22,6 +22,8 @@ mod opening;
 mod queues;
 mod readiness;
 mod status;
+mod survey;
+pub mod survivor;
 mod upgrade;
 mod view;
 
@@ -137,6 +139,8 @@ pub struct Node {
     pins: Pins,
     /// The pages that clients have requested from other members.
     exports: Map<CorrelationId, export::Waiting>,
+    /// The searches for shards that have lost their majority.
+    surveys: Map<CorrelationId, survey::Survey>,
     /// The last id of a request that the node itself has sent. The ids of different starts are far apart.
     correlation: CorrelationId,
     halted: Option<String>,
@@ -402,6 +406,7 @@ impl Node {
             });
             self.transfer_to_first_listed(now);
             self.review_exports(now);
+            self.review_surveys(now, disk);
             self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
         }
         self.groups.tick(now.mono);
@@ -570,6 +575,7 @@ impl Node {
         self.causal.cancel(id);
         self.eventual.cancel(id);
         self.compactions.remove(&id);
+        self.surveys.retain(|_, survey| !survey.is_for(id));
     }
 
     fn on_request(

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::collections::Map;
 use crate::format::backup::Page;
 use crate::format::{self, Entry};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::limit::Limit;
@@ -132,8 +133,12 @@ impl Pin {
         let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
         let mut patience = settings.limit(PASSED_MAX);
         for (start, end) in self.ranges.iter().filter(|(_, end)| from < end.as_slice()) {
-            let mut scan =
-                store.scan_at(&self.snapshot, from.max(start), Some(end), Direction::Forward);
+            let mut scan = match is_injected(Bug::PinIgnored) {
+                true => store.scan(from.max(start), Some(end), Direction::Forward),
+                false => {
+                    store.scan_at(&self.snapshot, from.max(start), Some(end), Direction::Forward)
+                }
+            };
             while next.is_none()
                 && let Some(step) = scan.step(disk, &mut patience)?
             {

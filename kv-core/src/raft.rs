@@ -51,6 +51,7 @@ mod promises;
 mod quorum;
 mod snapshot;
 mod step;
+mod take_over;
 mod view;
 
 use alloc::collections::VecDeque;
@@ -65,6 +66,7 @@ use self::follower::Follower;
 use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
+pub use self::take_over::is_quorum;
 pub use self::view::{GroupView, PeerView};
 use crate::catch_up::CatchUp;
 use crate::collections::{Map, Set};
@@ -242,7 +244,7 @@ impl Group {
         }
         core.out.installed = opened.installed;
         core.unwritten.base = opened.is_new;
-        core.unwritten.state = opened.is_new && core.log.base().term < core.term;
+        core.unwritten.state = opened.is_new && Term(0) < core.term;
         core.unwritten.forget = opened.has_old_chunks;
         Self { core, role: Role::Follower(Follower::default()) }
     }

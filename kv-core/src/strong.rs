@@ -17,6 +17,7 @@
 //! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
 //! - [`compaction`] shortens their logs.
 //! - [`recovery`] replaces damaged state with a snapshot.
+//! - [`era`] lets a shard go on after it has lost its majority.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
 //!
 //! Requests that arrive in one turn of the shell are appended to a log together: they wait for a timer that
@@ -31,6 +32,7 @@ mod clock;
 mod command;
 mod commits;
 mod compaction;
+mod era;
 mod feed;
 mod forward;
 mod full_disk;

@@ -10,6 +10,7 @@ mod mgmt;
 mod output;
 mod play;
 mod proxy;
+mod recover;
 mod replay;
 mod serve;
 mod simulate;
@@ -17,7 +18,7 @@ mod storage;
 mod table;
 
 pub(crate) use exit::{Exit, Kind};
-pub(crate) use output::{confirm, is_json, json_line, output, report, say, tell, warn};
+pub(crate) use output::{ask, confirm, is_json, json_line, output, report, say, tell, warn};
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -208,6 +209,11 @@ enum Command {
         #[arg(long, value_name = "DIR", conflicts_with = "trace")]
         journals: Option<PathBuf>,
     },
+    /// Let a stopped node go on after most members are permanently lost, or after damage to its log
+    ///
+    /// Acknowledged writes may be lost. The command shows what it would do, and asks first. Run it on one
+    /// node only. If the metadata group still has its majority, use kv members remove instead.
+    Recover(recover::RecoverArgs),
     /// Inspect the data folder of a stopped node, without changing it
     #[command(subcommand)]
     Storage(StorageCommand),
@@ -327,6 +333,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Members { at, command } => client::members(&at, command.as_ref()),
         Command::Upgrade { at, command } => client::upgrade(&at, command.as_ref()),
         Command::Auth { at, command } => client::auth(&at, command.as_ref()),
+        Command::Recover(args) => recover::run(&args),
         Command::Sim(args) => simulate::run(&args),
         Command::Replay { link, trace, journals } => replay::run(&link, trace, journals.as_deref()),
         Command::Storage(StorageCommand::Inspect { dir, dump: None }) => storage::inspect(&dir),

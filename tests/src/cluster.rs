@@ -1,8 +1,10 @@
 //! A cluster of nodes on this machine, in a temporary folder.
 
+use std::path::Path;
+
 use tempfile::TempDir;
 
-use crate::process::{NodeProcess, eventually, free_port};
+use crate::process::{NodeProcess, eventually, free_port, kv};
 
 /// Several nodes and their folder.
 pub struct Cluster {
@@ -22,15 +24,20 @@ impl Cluster {
     /// Like [`Self::start`], with more arguments for every node.
     pub fn start_with(order: &[usize], arguments: &[&str]) -> Self {
         let all = |_| arguments.iter().map(|&argument| argument.to_owned()).collect();
-        Self::start_in(order, all)
+        Self::start_in(order, kv(), all)
     }
 
     /// Starts `count` nodes that list each other, each with its own arguments.
     pub fn start_each(count: usize, arguments: impl Fn(usize) -> Vec<String>) -> Self {
-        Self::start_in(&(0..count).collect::<Vec<_>>(), arguments)
+        Self::start_in(&(0..count).collect::<Vec<_>>(), kv(), arguments)
     }
 
-    fn start_in(order: &[usize], arguments: impl Fn(usize) -> Vec<String>) -> Self {
+    /// Starts `count` nodes that list each other, and run another build of `kv`.
+    pub fn start_program(count: usize, program: &Path) -> Self {
+        Self::start_in(&(0..count).collect::<Vec<_>>(), program, |_| Vec::new())
+    }
+
+    fn start_in(order: &[usize], program: &Path, arguments: impl Fn(usize) -> Vec<String>) -> Self {
         let folder = folder();
         let names: Vec<(String, String)> = (1..=order.len())
             .map(|number| (format!("n{number}"), format!("127.0.0.1:{}", free_port())))
@@ -46,7 +53,7 @@ impl Cluster {
         let nodes = names.iter().enumerate().map(node).collect();
         let mut cluster = Self { nodes, folder };
         for &index in order {
-            cluster.nodes[index].start();
+            cluster.nodes[index].use_program(program).start();
         }
         cluster.wait_settled(order.len());
         cluster

@@ -184,6 +184,18 @@ impl NodeProcess {
         }
     }
 
+    /// Adds arguments to future starts.
+    pub fn add_arguments(&mut self, arguments: &[&str]) -> &mut Self {
+        self.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        self
+    }
+
+    /// Runs another build of `kv` from the next start on.
+    pub fn use_program(&mut self, program: &Path) -> &mut Self {
+        self.program = program.into();
+        self
+    }
+
     /// Limits the number of files that the node can open.
     pub fn limit_files(&mut self, limit: u64) {
         let shell = format!("ulimit -n {limit}; exec \"$0\" \"$@\"");

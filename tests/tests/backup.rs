@@ -131,7 +131,7 @@ fn an_incomplete_backup_changes_nothing() {
     assert!(code == Some(2) && message.contains("is not empty"), "{message}");
     node.put(PLAIN, b"new").is(200).unwrap();
 
-    let file = folder.join("eventual.jsonl");
+    let file = folder.join("pages.bin");
     let complete = fs::read(&file).unwrap();
     fs::write(&file, &complete[..complete.len() - 1]).unwrap();
     let (code, message) = kv(node, "restore", &folder);
@@ -150,7 +150,7 @@ fn an_incomplete_backup_changes_nothing() {
 }
 
 #[test]
-fn a_restore_that_fails_names_the_key() {
+fn a_restore_with_a_value_above_the_limit_changes_nothing() {
     let cluster = Cluster::start_separately(1);
     let (node, folder) = (&cluster.nodes[0], cluster.folder.path().join("backup"));
     node.put(PLAIN, b"short").is(200).unwrap();
@@ -158,8 +158,10 @@ fn a_restore_that_fails_names_the_key() {
     assert_eq!(kv(node, "backup", &folder).0, Some(0));
     node.put("/config", br#"{"value_bytes_max": 5}"#).is(200).unwrap();
     let (code, message) = kv(node, "restore", &folder);
-    assert_eq!(code, Some(10), "{message}");
-    for part in ["writing the key %FFname: ", "value_bytes_max (5 bytes)", "1 keys were restored"] {
+    assert_eq!(code, Some(2), "{message}");
+    for part in
+        ["strong/%FFname has 8 bytes", "nothing was restored", "kv settings value_bytes_max 8"]
+    {
         assert!(message.contains(part), "{part:?} is not in {message}");
     }
 }

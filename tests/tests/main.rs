@@ -17,6 +17,7 @@ mod etcd;
 mod eventual;
 #[cfg(target_os = "linux")]
 mod faults;
+mod fixtures;
 mod founding;
 mod headers;
 #[cfg(target_os = "linux")]
@@ -34,6 +35,7 @@ mod proxy;
 mod readme;
 mod replace;
 mod rolling;
+mod runbook;
 mod scaling;
 mod security;
 mod settings;

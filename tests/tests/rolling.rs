@@ -14,20 +14,14 @@ use crate::test_or_soak;
 #[test]
 fn a_rolling_restart_fails_no_request() {
     for &size in test_or_soak(&[3][..], &[3, 9, 16]) {
-        under_load(size, |cluster, balancer, index| {
-            let node = &mut cluster.nodes[index];
-            balancer.remove(node);
-            assert!(node.stop("TERM").success());
-            balancer.wait_for_writes();
-            balancer.add(node.start());
-        });
+        for_each_node(size, |cluster, balancer, index| balancer.restart(&mut cluster.nodes[index]));
     }
 }
 
 #[test]
 fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
     for &size in test_or_soak(&[3][..], &[3, 9, 16]) {
-        under_load(size, |cluster, balancer, index| {
+        for_each_node(size, |cluster, balancer, index| {
             let (name, through) =
                 (format!("n{}", size + index + 1), cluster.nodes[index].address.clone());
             let mut new = NodeProcess::new(cluster.folder.path(), &name, &["--join", &through]);
@@ -46,8 +40,17 @@ fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
 }
 
 /// Starts a cluster, and calls `change` for each of its nodes while clients write.
-fn under_load(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
-    let mut cluster = Cluster::start(&(0..size).collect::<Vec<_>>());
+fn for_each_node(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
+    under_load(&mut Cluster::start(&(0..size).collect::<Vec<_>>()), |cluster, balancer| {
+        for index in 0..size {
+            change(cluster, balancer, index);
+            balancer.wait_for_writes();
+        }
+    });
+}
+
+/// Changes a cluster while clients use all keyspaces, and requires that none of their requests fails.
+pub(crate) fn under_load(cluster: &mut Cluster, change: impl FnOnce(&mut Cluster, &Balancer)) {
     let balancer = Balancer::default();
     // A busy machine must not cause elections or timeouts. A node that hands nothing over would still break links.
     let patient = br#"{"election_timeout_ms": 5000, "request_timeout_ms": 20000, "gossip_allowed_ms": 20000}"#;
@@ -59,20 +62,17 @@ fn under_load(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
         let clients = ["eventual", "causal", "strong"]
             .map(|keyspace| scope.spawn(move || balancer.write(keyspace)));
         let stop = StopOnDrop(&balancer.stopped);
-        for index in 0..size {
-            change(&mut cluster, balancer, index);
-            balancer.wait_for_writes();
-        }
+        change(cluster, balancer);
         drop(stop);
         let failures: Vec<String> =
             clients.into_iter().flat_map(|client| client.join().unwrap()).collect();
-        assert!(failures.is_empty(), "{size} nodes: {failures:#?}");
+        assert!(failures.is_empty(), "{} nodes: {failures:#?}", cluster.nodes.len());
     });
 }
 
 /// Spreads requests over the nodes that are ready.
 #[derive(Default)]
-struct Balancer {
+pub(crate) struct Balancer {
     /// A client holds the lock during its request, so that a node is drained before it is removed.
     urls: RwLock<Vec<String>>,
     writes: AtomicU64,
@@ -80,6 +80,14 @@ struct Balancer {
 }
 
 impl Balancer {
+    /// Stops a node and starts it again, as an operator would.
+    pub(crate) fn restart(&self, node: &mut NodeProcess) {
+        self.remove(node);
+        assert!(node.stop("TERM").success());
+        self.wait_for_writes();
+        self.add(node.start());
+    }
+
     fn add(&self, node: &NodeProcess) {
         node.wait_healthy();
         eventually(&format!("{} is ready", node.name), || node.get("/ready").is(200));
@@ -90,7 +98,7 @@ impl Balancer {
         self.urls.write().unwrap().retain(|url| *url != node.url(""));
     }
 
-    fn wait_for_writes(&self) {
+    pub(crate) fn wait_for_writes(&self) {
         let wanted = self.writes.load(Relaxed) + 60;
         eventually("clients have written", || {
             (self.writes.load(Relaxed) >= wanted).then_some(()).ok_or_else(String::new)

@@ -23,6 +23,7 @@ mod soak;
 mod test;
 mod tidy;
 mod torture;
+mod upgrade;
 mod workspace;
 
 use std::path::PathBuf;

@@ -1,14 +1,15 @@
-//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, then a long
-//! search in the simulator, then the fuzzer, and then builds the published crates from their archives.
+//! `cargo xtask soak`: what takes too long for every change. It runs all tests at their full size, an upgrade from the
+//! earlier release, a long search in the simulator and the fuzzer, and then builds the published crates from their archives.
 
 use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::test::{Area, Selection};
-use crate::{dist, setup, shell, sim, workspace};
+use crate::{dist, setup, shell, sim, upgrade, workspace};
 
 /// The areas that only this command has.
+const UPGRADE: &str = "upgrade";
 const SEARCH: &str = "search";
 const FUZZ: &str = "fuzz";
 
@@ -32,10 +33,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     match options.area.as_deref() {
         None => {
             test(Area::value_variants())?;
+            upgrade::run()?;
             sim::attack_clusters(sim::SEEDS)?;
             fuzz(None, options.fuzz_seconds)?;
             dist::package(false)
         }
+        Some(UPGRADE) => upgrade::run(),
         Some(SEARCH) => sim::attack_clusters(sim::SEEDS).map(drop),
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
         Some(name) => test(&[Area::from_str(name, false).map_err(anyhow::Error::msg)?]),
@@ -45,7 +48,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn areas() -> PossibleValuesParser {
     let fuzz = PossibleValue::new(FUZZ).help("The decoders of files, messages and share links");
     let search = PossibleValue::new(SEARCH).help("Attacks on 20,000 simulated clusters");
-    Area::value_variants().iter().filter_map(Area::to_possible_value).chain([search, fuzz]).into()
+    let upgrade = PossibleValue::new(UPGRADE).help("A rolling upgrade from the earlier release");
+    Area::value_variants()
+        .iter()
+        .filter_map(Area::to_possible_value)
+        .chain([upgrade, search, fuzz])
+        .into()
 }
 
 /// Runs one fuzz target, or each in turn.

@@ -57,7 +57,7 @@ pub(crate) async fn run(gigabytes: u64, options: &Options) -> Result<()> {
 }
 
 /// Waits until the node answers a read.
-async fn connect(node: &Cluster) -> Result<etcd::Client> {
+pub(crate) async fn connect(node: &Cluster) -> Result<etcd::Client> {
     let attempt = async || {
         let mut client = etcd::Client::new(channels(&node.addresses).await?.remove(0));
         client.value("any").await.map(|_| client)
@@ -66,7 +66,7 @@ async fn connect(node: &Cluster) -> Result<etcd::Client> {
 }
 
 /// Repeats a request, because the node refuses it while it starts, or while its disk is behind.
-async fn patiently<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+pub(crate) async fn patiently<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let start = Instant::now();
     loop {
         match attempt().await {

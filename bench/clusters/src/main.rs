@@ -30,6 +30,7 @@
 //! | `delay.rs` | delays the traffic between nodes |
 //! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
+//! | `backup.rs` | measures backup, restore and recovery |
 //! | `capacity.rs` | fills one node far beyond its memory |
 //! | `causal.rs` | compares kv's causal keyspace with its other two |
 //! | `overload.rs` | overloads each keyspace, the proxy and etcd |
@@ -43,6 +44,7 @@
 //! Clients and servers share the processors. All clients run in one thread. Their processor time is shown,
 //! but counts for none of the systems.
 
+mod backup;
 mod capacity;
 mod causal;
 mod client;
@@ -149,7 +151,7 @@ struct Options {
     /// Measure only overload, for all keyspaces and the proxy
     #[arg(long)]
     overload: bool,
-    /// With --overload or --mixes: the memory budget of kv's processes
+    /// With --overload, --mixes or --backup: the memory budget of kv's processes
     #[arg(long, value_name = "MIB", default_value_t = 256)]
     memory: u32,
     /// With --overload: measure only these
@@ -164,6 +166,9 @@ struct Options {
     /// Measure only memory, restart and free space of one node with this much data in the strong keyspace
     #[arg(long)]
     gigabytes: Option<u64>,
+    /// Measure only backup, restore and recovery, with 1 GiB in the strong keyspace
+    #[arg(long)]
+    backup: bool,
     /// Measure YCSB's mixes A, B, C and E, with more data than the smallest memory budget
     #[arg(long, conflicts_with_all = ["plots", "tail"])]
     mixes: bool,
@@ -231,6 +236,7 @@ impl Options {
     /// What the clusters are filled with. Over a long distance, the usual data would take minutes.
     fn data(&self) -> Data {
         match (self.mixes, self.round_trip) {
+            _ if self.backup => backup::DATA,
             (true, _) => mixes::DATA,
             (false, Some(_)) => Data { keys: 10_000, ..Data::USUAL },
             (false, None) => Data::USUAL,
@@ -324,8 +330,9 @@ fn main() -> ExitCode {
 
 fn run(options: &Options) -> Result<()> {
     anyhow::ensure!(
-        options.keyspace == Keyspace::Strong || (!options.secure && options.via.is_none()),
-        "--secure and --via are options for the strong keyspace; leave them out"
+        options.keyspace == Keyspace::Strong
+            || (!options.secure && !options.backup && options.via.is_none()),
+        "--secure, --backup and --via are options for the strong keyspace; leave them out"
     );
     anyhow::ensure!(
         options.keyspace == Keyspace::Eventual || !options.proxy,
@@ -350,6 +357,9 @@ fn run(options: &Options) -> Result<()> {
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     if let Some(gigabytes) = options.gigabytes {
         return capacity::run(gigabytes, options).await;
+    }
+    if options.backup {
+        return backup::run(options).await;
     }
     if options.overload {
         return overload::run(options, options.memory).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 
-use crate::{Options, delay, floor};
+use crate::{Options, backup, delay, floor};
 
 /// The number of nodes of each cluster.
 pub(crate) const NODES: usize = 3;
@@ -91,7 +91,7 @@ impl Cluster {
     pub(crate) fn start(system: System, protection: Protection, options: &Options) -> Result<Self> {
         let mut cluster =
             Self::prepare(options.folder.join(format!("{} {}", system.name(), protection.name())))?;
-        cluster.budget = options.mixes.then_some(options.memory);
+        cluster.budget = (options.mixes || options.backup).then_some(options.memory);
         cluster.round_trip = options.round_trip.map(Duration::from_millis);
         cluster.launch(system, protection, options.program(system))
     }
@@ -143,13 +143,42 @@ impl Cluster {
         node.launch(System::Kv, Protection::None, program)
     }
 
+    /// Starts one node from a backup of kv or a snapshot of etcd.
+    pub(crate) fn restore(system: System, backup: &Path, options: &Options) -> Result<Self> {
+        let mut node = Self::prepare(options.folder.join("restored"))?;
+        node.addresses.truncate(1);
+        node.budget = Some(options.memory);
+        let commands = if system == System::Etcd {
+            let mut unpack = Command::new(options.etcd.with_file_name("etcdutl"));
+            unpack.args(["snapshot", "restore"]).arg(backup).arg("--data-dir").arg(node.path("1"));
+            backup::timed(unpack)?;
+            node.etcd(&options.etcd)?
+        } else {
+            let mut commands = node.kv(&options.kv, Protection::None)?;
+            commands[0].arg("--restore").arg(backup);
+            commands
+        };
+        node.run(commands)
+    }
+
     /// Kills the nodes of kv, and starts them again with their data.
     pub(crate) fn restart(mut self, program: &Path) -> Result<Self> {
+        self.stop()?;
+        self.launch(System::Kv, Protection::None, program)
+    }
+
+    /// Kills the nodes, and keeps their data.
+    pub(crate) fn stop(&mut self) -> Result<()> {
         for mut child in std::mem::take(&mut self.children) {
             child.kill()?;
             child.wait()?;
         }
-        self.launch(System::Kv, Protection::None, program)
+        Ok(())
+    }
+
+    /// A path in the folder of the cluster. The data folders are named after the numbers of the nodes.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.join(name)
     }
 
     /// The disk space of all nodes, in bytes.
@@ -223,7 +252,7 @@ impl Cluster {
     }
 
     fn etcd(&self, program: &Path) -> Result<Vec<Command>> {
-        let peers = free_addresses(NODES)?;
+        let peers = free_addresses(self.addresses.len())?;
         let dialled = self.as_dialled(&peers)?;
         let list: Vec<String> =
             (1..).zip(&dialled).map(|(number, peer)| format!("n{number}=http://{peer}")).collect();

@@ -6,14 +6,17 @@
 //! latency and the victim.
 
 mod answers;
+mod backup;
 mod catch_up;
 mod cleanup;
 mod cluster;
 mod copies;
 mod keyspace;
 mod progress;
+mod recovery;
 mod status;
 mod time;
+mod upgrade;
 
 use alloc::format;
 use alloc::string::String;
@@ -21,6 +24,7 @@ use alloc::string::String;
 use cluster::{Cluster, Shape};
 
 use crate::TraceEntry;
+use kv_core::model::release::ClusterVersion;
 
 /// One incident, with the checks that follow it.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +37,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 25] = [
+pub const DRILLS: [Drill; 29] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -71,6 +75,10 @@ pub const DRILLS: [Drill; 25] = [
     Drill { promise: "status", name: "backup", stage: status::backup },
     Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },
     Drill { promise: "time", name: "lifetime across leaders", stage: time::across_leaders },
+    Drill { promise: "operations", name: "upgrade", stage: upgrade::rolling },
+    Drill { promise: "operations", name: "restore", stage: backup::restore },
+    Drill { promise: "operations", name: "lost majority", stage: recovery::lost_majority },
+    Drill { promise: "operations", name: "damaged logs", stage: recovery::damaged_logs },
 ];
 
 /// The outcome of a check. The error says how the promise was broken.
@@ -81,7 +89,7 @@ impl Drill {
     pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Verdict {
         let shape = Shape::of(seed);
         let failed = |why: String| format!("{}, {shape:?}: {why}", self.name);
-        let mut cluster = Cluster::found(shape.clone()).map_err(failed)?;
+        let mut cluster = Cluster::found(shape.clone(), ClusterVersion::NEWEST).map_err(failed)?;
         (self.stage)(&mut cluster).map_err(|why| {
             cluster.world.trace_since(0).for_each(trace);
             failed(format!("at {} ms, {why}", cluster.world.now().0 / 1_000))

@@ -245,6 +245,7 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         | Reply::Strong(_)
         | Reply::Done
         | Reply::Exported(_)
+        | Reply::LostShards(_)
         | Reply::InProgress => Answer::default(),
     }
 }

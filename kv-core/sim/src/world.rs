@@ -12,12 +12,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::collections::{Map, Set};
+use kv_core::format;
 use kv_core::hash::{self, Rolling};
 use kv_core::io::{Input, Output};
 use kv_core::model::error::Unknown;
 use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Reply;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
@@ -85,6 +87,8 @@ pub struct World {
     pub(crate) disk_losses: Vec<Arc<DiskLoss>>,
     /// Checks what the nodes send, if [`Self::check_durability`] was called.
     durability: Option<DurabilityChecker>,
+    /// The first message that was sent to a node whose release does not understand it.
+    pub(crate) misunderstood: Option<(u16, &'static str)>,
 }
 
 /// Progress of applying [`SimConfig::settings`]. They are sent as a request to the first node once it has
@@ -156,6 +160,7 @@ impl World {
             is_varied: false,
             disk_losses: Vec::new(),
             durability: None,
+            misunderstood: None,
             config,
         })
     }
@@ -507,6 +512,10 @@ impl World {
     ) -> Option<Box<Envelope>> {
         let to = *self.indices.get(&envelope.to)?;
         self.check_claim(from, |checker, from, _| checker.sent(to, &envelope, from));
+        let newest = self.machines[usize::from(to)].release.newest;
+        if newest < ClusterVersion::NEWEST && newest < format::version_of(&envelope.message) {
+            self.misunderstood.get_or_insert((to, envelope.message.name()));
+        }
         if self.network.fails_to_wake(from, to) {
             return Some(envelope);
         }

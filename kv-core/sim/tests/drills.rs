@@ -67,6 +67,11 @@ fn lifetimes_end_on_time() {
     check("time");
 }
 
+#[test]
+fn clusters_survive_upgrades_restores_and_recoveries() {
+    check("operations");
+}
+
 /// These runs are beyond the few seeds that every test run tries.
 #[test]
 fn runs_that_once_failed_keep_their_promises() {
@@ -121,6 +126,11 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::LateReadNotHedged => "silent reader",
         Bug::SlowReplicaIgnored => "bulk load",
         Bug::GapNeverForgotten => "watch across restarts",
+        Bug::VersionIgnored => "upgrade",
+        Bug::PinIgnored => "restore",
+        Bug::RevisionsReused | Bug::OutdatedReplicaServes | Bug::WorstSurvivorChosen => {
+            "lost majority"
+        }
         other => panic!("no drill is meant to find {other:?}"),
     }
 }

@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::shards;
+use super::{recovery, shards};
 use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId};
@@ -101,6 +101,7 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
         }
         ClusterCommand::ChangeAuth(change) => Ok(*layout.auth != layout.auth.after(change)?),
         ClusterCommand::Sharding(change) => Ok(layout.causal != layout.sharding_after(change)?),
+        ClusterCommand::RecoverShards(shards) => recovery::check(layout, shards),
         ClusterCommand::Finalize(version) => check_finalization(layout, *version),
         ClusterCommand::MoveDone { node, since } => {
             let is_known = |moving: &Move| moving.done.contains(node) && !is_done(layout, moving);
@@ -169,6 +170,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 return Ok(Some(layout));
             }
         }
+        ClusterCommand::RecoverShards(shards) => recovery::begin_eras(&mut layout, shards, next),
         ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {
             if !note_done(&mut layout, *node) {
@@ -178,7 +180,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
         }
         ClusterCommand::ShardSettled { shard, .. } => {
             if let Some(shard) = layout.shards.get_mut(shard.0 as usize) {
-                shard.settled = true;
+                (shard.settled, shard.survivor) = (true, None);
             }
             if layout.unsettled().is_some() || !shards::place(&mut layout, before) {
                 return Ok(Some(layout));

@@ -7,10 +7,11 @@ use super::{CHANGE_TIMEOUT, Cluster};
 use crate::collections::Set;
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
-use crate::model::id::{Incarnation, LogPosition, NodeId, RequestId};
+use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
+use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::time::Now;
 use crate::outbox::Outbox;
@@ -36,9 +37,23 @@ pub enum PendingChange {
     Auth(AuthChange),
     /// The cluster has at least this version.
     Version(ClusterVersion),
+    /// These shards have a new era.
+    Recover {
+        /// The shards, with their survivors.
+        lost: Vec<LostShard>,
+        /// The epoch in which they were found to have lost their majority.
+        since: Epoch,
+    },
 }
 
 impl PendingChange {
+    fn reply(&self) -> Reply {
+        match self {
+            Self::Recover { lost, .. } => Reply::LostShards(lost.clone()),
+            _ => Reply::Done,
+        }
+    }
+
     /// The command that fulfils the change, if a single command can.
     pub(super) fn command(&self) -> Option<ClusterCommand> {
         match self {
@@ -46,6 +61,9 @@ impl PendingChange {
             &Self::Remove { node, force, .. } => Some(ClusterCommand::RemoveMember { node, force }),
             Self::Replicas(replicas) => Some(ClusterCommand::SetReplicas(*replicas)),
             Self::Auth(change) => Some(ClusterCommand::ChangeAuth(change.clone())),
+            Self::Recover { lost, .. } => Some(ClusterCommand::RecoverShards(
+                lost.iter().map(|it| (it.shard, it.survivor)).collect(),
+            )),
             Self::Version(version) => Some(ClusterCommand::Finalize(*version)),
         }
     }
@@ -83,7 +101,7 @@ impl Cluster {
         let (mut begun, mut answers) = (Set::new(), Vec::new());
         for (&id, (change, _)) in &self.pending {
             match self.is_in_force(layout, change) {
-                true if self.is_done(layout, change) => answers.push((id, Ok(Reply::Done))),
+                true if self.is_done(layout, change) => answers.push((id, Ok(change.reply()))),
                 true => drop(begun.insert(id)),
                 // If it were proposed again, two changes would take turns in undoing each other.
                 false if self.begun.contains(&id) => {
@@ -113,6 +131,9 @@ impl Cluster {
             }
             PendingChange::Replicas(replicas) => layout.replicas == *replicas,
             PendingChange::Auth(change) => layout.auth.is_after(change),
+            PendingChange::Recover { lost, since } => {
+                lost.iter().all(|it| since.0 < layout.era_of(it.shard).0)
+            }
             PendingChange::Version(version) => *version <= layout.version,
         }
     }
@@ -130,7 +151,9 @@ impl Cluster {
                 force || (!layout.members.contains_key(&node) && is_free)
             }
             PendingChange::Replicas(_) => layout.is_settled(),
-            PendingChange::Auth(_) | PendingChange::Version(_) => true,
+            PendingChange::Auth(_) | PendingChange::Version(_) | PendingChange::Recover { .. } => {
+                true
+            }
         }
     }
 

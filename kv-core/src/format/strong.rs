@@ -9,7 +9,7 @@ use crate::collections::Map;
 use crate::model::id::{Index, LeaseId, Revision};
 use crate::model::request::Room;
 use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
-use crate::model::time::{LogTime, Micros};
+use crate::model::time::{LogTime, Micros, Wall};
 
 /// A command in the log of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +49,9 @@ pub(crate) enum Change {
     Compact(Revision),
     /// Raises the revision to this one.
     Advance(Revision),
+    /// Begins an era, in which earlier entries may be lost. Skips the revisions and the sessions that these may have had,
+    /// with the help of this time, and makes the history unavailable.
+    Resume(Wall),
 }
 
 /// How much history a shard keeps. It is part of a command, because the settings of replicas may differ for a while.

@@ -79,6 +79,7 @@ pub enum Operation {
     Lease,
     Upgrade,
     Backup,
+    Recover,
 }
 
 /// Why a message was dropped.
@@ -223,6 +224,13 @@ pub enum EventKind {
     },
     /// An operator has finalized an upgrade, and the cluster has this version now.
     Upgraded(ClusterVersion),
+    /// This node goes on with a shard that has lost its majority.
+    ShardRecovered {
+        /// The shard.
+        shard: ShardId,
+        /// Whether it had none of the shard's data.
+        is_empty: bool,
+    },
     /// A client's request arrived.
     Requested {
         /// The id of the request.
@@ -409,7 +417,8 @@ impl EventKind {
             | Self::JoinRefused { .. }
             | Self::Waiting { .. }
             | Self::Dropped { .. }
-            | Self::ShardDamaged(_)
+            | Self::ShardRecovered { .. }
+| Self::ShardDamaged(_)
             | Self::ShardOutdated(_)
             | Self::CausalDamaged
             | Self::DiskStalled
@@ -432,6 +441,7 @@ impl EventKind {
             Self::ShardLeft(_) => "shard_left",
             Self::ShardDamaged(_) => "shard_damaged",
             Self::ShardOutdated(_) => "shard_outdated",
+            Self::ShardRecovered { .. } => "shard_recovered",
             Self::CausalDamaged => "causal_damaged",
             Self::LinkUp(_) => "link_up",
             Self::LinkDown(_) => "link_down",

@@ -15,10 +15,12 @@ pub struct ClusterVersion(pub u16);
 impl ClusterVersion {
     /// The first version whose formats are stable.
     pub const FIRST: Self = Self(1);
+    /// Adds the recovery from a lost majority.
+    pub const RECOVERY: Self = Self(2);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.
-    pub const NEWEST: Self = Self::FIRST;
+    pub const NEWEST: Self = Self::RECOVERY;
 }
 
 /// The program that a node runs. The default is this one.

@@ -11,12 +11,14 @@ mod permission;
 mod size;
 pub mod strong;
 
+use alloc::vec::Vec;
+
 use serde::{Deserialize, Serialize};
 
 use crate::model::error::{Invalid, RequestError};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::Micros;
-use admin::AdminRequest;
+use admin::{AdminRequest, LostShard};
 use causal::{CausalReply, CausalRequest};
 use eventual::{EventualReply, EventualRequest};
 use export::{ExportCursor, ExportPage};
@@ -68,6 +70,8 @@ pub enum Reply {
     InProgress,
     /// Answers a request for a page of a backup.
     Exported(ExportPage),
+    /// Lists shards that have lost their majority.
+    LostShards(Vec<LostShard>),
 }
 
 impl Request {

@@ -1,6 +1,7 @@
 //! Requests that change the cluster or its settings.
 
 use super::Node;
+use super::survey::Purpose;
 use crate::causal;
 use crate::cluster::{PendingChange, change};
 use crate::format::keys::SETTINGS;
@@ -33,7 +34,14 @@ impl Node {
                 self.update_holds_keys(&*disk);
                 self.request_change(now, id, PendingChange::Merge(peer));
             }
+            AdminRequest::RemoveMember { node, force: true } if self.may_have_lost_shards() => {
+                self.survey(now, Purpose::Remove(id, node), disk);
+            }
             AdminRequest::RemoveMember { node, force } => self.remove_member(now, id, node, force),
+            AdminRequest::FindLostShards => self.survey(now, Purpose::Find(id), disk),
+            AdminRequest::RecoverShards(shards) => {
+                self.survey(now, Purpose::Recover(id, shards), disk)
+            }
             AdminRequest::ChangeAuth(change) => {
                 self.request_change(now, id, PendingChange::Auth(change))
             }
@@ -87,7 +95,7 @@ impl Node {
 
     /// Removes a member. Without force, the member must be reachable to hand over what it holds, and no
     /// shard may be left without a majority of reachable replicas.
-    fn remove_member(&mut self, now: Now, id: RequestId, node: NodeId, force: bool) {
+    pub(super) fn remove_member(&mut self, now: Now, id: RequestId, node: NodeId, force: bool) {
         let reason = if force { None } else { self.reason_against_removal(node) };
         let member = self.cluster.membership().and_then(|layout| layout.members.get(&node));
         let incarnation = member.map(|member| member.incarnation).unwrap_or_default();
@@ -221,6 +229,7 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             AdminRequest::ChangeAuth(_) => Operation::ChangeAuth,
             AdminRequest::Compact => Operation::Compact,
             AdminRequest::FinalizeUpgrade => Operation::Upgrade,
+            AdminRequest::FindLostShards | AdminRequest::RecoverShards(_) => Operation::Recover,
         },
         Request::Causal { request, .. } => match request {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,

@@ -32,8 +32,10 @@ impl Node {
             batch.remove(keys::PROMISE);
             batch.remove(keys::RESTORE);
         }
-        let group =
-            adoption.switched.then(|| self.begin_metadata(now, &adoption.layout, &mut batch));
+        let is_new_era =
+            self.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
+        let group = (adoption.switched || is_new_era)
+            .then(|| self.begin_metadata(now, &adoption.layout, &mut batch));
         let shards = match adoption.switched {
             true => self.begin_shards(now, &adoption.layout, &mut batch, disk),
             false => Vec::new(),
@@ -41,6 +43,7 @@ impl Node {
         let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
         if let Some(mut group) = group {
             group.written(at);
+            self.groups.remove(metadata::METADATA);
             self.groups.insert(group);
         }
         self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {

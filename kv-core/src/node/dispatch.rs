@@ -37,6 +37,7 @@ impl Node {
             Message::Raft(mut messages) => {
                 if cluster.is_some() && cluster == self.cluster.hello().cluster {
                     self.with_strong(now, disk, |strong, env| {
+                        strong.sort_out_eras(env, &mut messages);
                         strong.drop_entries_without_space(env, &mut messages);
                     });
                     self.on_raft(now, sender, messages);
@@ -109,9 +110,24 @@ impl Node {
             }
             ClusterMessage::Adopt(layout) => {
                 self.update_holds_keys(&*disk);
-                if let Some(adoption) = self.cluster.consider(*layout) {
+                let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
+                    mine.cluster == layout.cluster
+                        && mine.eras != layout.eras
+                        && mine.replaces(&layout, sender)
+                });
+                if is_before_recovery {
+                    self.send_layout(from);
+                } else if let Some(adoption) = self.cluster.consider(*layout) {
                     self.adopt(now, adoption, disk);
                 }
+            }
+            ClusterMessage::Survey { correlation } => {
+                if self.is_from_member(cluster, from, incarnation) {
+                    self.answer_survey(now, from, correlation, disk);
+                }
+            }
+            ClusterMessage::Replicas { correlation, reports } => {
+                self.on_reports(now, sender, correlation, reports);
             }
             ClusterMessage::Propose { epoch, command } => {
                 if self.is_from_member(cluster, from, incarnation) {

@@ -57,12 +57,10 @@ impl Node {
     /// layout that came in a message says nothing about the node's own log, which may end in entries
     /// that a later leader has replaced.
     pub(super) fn open_metadata(&mut self, now: Now, disk: &impl Disk) -> Result<(), OpenError> {
-        if self.cluster.layout().is_none() {
-            return Ok(());
-        }
+        let Some(era) = self.cluster.layout().map(Layout::era) else { return Ok(()) };
         let opened = match Opened::read(METADATA, self.replica(), &self.store, disk)? {
             Some(opened) => opened,
-            None => self.empty_group(),
+            None => self.empty_group().in_era(era),
         };
         let limits = limits(&self.settings, self.cluster.layout());
         let group = Group::open(opened, limits, self.rng.any(), now.mono);
@@ -70,13 +68,13 @@ impl Node {
         Ok(())
     }
 
-    /// Creates the metadata group of a cluster that this node has just founded or joined. The batch
-    /// removes the group of the previous cluster, and writes the new one.
+    /// Creates the metadata group of a cluster that this node has just founded or joined, or of a new
+    /// era. The batch removes the previous group, and writes the new one.
     pub(super) fn begin_metadata(&mut self, now: Now, layout: &Layout, batch: &mut Batch) -> Group {
         Group::remove(METADATA, batch);
         let me = self.replica();
         let founded = layout.at == FOUNDED_AT && layout.founder == me.node;
-        let mut opened = self.empty_group();
+        let mut opened = self.empty_group().in_era(layout.era());
         if founded {
             let first = EntryId { term: Term(1), index: FOUNDED_AT };
             opened =
@@ -267,7 +265,7 @@ impl Node {
 }
 
 /// The layout after a committed entry, or `None` if the entry does not change it.
-fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layout>, ReadFault> {
+pub(super) fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layout>, ReadFault> {
     let Payload::Command(command) = &entry.payload else { return Ok(None) };
     if entry.id.index <= before.at {
         return Ok(None);

@@ -182,6 +182,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         compactions: Set::new(),
         pins: Pins::new(me, correlation),
         exports: Map::new(),
+        surveys: Map::new(),
         correlation,
         halted: None,
         is_too_old: false,
@@ -232,10 +233,16 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut impl Disk) -> Result<(), Op
     let opened = node.open_metadata(now, &*disk).and_then(|()| {
         node.with_strong(now, disk, |strong, env| strong.open(env)).unwrap_or(Ok(()))
     });
-    opened.map_err(|error| match error {
-        raft::OpenError::Unreadable(fault) => OpenError::Damaged("a Raft log", fault),
-        raft::OpenError::Malformed(what) => OpenError::Unreadable(what),
-    })
+    Ok(opened?)
+}
+
+impl From<raft::OpenError> for OpenError {
+    fn from(error: raft::OpenError) -> Self {
+        match error {
+            raft::OpenError::Unreadable(fault) => Self::Damaged("a Raft log", fault),
+            raft::OpenError::Malformed(what) => Self::Unreadable(what),
+        }
+    }
 }
 
 impl Node {

@@ -86,7 +86,9 @@ impl fmt::Display for OpenError {
             Self::Disk(error) => {
                 write!(f, "the log cannot be read: {error}; check the disk, then restart the node")
             }
-            Self::Damaged(damage) => write!(f, "{damage}. Nothing was changed. {ADVICE}"),
+            Self::Damaged(damage) => {
+                write!(f, "{damage}. Nothing was changed. {ADVICE}. {LAST_RESORT}")
+            }
             Self::RootDamaged => {
                 write!(f, "both copies of the root are damaged. Nothing was changed. {ADVICE}")
             }
@@ -104,6 +106,9 @@ impl core::error::Error for OpenError {}
 const ADVICE: &str = "Restore an undamaged copy of the file, or move the data folder away and start the \
      node under the same name with an empty one: the cluster then admits it as a new incarnation, and \
      the other replicas send it its data";
+
+const LAST_RESORT: &str =
+    "If most other members are lost or damaged too, kv recover saves what is left";
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,12 +172,7 @@ pub(super) struct Reading {
 
 /// Reads the log from the position that the root gives.
 pub(super) fn read(root: &Root, disk: &impl Disk) -> Result<Reading, OpenError> {
-    let chain = Chain::read(root.log_start.0, disk)?;
-    let mut replay = Replay::new(root);
-    for part in &chain.parts {
-        replay.segment(part, disk)?;
-    }
-    replay.expect_flushed(root);
+    let (chain, mut replay) = replay(root, disk)?;
     let cut = match replay.fault.take() {
         None => None,
         Some(broken) if broken.before <= replay.durable_seq && !is_injected(Bug::DamageCutOff) => {
@@ -187,6 +187,42 @@ pub(super) fn read(root: &Root, disk: &impl Disk) -> Result<Reading, OpenError> 
     Ok(Reading { chain, replay, cut })
 }
 
+fn replay(root: &Root, disk: &impl Disk) -> Result<(Chain, Replay), OpenError> {
+    let chain = Chain::read(root.log_start.0, disk)?;
+    let mut replay = Replay::new(root);
+    for part in &chain.parts {
+        replay.segment(part, disk)?;
+    }
+    replay.expect_flushed(root);
+    Ok((chain, replay))
+}
+
+/// What can be read of a log that may be damaged.
+pub(super) struct Remains {
+    /// The changes before the first fault that are not in tables.
+    pub(super) memtable: Memtable,
+    pub(super) serial: u64,
+    /// The newest batch that the log has mentioned.
+    pub(super) last_seq: u64,
+    pub(super) next_segment: u64,
+    /// The first damage, and the number of durable batches from there on.
+    pub(super) damage: Option<(Damage, u64)>,
+}
+
+/// Reads the log up to its first fault, and changes nothing.
+pub(super) fn remains(root: &Root, disk: &impl Disk) -> Result<Remains, OpenError> {
+    let (chain, mut replay) = replay(root, disk)?;
+    let broken = replay.fault.take().filter(|broken| broken.before <= replay.durable_seq);
+    let lost = replay.durable_seq.saturating_sub(replay.last_seq.max(root.flushed_seq));
+    Ok(Remains {
+        memtable: core::mem::take(&mut replay.memtable),
+        serial: replay.serial,
+        last_seq: replay.passed.max(replay.durable_seq),
+        next_segment: chain.next_segment(root),
+        damage: broken.map(|broken| (replay.damage(broken), lost)),
+    })
+}
+
 /// Reads the log from the position that the root gives, and cuts off a torn end.
 pub(super) fn recover(root: &Root, disk: &mut impl Disk) -> Result<Recovered, OpenError> {
     let Reading { chain, replay, cut } = read(root, &*disk)?;
@@ -198,7 +234,7 @@ pub(super) fn recover(root: &Root, disk: &mut impl Disk) -> Result<Recovered, Op
         appendable: cut.is_none() && !replay.segments.is_empty(),
         segments: replay.segments,
         end: replay.end,
-        next_segment: chain.last.number().max(root.log_start.0.number()).saturating_add(1),
+        next_segment: chain.next_segment(root),
         last_seq: replay.last_seq,
         last_change_seq: replay.last_change_seq,
         recorded_durable_seq: replay.recorded_durable_seq,
@@ -262,6 +298,11 @@ impl Chain {
         }
         chain.parts.reverse();
         Ok(chain)
+    }
+
+    /// The first number that no segment has had.
+    fn next_segment(&self, root: &Root) -> u64 {
+        self.last.number().max(root.log_start.0.number()).saturating_add(1)
     }
 
     /// The number of bytes written after this position. Allocated space that was never written does not

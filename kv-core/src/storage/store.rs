@@ -154,25 +154,9 @@ impl Store {
             unsynced: VecDeque::from([unsynced]),
             ..Log::default()
         };
-        let has_tables = root.tables().next().is_some();
-        let mut store = Self {
-            options,
-            log,
-            active: Arc::new(recovered.memtable),
-            frozen: VecDeque::new(),
-            work: Work::new(&root, slots.agree, orphans),
-            reclaim: Reclaim::new(has_tables),
-            tables: Tables::open(root, &*disk),
-            serial: recovered.serial,
-            stream_positions: Map::new(),
-            snapshots: Vec::new(),
-            cache: Cache::new(options.cache_bytes),
-            counts: Counts::default(),
-            reserved: true,
-            borrowed: 0,
-            added_while_full: 0,
-            failure: None,
-        };
+        let work = Work::new(&root, slots.agree, orphans);
+        let mut store =
+            Self::new(options, (root, log, work), (recovered.memtable, recovered.serial), &*disk);
         if let Err(StoreError::Failed(error)) = store.reserve(disk) {
             return Err(OpenError::Disk(error));
         }
@@ -358,6 +342,34 @@ impl Store {
     /// The number of memtables waiting for a flush, and of tables in level 0 waiting for a compaction.
     pub(crate) fn waiting_for_jobs(&self) -> [usize; 2] {
         [self.frozen.len(), self.tables.root.levels[0].len()]
+    }
+
+    /// A store made of what was read from a disk: a memtable with its newest serial number, on top of a root.
+    fn new(
+        options: StoreOptions,
+        (root, log, work): (root::Root, Log, Work),
+        (memtable, serial): (Memtable, u64),
+        disk: &impl Disk,
+    ) -> Self {
+        let has_tables = root.tables().next().is_some();
+        Self {
+            options,
+            log,
+            active: Arc::new(memtable),
+            frozen: VecDeque::new(),
+            work,
+            reclaim: Reclaim::new(has_tables),
+            tables: Tables::open(root, disk),
+            serial,
+            stream_positions: Map::new(),
+            snapshots: Vec::new(),
+            cache: Cache::new(options.cache_bytes),
+            counts: Counts::default(),
+            reserved: true,
+            borrowed: 0,
+            added_while_full: 0,
+            failure: None,
+        }
     }
 
     /// Whether this many memtables are waiting, or as many bytes as this many memtables should have.

@@ -36,7 +36,9 @@ impl Command {
                 !transaction.0.iter().any(|step| matches!(step, Step::Put { .. }))
             }
             Ok(Change::Lease { action, .. }) => !matches!(action, LeaseAction::Grant(_)),
-            Ok(Change::Tick { .. } | Change::Compact(_) | Change::Advance(_)) => true,
+            Ok(
+                Change::Tick { .. } | Change::Compact(_) | Change::Advance(_) | Change::Resume(_),
+            ) => true,
             Ok(Change::OpenSession) | Err(_) => false,
         }
     }

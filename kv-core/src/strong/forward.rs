@@ -7,6 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::era::is_outdated;
 use super::leaders::transfer_leadership;
 use super::operation::{self, Need, Operation, Phase, unknown_outcome};
 use super::shard::ShardReplica;
@@ -83,7 +84,8 @@ impl Strong {
     /// Carries out an operation here, asks another node, or waits.
     pub(super) fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let replica = self.replicas.get_mut(&operation.shard);
+        let replica =
+            self.replicas.get_mut(&operation.shard).filter(|_| !is_outdated(env, operation.shard));
         let need = match operation.need() {
             Need::Fresh if is_injected(Bug::ReadUnconfirmed) => Need::Replica,
             need => need,

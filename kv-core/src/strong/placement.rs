@@ -157,25 +157,48 @@ impl Strong {
         let shards = (0..env.layout.shards.len() as u32).map(ShardId);
         for shard in shards {
             let is_here = env.layout.holders(shard).any(|node| node == env.me.node);
-            if !is_here || env.groups.get(shard.group()).is_some() {
-                continue;
-            }
-            let mut batch = Batch::default();
-            // The store may still contain data of an earlier copy.
-            Self::remove(shard, &mut batch);
-            Group::remove(shard.group(), &mut batch);
-            let end = env.store.end();
-            let mut opened = Opened::new(shard.group(), env.me, Membership::default(), end);
-            if let Some(promises) = self.promises.get(&shard) {
-                opened.keep(*promises);
-            }
-            let new = create_shard(env, opened, shard, &mut batch);
-            new.group.write(&mut batch);
+            self.follow_era(env, shard);
             // If the disk is full, this is tried again with the next layout or timer.
-            let Ok(at) = env.store.apply_always(&batch, env.disk) else { return };
-            self.insert_shards(env, Vec::from([new]), at);
+            if is_here
+                && env.groups.get(shard.group()).is_none()
+                && !self.create_copy(env, shard, EntryId::default(), |_| ())
+            {
+                return;
+            }
         }
         self.review_due = true;
+    }
+
+    /// Creates an empty replica in the current era, whose log begins after `base`. `prepare` may change its group before
+    /// that is written. Returns false if the disk refuses it.
+    pub(super) fn create_copy<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        base: EntryId,
+        prepare: impl FnOnce(&mut Group),
+    ) -> bool {
+        let mut batch = Batch::default();
+        // The store may still contain data of an earlier copy.
+        Self::remove(shard, &mut batch);
+        Group::remove(shard.group(), &mut batch);
+        batch.remove(commits::commit_key(shard));
+        let opened = Opened::starting_after(
+            shard.group(),
+            env.me,
+            base,
+            Membership::default(),
+            env.store.end(),
+        );
+        let mut opened = opened.in_era(env.layout.era_of(shard));
+        if let Some(promises) = self.promises.get(&shard) {
+            opened.keep(*promises);
+        }
+        let mut new = create_shard(env, opened, shard, &mut batch);
+        prepare(&mut new.group);
+        new.group.write(&mut batch);
+        let written = env.store.apply_always(&batch, env.disk);
+        written.map(|at| self.insert_shards(env, Vec::from([new]), at)).is_ok()
     }
 
     /// Deletes the shards that are no longer assigned to this node and whose groups no longer need it.
@@ -226,7 +249,12 @@ impl Strong {
     }
 
     /// Removes a shard from memory, and adds its removal from the store to a batch.
-    fn forget_shard<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, batch: &mut Batch) {
+    pub(super) fn forget_shard<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        batch: &mut Batch,
+    ) {
         Group::remove(shard.group(), batch);
         batch.remove(stream_key(shard));
         batch.remove(commits::commit_key(shard));

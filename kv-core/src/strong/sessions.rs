@@ -135,6 +135,11 @@ impl Sessions {
             .map(|(.., id)| *id)
     }
 
+    /// The names of all sessions.
+    pub(super) fn ids(&self) -> impl Iterator<Item = Index> + '_ {
+        self.all.keys().copied()
+    }
+
     /// The number of sessions.
     pub(super) fn len(&self) -> usize {
         self.all.len()

@@ -403,7 +403,7 @@ impl Strong {
         if entry.id.index <= replica.state.applied() {
             return Ok(()); // A snapshot already covers it.
         }
-        let before = replica.state.revision();
+        let (before, resumed_at) = (replica.state.revision(), replica.state.resumed_at());
         let applied = replica.state.apply(entry, env.store, &*env.disk)?;
         let is_leader = replica.leader == Some(self.me);
         replica.clock.follow(replica.state.clock(), env.now.mono, is_leader);
@@ -413,7 +413,12 @@ impl Strong {
         replica.count_changes(&applied);
         replica.blocked_by = None;
         let proposal = replica.proposed.remove(&entry.id.index);
-        let answerable = replica.take_answerable();
+        let mut answerable = replica.take_answerable();
+        if replica.state.resumed_at() != resumed_at {
+            // Watches may have seen changes that are lost, so none may continue.
+            replica.feed = Feed::starting_after(replica.state.revision());
+            answerable.extend(replica.watches.take_all());
+        }
         self.review_ticks(env, shard);
         self.add_to_feed(shard, applied.changes, env.settings);
         if let Some((term, correlation)) = proposal {

@@ -138,6 +138,11 @@ impl State {
         self.info.revision.0 + 1 - self.info.history.oldest.max(Revision::FIRST).0
     }
 
+    /// The revision at which the shard last continued after a restore or a recovery; 0 if it never has.
+    pub(super) fn resumed_at(&self) -> u64 {
+        self.info.session_base
+    }
+
     /// The stream that identifies the shard's log in the store.
     pub(super) fn stream(&self) -> u64 {
         self.stream
@@ -249,6 +254,14 @@ impl State {
             Change::Compact(revision) => {
                 draft.info.history.compact(revision, draft.info.revision)?;
                 StrongReply::Revision(draft.info.revision)
+            }
+            Change::Resume(now) => {
+                let revision = draft.info.revision.after_loss(now);
+                (draft.info.revision, draft.info.history.oldest) = (revision, revision);
+                draft.info.session_base = revision.0;
+                // A session may have lost answers, and would then carry out a write twice.
+                draft.ended_sessions = self.sessions.ids().collect();
+                return Ok(None);
             }
             Change::Advance(revision) => {
                 draft.info.revision = draft.info.revision.max(revision);

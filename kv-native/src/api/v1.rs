@@ -13,6 +13,7 @@ mod metrics;
 mod params;
 mod plan;
 mod ready;
+mod recovery;
 mod settings;
 mod shards;
 mod status;
@@ -45,6 +46,7 @@ pub(crate) fn routes() -> Routes {
         .merge(compact::routes())
         .merge(backup::routes())
         .merge(upgrade::routes())
+        .merge(recovery::routes())
         .merge(settings::routes())
         .merge(auth::routes())
         .merge(metrics::routes())

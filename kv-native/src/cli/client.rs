@@ -12,6 +12,7 @@ mod keys;
 mod members;
 mod node;
 pub(crate) mod record;
+mod recovery;
 mod request;
 mod scan;
 mod settings;

@@ -65,6 +65,22 @@ pub(crate) fn output(bytes: &[u8]) -> Result<(), Exit> {
     written.map_err(|error| Exit::output_failed(&error))
 }
 
+/// Asks a question on the terminal, unless `yes` has answered it. Fails unless the answer is yes.
+pub(crate) fn ask(question: &str, yes: bool) -> Result<(), Exit> {
+    if yes {
+        return Ok(());
+    }
+    if !io::stdin().is_terminal() {
+        return Err(Exit::misuse(
+            "this needs confirmation; nothing was changed. Add --yes, or run the command in a terminal",
+        ));
+    }
+    say(&format!("{question} Type yes to continue:"));
+    let mut line = String::new();
+    io::stdin().read_line(&mut line).map_err(|error| Exit::failed(error.to_string()))?;
+    if line.trim() == "yes" { Ok(()) } else { Err(Exit::failed("nothing was changed")) }
+}
+
 /// Prints a message that is not part of the result to standard error.
 pub(crate) fn say(message: &str) {
     note(&json!({ "message": message }), message);

@@ -357,7 +357,7 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
     Ok(listeners)
 }
 
-fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {
+pub(super) fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {
     let mut bytes = [0; BYTES];
     getrandom::fill(&mut bytes)
         .map(|()| bytes)

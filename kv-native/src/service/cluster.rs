@@ -4,10 +4,10 @@ mod plan;
 mod ready;
 
 use kv_core::model::error::RequestError;
-use kv_core::model::id::NodeId;
+use kv_core::model::id::{NodeId, ShardId};
 use kv_core::model::release::ClusterVersion;
-use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::admin::{AdminRequest, LostShard};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 
@@ -67,6 +67,19 @@ impl Cluster<'_> {
         self.request(AdminRequest::RemoveMember { node, force }).await
     }
 
+    /// The shards of `strong` that have lost their majority.
+    pub(crate) async fn lost_shards(self) -> Result<Vec<LostShard>, Error> {
+        self.request_shards(AdminRequest::FindLostShards).await
+    }
+
+    /// Lets those of these shards that have lost their majority go on without it, and returns them.
+    pub(crate) async fn recover_shards(
+        self,
+        shards: Vec<ShardId>,
+    ) -> Result<Vec<LostShard>, Error> {
+        self.request_shards(AdminRequest::RecoverShards(shards)).await
+    }
+
     /// Raises the cluster version to the newest one that the members support, and returns the version afterwards.
     pub(crate) async fn finalize_upgrade(self) -> Result<ClusterVersion, Error> {
         self.request(AdminRequest::FinalizeUpgrade).await?;
@@ -80,6 +93,13 @@ impl Cluster<'_> {
 
     pub(super) async fn request(self, request: AdminRequest) -> Result<Progress, Error> {
         Progress::of(self.0.handle.request(Request::Admin(request)).await?)
+    }
+
+    async fn request_shards(self, request: AdminRequest) -> Result<Vec<LostShard>, Error> {
+        match self.0.handle.request(Request::Admin(request)).await? {
+            Reply::LostShards(shards) => Ok(shards),
+            other => Err(Error::unexpected(&other)),
+        }
     }
 
     fn is_member(self, node: NodeId) -> bool {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use kv_core::model::error::{Invalid, RequestError};
 use kv_core::model::id::{GroupId, NodeId};
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::request::{Reply, Request};
@@ -13,11 +14,13 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::{Verdict, require};
 use crate::clients::{Outcome, Purpose};
 use crate::config::RandomSource;
-use crate::{Action, NetworkConfig, SimConfig, World};
+use crate::{Action, NetworkConfig, SimConfig, World, machine};
+use core::fmt::Display;
 
 /// How often a drill looks at the cluster while it waits.
 const POLL_INTERVAL: Micros = Micros::from_millis(10);
@@ -89,12 +92,13 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster, and waits until all keyspaces are in place.
-    pub(super) fn found(shape: Shape) -> Verdict<Self> {
+    /// Starts a cluster whose release supports versions up to `newest`, and waits until all keyspaces are in place.
+    pub(super) fn found(shape: Shape, newest: ClusterVersion) -> Verdict<Self> {
         let mut world = World::switched_off(shape.config(), shape.nodes, false)
             .map_err(|error| error.to_string())?;
         let mut rng = Rng::new(RandomSource::Drill.generator(shape.seed).any());
         world.place(shape.weighted, shape.zoned, &mut rng);
+        world.machines.iter_mut().for_each(|machine| machine.release = machine::release(newest));
         (0..shape.nodes).for_each(|node| world.start(node));
         let mut cluster = Self { world, shape, rng, requests: 0 };
         cluster.settle()?;
@@ -220,8 +224,66 @@ impl Cluster {
         Ok(replies)
     }
 
+    /// Repeats a request at random nodes until it succeeds. Repeating it must be harmless.
+    pub(super) fn insist(&mut self, request: &Request) -> Verdict<Reply> {
+        let limit = self.world.now() + self.span(60_000, 200);
+        loop {
+            let node = self.any_node();
+            match self.call(node, request.clone())? {
+                Ok(reply) => return Ok(reply),
+                Err(error) => require!(
+                    self.world.now() < limit,
+                    "n{} keeps failing with \"{error}\": {:.120}",
+                    node + 1,
+                    format!("{request:?}")
+                ),
+            }
+            self.run_for(self.span(100, 1));
+        }
+    }
+
+    /// Starts those of these nodes that are down, and waits for each to join. Together, they might found a cluster of
+    /// their own.
+    pub(super) fn join_one_by_one(&mut self, nodes: &[u16]) -> Verdict {
+        for &node in nodes {
+            if !self.world.is_up(node) {
+                self.act(Action::Restart { node })?;
+                self.wait(self.span(30_000, 100), "a node has joined", |it| {
+                    it.world.view(node).is_some_and(|view| view.layout.is_some())
+                })?;
+            }
+        }
+        self.settle()
+    }
+
+    /// Crashes a node and starts it again.
+    pub(super) fn restart(&mut self, node: u16) -> Verdict {
+        self.act(Action::Crash { node })?;
+        self.act(Action::Restart { node })
+    }
+
+    /// Works on the disk of a stopped node, with power failures at random points, until the work is complete.
+    pub(super) fn with_power_failures<E: Display>(
+        &mut self,
+        node: u16,
+        work: impl Fn(&mut MemoryDisk, u64) -> Result<(), E>,
+    ) -> Verdict {
+        for _ in 0..self.rng.below(3) {
+            let disk = &mut self.world.machines[usize::from(node)].disk;
+            let (mut finished, entropy) = (disk.clone(), self.rng.any());
+            work(&mut finished, entropy).map_err(|error| error.to_string())?;
+            disk.fail_power_after(self.rng.below(finished.operations() - disk.operations()));
+            drop(work(disk, entropy));
+            disk.crash(&mut self.rng);
+        }
+        let disk = &mut self.world.machines[usize::from(node)].disk;
+        work(disk, self.rng.any()).map_err(|error| error.to_string())?;
+        disk.crash(&mut self.rng);
+        Ok(())
+    }
+
     /// Repeats an operator's request until it is reported as complete.
-    fn call_until_done(&mut self, node: u16, request: &Request) -> Verdict {
+    pub(super) fn call_until_done(&mut self, node: u16, request: &Request) -> Verdict {
         let mut outcome = Ok(Reply::InProgress);
         for _ in 0..20 {
             outcome = self.call(node, request.clone())?;

@@ -71,11 +71,20 @@ pub(super) fn key(number: u64) -> Bytes {
 
 /// Whether the reply to a read has a value.
 pub(super) fn has_value(reply: &Reply) -> bool {
+    value_in(reply).is_some()
+}
+
+/// The first value in the reply to a read.
+pub(super) fn value_in(reply: &Reply) -> Option<Bytes> {
     match reply {
-        Reply::Eventual(EventualReply::Read { values, .. }) => !values.is_empty(),
-        Reply::Causal(CausalReply::Key(reply)) => reply.value().is_some(),
-        Reply::Strong(StrongReply::Value { record, .. }) => record.is_some(),
-        _ => false,
+        Reply::Eventual(EventualReply::Read { values, .. }) => {
+            values.first().map(|it| it.value.clone())
+        }
+        Reply::Causal(CausalReply::Key(reply)) => reply.value().cloned(),
+        Reply::Strong(StrongReply::Value { record, .. }) => {
+            record.as_ref().map(|it| it.value.clone())
+        }
+        _ => None,
     }
 }
 
@@ -114,6 +123,21 @@ impl Cluster {
         self.for_keys(keys, (8_000 / bytes).clamp(1, 32), |cluster, key| {
             keyspace.put(key, cluster.value(bytes))
         })
+    }
+
+    /// Requires that a key has a value, or none.
+    pub(super) fn require_value(
+        &mut self,
+        keyspace: Keyspace,
+        key: &Bytes,
+        expected: Option<&Bytes>,
+    ) -> Verdict {
+        let found = value_in(&self.insist(&keyspace.get(key.clone()))?);
+        require!(
+            found.as_ref() == expected,
+            "{key:?} has {found:?} in {keyspace:?}, not {expected:?}"
+        );
+        Ok(())
     }
 
     /// Lists all keys of a keyspace through a node, or returns the error of the page that failed.

@@ -111,6 +111,18 @@ pub enum Conflict {
          Start it, or remove it if it is permanently lost"
     )]
     ReleaseUnknown { member: Box<str> },
+    #[error(
+        "this needs cluster version {version}; nothing was changed. Upgrade all members, remove \
+         the lost ones with --force, and run kv upgrade finalize"
+    )]
+    NotFinalized { version: ClusterVersion },
+    #[error(
+        "shard {} of the strong keyspace has lost its majority; nothing was changed. Start its \
+         replicas again. If they are permanently lost, run kv members remove --force \
+         --accept-data-loss",
+        shard.0
+    )]
+    MajorityLost { shard: ShardId },
 }
 
 impl Conflict {
@@ -132,8 +144,11 @@ impl Conflict {
             Self::LastMember
             | Self::CannotHandOver { .. }
             | Self::NeededForMajority { .. }
+            | Self::MajorityLost { .. }
             | Self::NeededForCopies { .. } => Code::RemovalRefused,
-            Self::NotUpgraded { .. } | Self::ReleaseUnknown { .. } => Code::UpgradeIncomplete,
+            Self::NotUpgraded { .. } | Self::ReleaseUnknown { .. } | Self::NotFinalized { .. } => {
+                Code::UpgradeIncomplete
+            }
             Self::Sharding(_) => Code::ShardingRefused,
             Self::UserRemoved { .. }
             | Self::BuiltInRole { .. }

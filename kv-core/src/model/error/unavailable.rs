@@ -45,7 +45,8 @@ pub enum Unavailable {
     NoOwner,
     #[error(
         "no majority of the replicas of shard {} could be reached in time; nothing was changed. \
-         Try again, and see /v1/shards for their state",
+         Try again, and see /v1/shards for their state. If most of them are permanently lost, run \
+         kv members remove --force --accept-data-loss",
         shard.0
     )]
     NoMajority { shard: ShardId },
@@ -64,7 +65,7 @@ pub enum Unavailable {
     #[error(
         "the leader of the metadata group cannot be reached, and only it can change the cluster; \
          nothing was changed. Try again shortly, and make sure that most of the group's voters \
-         are running"
+         are running. If they are permanently lost, run kv recover on a survivor"
     )]
     NoMetadataLeader,
     #[error(
@@ -117,6 +118,11 @@ pub enum Unavailable {
         "the replica no longer has the snapshot for this backup; nothing was changed. Start again"
     )]
     PinLost,
+    #[error(
+        "{member} is not known to be down, but does not say which replicas it has; nothing was \
+         changed. Try again, or ask another node"
+    )]
+    SurveyUnanswered { member: Box<str> },
 }
 
 impl Unavailable {
@@ -138,9 +144,10 @@ impl Unavailable {
             Self::JustRestarted { .. } => Code::CatchingUp,
             Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
-            Self::MemberUnreachable | Self::PeerUnreachable | Self::PinLost => {
-                Code::NodeUnreachable
-            }
+            Self::MemberUnreachable
+            | Self::PeerUnreachable
+            | Self::SurveyUnanswered { .. }
+            | Self::PinLost => Code::NodeUnreachable,
             Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) | Self::Undecodable => {
                 Code::DataUnreadable
             }

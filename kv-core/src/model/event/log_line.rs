@@ -46,6 +46,7 @@ impl EventKind {
                 format!("{} is now {value}, set on {}", setting.spec().name, name(*author))
             }
             Self::AuthChanged { users, enabled } => describe_auth(*users, *enabled),
+            Self::ShardRecovered { shard, is_empty } => describe_recovery(shard.0, *is_empty),
             Self::Upgraded(version) => format!("the cluster has version {version} now"),
             Self::Dropped { from, reason } => {
                 format!("dropped a message from {}: {}", name(*from), reason.describe())
@@ -221,5 +222,16 @@ impl DropReason {
             Self::Misdirected => "it is for another node",
             Self::ProtocolViolation => "its content is invalid",
         }
+    }
+}
+
+fn describe_recovery(shard: u32, is_empty: bool) -> String {
+    match is_empty {
+        true => {
+            format!("starts shard {shard} again without keys, because all its replicas are lost")
+        }
+        false => format!(
+            "goes on with shard {shard} without its majority; writes that only others had are lost"
+        ),
     }
 }

@@ -4,6 +4,7 @@
 //! newcomer ─── Join ─────▶ member ─── JoinRefused | Adopt ─▶ newcomer
 //! listed node ─ Found ────▶ listed node ─ Promised ─▶ back; Released cancels the promise
 //! member ───── Propose ──▶ leader ─── Adopt ──────▶ all members
+//! member ───── Survey ───▶ member ─── Replicas ───▶ back
 //! ```
 //!
 //! A listed node is one of those that are configured to found a cluster together. The founding messages are
@@ -12,13 +13,15 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Hello;
+use super::raft::{EntryId, Membership};
+use super::{CorrelationId, Hello};
 use crate::model::auth::AuthChange;
 use crate::model::error::RequestError;
-use crate::model::id::{Epoch, Incarnation, NodeId, ShardId};
+use crate::model::id::{Epoch, Era, Incarnation, NodeId, Replica, ShardId};
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use crate::model::ring::layout::Layout;
@@ -70,6 +73,33 @@ pub enum ClusterMessage {
     },
     /// To a node with an older layout: this is the current one.
     Adopt(Box<Layout>),
+    /// Member to member: describe your replicas of strong shards. Repeated until it is answered.
+    Survey {
+        /// Returned in the answer.
+        correlation: CorrelationId,
+    },
+    /// Answers [`ClusterMessage::Survey`].
+    Replicas {
+        /// The correlation id of the request.
+        correlation: CorrelationId,
+        /// One report for each replica on the sender.
+        reports: Vec<ReplicaReport>,
+    },
+}
+
+/// The state of a replica of a strong shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// Its shard.
+    pub shard: ShardId,
+    /// The era that it belongs to.
+    pub era: Era,
+    /// The last entry of its log.
+    pub last: EntryId,
+    /// Who votes, according to that log.
+    pub membership: Membership,
+    /// Whether it could serve without getting a snapshot first.
+    pub has_state: bool,
 }
 
 /// What two clusters compare before one joins the other.
@@ -148,6 +178,8 @@ pub enum ClusterCommand {
     Sharding(ShardingChange),
     /// Raise the cluster version to this one, which all members must support.
     Finalize(ClusterVersion),
+    /// Begin a new era in these shards, each with this replica as its only voter.
+    RecoverShards(Vec<(ShardId, Replica)>),
 }
 
 impl ClusterMessage {
@@ -163,6 +195,8 @@ impl ClusterMessage {
             Self::Released { .. } => "released",
             Self::Propose { .. } => "propose",
             Self::Adopt(_) => "adopt",
+            Self::Survey { .. } => "survey",
+            Self::Replicas { .. } => "replicas",
         }
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::model::auth::AuthChange;
-use crate::model::id::NodeId;
+use crate::model::id::{NodeId, Replica, ShardId};
 use crate::model::settings::Setting;
 
 /// A request that only an administrator may make.
@@ -37,4 +37,23 @@ pub enum AdminRequest {
     /// Raises the cluster version to the newest one that the members support. All of them must be running and
     /// support it. Afterwards, their earlier release cannot return.
     FinalizeUpgrade,
+    /// Finds the shards of `strong` that have lost their majority. Answered with
+    /// [`Reply::LostShards`](super::Reply::LostShards).
+    FindLostShards,
+    /// Lets those of these shards that have lost their majority go on with their most advanced replica. Writes that only
+    /// the others had are lost. Answered with the shards that were recovered.
+    RecoverShards(Vec<ShardId>),
+}
+
+/// A shard of `strong` whose reachable replicas cannot elect a leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostShard {
+    /// Which shard it is.
+    pub shard: ShardId,
+    /// The member with which it would go on.
+    pub survivor: Replica,
+    /// Whether no member has its data, so that it would start empty.
+    pub is_empty: bool,
+    /// The voters that do not answer, or have lost their data.
+    pub missing: Vec<NodeId>,
 }

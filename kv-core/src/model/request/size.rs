@@ -80,6 +80,7 @@ impl Reply {
             Self::Exported(exported) => len(&exported.page),
             Self::Eventual(EventualReply::Written { .. })
             | Self::Causal(CausalReply::Pinned { .. })
+            | Self::LostShards(_)
             | Self::Done
             | Self::InProgress => 0,
         }

@@ -249,6 +249,25 @@ impl Layout {
         self.eras.last().copied().unwrap_or_default()
     }
 
+    /// The current era of a shard.
+    #[must_use]
+    pub fn era_of(&self, shard: ShardId) -> Era {
+        self.shards.get(shard.0 as usize).map(|shard| shard.era).unwrap_or_default()
+    }
+
+    /// Whether this layout is later than another one of the same cluster, as seen by `me`.
+    ///
+    /// If an operator has recovered the metadata group on two nodes, neither era follows from the other. Then only a
+    /// member of both goes over to the greater one.
+    #[must_use]
+    pub fn replaces(&self, other: &Self, me: Replica) -> bool {
+        if self.eras == other.eras {
+            return other.epoch < self.epoch;
+        }
+        self.eras.starts_with(&other.eras)
+            || other.era() < self.era() && self.is_member(me.node, me.incarnation)
+    }
+
     /// The newest cluster version that the release of any member supports.
     #[must_use]
     pub fn newest_version(&self) -> ClusterVersion {

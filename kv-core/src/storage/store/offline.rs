@@ -1,8 +1,16 @@
 //! Changing a store while no node runs on it. The caller waits for the disk.
 
-use super::Store;
-use crate::storage::Batch;
-use crate::storage::disk::{DiskError, JobDisk};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::scheduler::Work;
+use super::{Store, orphans};
+use crate::collections::Map;
+use crate::model::id::FileId;
+use crate::storage::disk::{Disk, DiskError, JobDisk};
+use crate::storage::log::Log;
+use crate::storage::root::{self, Edit, Flushed, Root};
+use crate::storage::{Batch, Damage, OpenError, StoreOptions, compaction, recovery};
 
 impl Store {
     /// Applies a batch without logging it, and runs the jobs that are due. With `flush`, it is durable afterwards.
@@ -26,5 +34,55 @@ impl Store {
             self.job_done(id, Ok(result), disk);
         }
         self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// Opens a store for reading, even if its log is damaged, and changes nothing. It shows the state before the first
+    /// damage. Also returns that damage, with the number of durable batches from there on.
+    pub(crate) fn open_remains(
+        options: StoreOptions,
+        disk: &impl Disk,
+    ) -> Result<(Self, Option<(Damage, u64)>), OpenError> {
+        let slots = root::read(disk)?;
+        let is_new = slots.root.is_none();
+        let mut root = slots.root.unwrap_or_else(Root::empty);
+        root.next_table = root.next_table.max(orphans(&root, is_new, disk)?.1);
+        let remains = recovery::remains(&root, disk)?;
+        let log = Log {
+            last_seq: remains.last_seq,
+            next_segment: remains.next_segment,
+            ..Log::default()
+        };
+        let work = Work::new(&root, slots.agree, Vec::new());
+        Ok((
+            Self::new(options, (root, log, work), (remains.memtable, remains.serial), disk),
+            remains.damage,
+        ))
+    }
+
+    /// Replaces the log of a store from [`Self::open_remains`] by a table with its readable changes and a batch. One
+    /// new root does both, so a crash leaves either the store as it was, or all of this.
+    pub(crate) fn replace_log(
+        mut self,
+        batch: &Batch,
+        disk: &mut impl JobDisk,
+    ) -> Result<(), DiskError> {
+        recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+        let (mut root, seq) = (self.tables.root.clone(), self.log.last_seq);
+        let table = compaction::flush(
+            &self.active,
+            FileId::table(root.next_table),
+            self.options.form(0),
+            &[],
+            disk,
+        )?;
+        let log_start = (FileId::log(self.log.next_segment), seq + 1);
+        let flushed =
+            Some(Flushed { log_start, seq, serial: self.serial, stream_positions: Map::new() });
+        let add = table.into_iter().map(|table| (0, table)).collect();
+        // The old segments are removed when the store is opened.
+        root.apply(Edit { add, flushed, ..Edit::default() }, &mut Vec::new());
+        root.generation += 1;
+        root.next_table += 1;
+        root::install(&root.encode(), disk)
     }
 }

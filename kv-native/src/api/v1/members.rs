@@ -80,7 +80,7 @@ pub(crate) fn is_address(text: &str) -> bool {
         (status = 200, body = Removal, description = "The member is removed, and every key has all its replicas without it"),
         (status = 202, body = Removal, description = "It is still handing over its data; repeat the request to wait"),
         (status = 404, description = "Unknown member"),
-        (status = 409, description = "It cannot be reached, or a Raft group would lose its majority; nothing was changed"),
+        (status = 409, description = "It cannot be reached, or a Raft group would lose its majority or has lost it; nothing was changed"),
     ),
 )]
 async fn remove(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, Failure> {

@@ -150,11 +150,18 @@ pub(crate) enum MembersCommand {
     },
     /// Remove a member permanently, after it has handed over its data
     Remove {
-        /// Name of the member
-        name: String,
+        /// Name of the member; with --accept-data-loss, any number of names
+        #[arg(value_name = "NAME", required_unless_present = "accept_data_loss")]
+        names: Vec<String>,
         /// Remove a dead member at once; data that only it stores is lost
         #[arg(long, conflicts_with = "dry_run")]
         force: bool,
+        /// First recover the shards of strong that have lost their majority; acknowledged writes may be lost
+        #[arg(long, requires = "force")]
+        accept_data_loss: bool,
+        /// Do not ask for confirmation
+        #[arg(long, requires = "force")]
+        yes: bool,
         /// Show what would be copied, without changing anything
         #[arg(long)]
         dry_run: bool,

@@ -9,10 +9,10 @@ use ureq::http::{Method, StatusCode};
 
 use super::args::{AtArgs, MembersCommand};
 use super::status::members_text;
-use super::{Client, Request, Response, encoded};
+use super::{Client, Request, Response, encoded, recovery};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan};
 use crate::cli::table::Table;
-use crate::cli::{Exit, Kind, confirm, report, say, tell};
+use crate::cli::{Exit, Kind, ask, confirm, report, tell};
 use crate::service::status::{MemberList, MemberStatus};
 
 const PATH: &str = "/v1/members";
@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs `kv members`.
 pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(), Exit> {
-    let plan = |change, member| Request::get("/v1/plan").option(change, Some(encoded(member)));
+    let plan =
+        |change, member: &String| Request::get("/v1/plan").option(change, Some(encoded(member)));
     Client::run(at, |client| match command {
         None => {
             let list = list(client)?;
@@ -37,10 +38,15 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
                 client.fetch(&Request::new(Method::POST, PATH).json(&member))?;
             confirm(&json!({ "added": added.name }), &format!("{} is now a member", added.name))
         }
-        Some(MembersCommand::Remove { name, dry_run: true, .. }) => {
-            preview(client, &plan("remove", name))
+        Some(MembersCommand::Remove { names, accept_data_loss: true, yes, .. }) => {
+            recovery::remove_lost(client, names, *yes)
         }
-        Some(MembersCommand::Remove { name, force, .. }) => remove(client, name, *force),
+        Some(MembersCommand::Remove { names, force, dry_run, yes, .. }) => match &names[..] {
+            [name] if *dry_run => preview(client, &plan("remove", name)),
+            [name] if *force => remove_dead(client, name, *yes),
+            [name] => remove(client, name),
+            _ => Err(Exit::misuse("remove one member at a time; nothing was changed")),
+        },
         Some(MembersCommand::Replace { old, new }) if old == new => Err(Exit::misuse(format!(
             "{old} cannot replace itself; nothing was changed. Give the new node another name"
         ))),
@@ -50,7 +56,7 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
                 return Err(Exit::new(Kind::NotFound, message));
             }
             await_member(client, new)?;
-            remove(client, old, false)
+            remove(client, old)
         }
     })
 }
@@ -78,7 +84,7 @@ pub(super) fn until_complete(
     Ok(response)
 }
 
-fn list(client: &Client) -> Result<MemberList, Exit> {
+pub(super) fn list(client: &Client) -> Result<MemberList, Exit> {
     client.fetch(&Request::get(PATH))
 }
 
@@ -128,13 +134,23 @@ fn await_member(client: &Client, name: &str) -> Result<(), Exit> {
 }
 
 /// Removes a member, and waits until it can be switched off.
-fn remove(client: &Client, name: &str, force: bool) -> Result<(), Exit> {
-    if force && let Some(member) = list(client)?.members.iter().find(|member| member.name == name) {
+fn remove(client: &Client, name: &str) -> Result<(), Exit> {
+    request_removal(client, name, false)?;
+    confirm(&json!({ "removed": name }), &format!("{name} was removed"))
+}
+
+/// Removes a member by force. A script is not asked for confirmation, because no shard may need the member.
+fn remove_dead(client: &Client, name: &str, yes: bool) -> Result<(), Exit> {
+    if let Some(member) = list(client)?.members.iter().find(|member| member.name == name) {
         tell(&losses(member));
-        if !confirmed()? {
-            return Err(Exit::failed("nothing was changed"));
-        }
+        ask("Remove it anyway?", yes || !io::stdin().is_terminal())?;
     }
+    request_removal(client, name, true)?;
+    await_copies(client)?;
+    confirm(&json!({ "removed": name }), &format!("{name} was removed"))
+}
+
+pub(super) fn request_removal(client: &Client, name: &str, force: bool) -> Result<(), Exit> {
     let request = Request::new(Method::DELETE, format!("{PATH}/{}", encoded(name)))
         .option("force", force.then_some(1));
     // The removal was accepted, so a member that is unknown later has been removed.
@@ -143,14 +159,11 @@ fn remove(client: &Client, name: &str, force: bool) -> Result<(), Exit> {
     {
         return Err(exit);
     }
-    if force {
-        await_copies(client)?;
-    }
-    confirm(&json!({ "removed": name }), &format!("{name} was removed"))
+    Ok(())
 }
 
 /// Waits until every key has all its replicas again, unless that needs a member that cannot be reached.
-fn await_copies(client: &Client) -> Result<(), Exit> {
+pub(super) fn await_copies(client: &Client) -> Result<(), Exit> {
     let mut reported = None;
     loop {
         let list = list(client)?;
@@ -181,7 +194,7 @@ fn report_progress(list: &MemberList, reported: &mut Option<String>) -> bool {
 }
 
 /// What a forced removal loses.
-fn losses(member: &MemberStatus) -> String {
+pub(super) fn losses(member: &MemberStatus) -> String {
     let name = &member.name;
     match (member.sole_holder_of.partitions, member.sole_holder_of.shards) {
         (0, 0) => format!(
@@ -191,15 +204,4 @@ fn losses(member: &MemberStatus) -> String {
             "without {name}, {partitions} partitions of the eventual keyspace have no reachable replica and {shards} shards of strong or causal have too few replicas; their keys will be lost"
         ),
     }
-}
-
-/// Asks for confirmation on a terminal. A script is not asked.
-fn confirmed() -> Result<bool, Exit> {
-    if !io::stdin().is_terminal() {
-        return Ok(true);
-    }
-    say("Remove it anyway? Type yes to continue:");
-    let mut line = String::new();
-    io::stdin().read_line(&mut line).map_err(|error| Exit::failed(error.to_string()))?;
-    Ok(line.trim() == "yes")
 }

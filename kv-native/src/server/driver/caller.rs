@@ -113,6 +113,10 @@ fn describe_change(request: &Request) -> Option<String> {
             }
             AdminRequest::Compact => Some("compact".into()),
             AdminRequest::FinalizeUpgrade => Some("finalize the upgrade".into()),
+            AdminRequest::FindLostShards => None,
+            AdminRequest::RecoverShards(shards) => {
+                Some(format!("recover {} shards without their majority", shards.len()))
+            }
             AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
             AdminRequest::RemoveMember { node, force } => {
                 Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))

@@ -87,3 +87,28 @@ pub(crate) struct Finalized {
     /// False if the cluster had this version before.
     pub(crate) raised: bool,
 }
+
+/// Shards of the `strong` keyspace that have lost their majority.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct LostShards {
+    pub(crate) shards: Vec<LostShard>,
+}
+
+/// A shard whose reachable replicas cannot elect a leader.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct LostShard {
+    /// Its number, counted from 0.
+    pub(crate) shard: u32,
+    /// The member with which it goes on after a recovery.
+    pub(crate) survivor: String,
+    /// Whether no reachable member has its data, so that all its keys are lost.
+    pub(crate) empty: bool,
+    /// The replicas that do not answer, or have no data. Writes that only they have are lost.
+    pub(crate) missing: Vec<String>,
+}
+
+/// The shards in which the loss of acknowledged writes is accepted.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct AcceptedLoss {
+    pub(crate) shards: Vec<u32>,
+}

@@ -1,0 +1,137 @@
+//! Compares a backup and a restore of 1 GiB with a snapshot of etcd, and recovers kv's last node.
+//!
+//! A restore counts until the new node has answered a read of the last key. The systems run one after the
+//! other, so that neither has to share the page cache.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::Options;
+use crate::capacity::{connect, patiently};
+use crate::load::{self, Data, Load, Operation, key};
+use crate::measure::peak_mib;
+use crate::rounds::{self, Side};
+use crate::servers::{Cluster, Protection, System};
+
+/// The values are random, so they cannot be compressed.
+pub(crate) const DATA: Data = Data { keys: 1 << 18, value_bytes: 4_096 };
+const WRITERS: usize = 64;
+
+/// The results of one system.
+struct Costs {
+    backup: Duration,
+    restore: Duration,
+    /// The rate of writes during a backup, relative to that before and after it.
+    writes: f64,
+}
+
+/// Runs the measurements, and prints each result as soon as it has it.
+pub(crate) async fn run(options: &Options) -> Result<()> {
+    let kv = measure(System::Kv, options).await?;
+    let etcd = measure(System::Etcd, options).await?;
+    println!("backup  kv/etcd {:.2}, goal at most 2", kv.backup.div_duration_f64(etcd.backup));
+    println!("restore kv/etcd {:.2}, goal at most 2", kv.restore.div_duration_f64(etcd.restore));
+    println!(
+        "writes during a backup: kv {:.0} %, goal at least 70; etcd {:.0} %",
+        100.0 * kv.writes,
+        100.0 * etcd.writes
+    );
+    Ok(())
+}
+
+async fn measure(system: System, options: &Options) -> Result<Costs> {
+    let name = system.name();
+    let side = rounds::start(system, Protection::None, options).await?;
+    let saved = side.cluster.path("backup");
+    let backup = timed(save(&side, &saved, options))?;
+    println!("{name}: backup in {backup:.1?}");
+
+    let writes = writes_during_backup(&side, backup, options).await?;
+    println!("{name}: peak memory of a node {:.0} MiB", peak_of(&side.cluster)?);
+
+    let mut cluster = side.cluster;
+    cluster.stop()?;
+    let start = Instant::now();
+    let restored = Cluster::restore(system, &saved, options)?;
+    read_last(&restored).await?;
+    let restore = start.elapsed();
+    println!("{name}: restore in {restore:.1?}, peak memory {:.0} MiB", peak_of(&restored)?);
+    drop(restored);
+
+    if system == System::Kv {
+        recover(cluster, &options.kv).await?;
+    }
+    Ok(Costs { backup, restore, writes })
+}
+
+/// Measures puts before, during and after a backup, each for as long as a backup takes without them.
+async fn writes_during_backup(side: &Side, time: Duration, options: &Options) -> Result<f64> {
+    let rate = async |seed| {
+        let data = Data { value_bytes: Data::USUAL.value_bytes, keys: Data::USUAL.keys / 100 };
+        let load = Load { operation: Operation::Put, data, clients: WRITERS, time, seed };
+        let numbers = load::measure(&side.connector, &side.cluster.processes(), load).await?;
+        anyhow::Ok(numbers.per_second)
+    };
+    let before = rate(1).await?;
+    let command = save(side, &side.cluster.path("second backup"), options);
+    let saving = std::thread::spawn(|| timed(command));
+    let during = rate(2).await?;
+    let took = saving.join().ok().context("the backup has panicked")??;
+    let after = rate(3).await?;
+    println!(
+        "{}: puts per second {before:.0}, then {during:.0} during a backup of {took:.1?}, then {after:.0}",
+        side.system.name()
+    );
+    Ok(2.0 * during / (before + after))
+}
+
+/// Measures the time from the start of `kv recover` until the only survivor has accepted a write.
+async fn recover(mut cluster: Cluster, program: &Path) -> Result<()> {
+    let start = Instant::now();
+    let mut command = Command::new(program);
+    command.arg("recover").arg(cluster.path("1")).arg("--yes");
+    timed(command)?;
+    cluster.addresses.truncate(1);
+    let survivor = cluster.restart(program)?;
+    read_last(&survivor).await?;
+    let mut client = connect(&survivor).await?;
+    patiently(async || client.put("recovered", b"yes").await).await?;
+    println!("kv: a lone survivor serves after {:.1?}, goal at most 10 s", start.elapsed());
+    Ok(())
+}
+
+/// The command that makes a backup.
+fn save(side: &Side, target: &Path, options: &Options) -> Command {
+    let address = &side.cluster.addresses[0];
+    let is_etcd = side.system == System::Etcd;
+    let etcdctl = options.etcd.with_file_name("etcdctl");
+    let mut command = Command::new(if is_etcd { &etcdctl } else { &options.kv });
+    match is_etcd {
+        true => command.args(["--endpoints", address, "snapshot", "save"]),
+        false => command.env("KV_ADDR", address).arg("backup"),
+    };
+    command.arg(target);
+    command
+}
+
+/// Runs a command to its end, and returns how long that took.
+pub(crate) fn timed(mut command: Command) -> Result<Duration> {
+    let start = Instant::now();
+    let output = command.stdin(Stdio::null()).output().with_context(|| format!("{command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(start.elapsed())
+}
+
+async fn read_last(node: &Cluster) -> Result<()> {
+    let mut client = connect(node).await?;
+    let value = patiently(async || client.value(&key(DATA.keys - 1)).await).await?;
+    ensure!(value.len() == DATA.value_bytes, "the last key is missing");
+    Ok(())
+}
+
+fn peak_of(cluster: &Cluster) -> Result<f64> {
+    cluster.processes().into_iter().try_fold(0.0, |most, it| Ok(peak_mib(it)?.max(most)))
+}

@@ -1,0 +1,69 @@
+//! The layouts after a recovery, as pure functions.
+//!
+//! A recovery is never automatic, because it can lose acknowledged writes. It gives a Raft group a new era, in which
+//! one survivor is the only voter. For a shard, the metadata group decides that. For the metadata group itself, an
+//! operator does, on a stopped node.
+
+use super::{change, shards};
+use crate::collections::Set;
+use crate::model::error::{Conflict, Invalid, RequestError};
+use crate::model::id::{Epoch, Era, Generation, NodeId, Replica, ShardId};
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::release::ClusterVersion;
+use crate::model::ring::layout::Layout;
+use crate::model::ring::sharding::ShardingChange;
+
+/// How many epochs and causal generations a recovery of the metadata group skips at least. Other nodes and clients may
+/// know later ones than the survivor does.
+const LEAP: u64 = 1_000_000;
+
+/// The layout with which a survivor goes on without the majority of the metadata group. It has only the members to
+/// keep. `me` may have a new incarnation. `entropy` tells two recoveries from the same layout apart.
+pub fn without_majority(
+    before: &Layout,
+    me: Replica,
+    keep: &Set<NodeId>,
+    entropy: u64,
+) -> Result<Layout, RequestError> {
+    let mut layout = before.clone();
+    layout.epoch.0 += LEAP + entropy % LEAP;
+    layout.eras.push(Era(layout.epoch.0));
+    layout.recovers_shards = true;
+    let member = layout.members.get_mut(&me.node).ok_or(Invalid::UnknownMember)?;
+    (member.incarnation, member.leaving) = (me.incarnation, false);
+    let unchanged = Layout { epoch: layout.epoch, ..before.clone() };
+    shards::place(&mut layout, &unchanged);
+    layout.epoch.0 += 1;
+    if layout.causal.generation != Generation(0) {
+        layout.causal.generation.0 += LEAP;
+        layout.causal =
+            layout.sharding_after(&ShardingChange::EndGeneration(layout.causal.generation))?;
+    }
+    let lost = before.members.keys().filter(|node| **node != me.node && !keep.contains(node));
+    let removals = lost.map(|&node| ClusterCommand::RemoveMember { node, force: true });
+    for command in removals.chain([ClusterCommand::Finalize(ClusterVersion::RECOVERY)]) {
+        layout = change::apply(&layout, &command)?.unwrap_or(layout);
+    }
+    Ok(layout)
+}
+
+/// Whether the command to recover these shards changes anything. An error says why it is refused.
+pub(super) fn check(layout: &Layout, shards: &[(ShardId, Replica)]) -> Result<bool, RequestError> {
+    if layout.version < ClusterVersion::RECOVERY {
+        return Err(Conflict::NotFinalized { version: ClusterVersion::RECOVERY }.into());
+    }
+    match shards.iter().all(|(_, survivor)| layout.is_member(survivor.node, survivor.incarnation)) {
+        true => Ok(layout.recovers_shards || !shards.is_empty()),
+        false => Err(Invalid::UnknownMember.into()),
+    }
+}
+
+pub(super) fn begin_eras(layout: &mut Layout, shards: &[(ShardId, Replica)], epoch: Epoch) {
+    layout.recovers_shards = false;
+    for (id, survivor) in shards {
+        if let Some(shard) = layout.shards.get_mut(id.0 as usize) {
+            (shard.era, shard.survivor) = (Era(epoch.0), Some(*survivor));
+            (shard.since, shard.settled) = (epoch, false);
+        }
+    }
+}

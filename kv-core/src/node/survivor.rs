@@ -1,0 +1,149 @@
+//! Recovers the metadata group, or a damaged log, in the data folder of a stopped node.
+//!
+//! The node becomes the only voter of a new era, and all members that are not kept are removed. One new root makes all
+//! of that durable, so an interrupted recovery has changed nothing. When the node runs again, it recovers the shards
+//! that need it.
+//!
+//! A log that is cut at its damage may have lost votes and counters that other nodes rely on. So the node then goes on
+//! as a new incarnation.
+
+use alloc::vec::Vec;
+
+use thiserror::Error;
+
+use super::OpenError;
+use super::metadata::{self, METADATA};
+use super::opening::{check_version, read};
+use crate::cluster::recovery;
+use crate::collections::Set;
+use crate::format::keys::{IDENTITY, LAYOUT};
+use crate::format::node::Identity;
+use crate::model::error::RequestError;
+use crate::model::id::{Incarnation, Index, LogPosition, NodeId, Replica, ShardId, Term};
+use crate::model::message::raft::{EntryId, Membership};
+use crate::model::release::Release;
+use crate::model::ring::layout::Layout;
+use crate::model::time::Mono;
+use crate::raft::{self, Group, Limits, Opened};
+use crate::storage::disk::{Disk, DiskError, JobDisk};
+use crate::storage::{Batch, Damage, Store, StoreOptions};
+
+/// What is left in a data folder. Reading it changes nothing.
+#[derive(Debug)]
+pub struct Survivor {
+    /// The layout after all entries in the log of the metadata group. Any of them may have been acknowledged.
+    pub layout: Layout,
+    /// Who votes in that group.
+    pub membership: Membership,
+    /// The node that the folder belongs to.
+    pub me: Replica,
+    /// The shards of `strong` of which it has a replica.
+    pub shards: Vec<ShardId>,
+    /// The first damage in the node's log, and the number of durable batches from there on.
+    pub damage: Option<(Damage, u64)>,
+    store: Store,
+    identity: Identity,
+    /// The end of the log of the metadata group, with the latest term that the node knows.
+    end: EntryId,
+}
+
+/// Why a folder was not recovered. Nothing changed, unless the disk has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum RecoveryError {
+    /// What a recovery needs cannot be read.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The node has never been in a cluster, or was removed from it.
+    #[error(
+        "it does not belong to a member of a cluster; nothing was changed. Use the folder of another node, or a backup"
+    )]
+    NotMember,
+    /// The members to keep cannot form a cluster.
+    #[error(transparent)]
+    Refused(#[from] RequestError),
+    /// The result could not be written.
+    #[error("{0}; check the disk, and run the command again")]
+    Disk(#[from] DiskError),
+}
+
+impl Survivor {
+    /// Reads a data folder, as far as its log is intact.
+    pub fn read(
+        options: StoreOptions,
+        release: &Release,
+        disk: &impl Disk,
+    ) -> Result<Self, RecoveryError> {
+        let (mut store, damage) = Store::open_remains(options, disk).map_err(OpenError::Storage)?;
+        let identity: Option<Identity> =
+            read(&mut store, disk, IDENTITY, "the identity of the node")?;
+        let layout: Option<Layout> = read(&mut store, disk, LAYOUT, "the layout")?;
+        check_version(layout.as_ref(), release)?;
+        let (identity, mut layout) = identity.zip(layout).ok_or(RecoveryError::NotMember)?;
+        let me =
+            Replica { node: NodeId::of_name(&identity.name), incarnation: identity.incarnation };
+        let (mut end, mut membership) =
+            (EntryId { term: Term(1), index: layout.at }, Membership::default());
+        if let Some(opened) = Opened::read(METADATA, me, &store, disk).map_err(OpenError::from)? {
+            let log = opened.log();
+            // After a snapshot that is not installed yet, the entries do not continue the layout.
+            for entry in log.from(Index(0)).filter(|_| log.base().index <= end.index) {
+                let Ok(after) = metadata::layout_after(&layout, entry) else { break };
+                layout = after.unwrap_or(layout);
+            }
+            end = EntryId { term: opened.state().0, index: log.last().index.max(layout.at) };
+            membership = Membership::clone(log.membership().1);
+        }
+        if !layout.is_member(me.node, me.incarnation) {
+            return Err(RecoveryError::NotMember);
+        }
+        if let Some(member) = layout.members.get_mut(&me.node) {
+            member.release = release.clone();
+        }
+        let groups = Opened::list(&store, disk).map_err(OpenError::from)?;
+        let shards = groups.into_iter().filter_map(ShardId::of_group).collect();
+        Ok(Self { layout, membership, me, shards, damage, store, identity, end })
+    }
+
+    /// Whether these members are a majority of the metadata group.
+    #[must_use]
+    pub fn is_majority(&self, nodes: &Set<NodeId>) -> bool {
+        raft::is_quorum(&self.membership, |voter| {
+            nodes.contains(&voter.node) && self.layout.is_member(voter.node, voter.incarnation)
+        })
+    }
+
+    /// The layout that [`Self::recover`] would write.
+    pub fn plan(&self, keep: &Set<NodeId>, entropy: u64) -> Result<Layout, RecoveryError> {
+        let incarnation =
+            if self.damage.is_some() { Incarnation(entropy) } else { self.me.incarnation };
+        let layout = recovery::without_majority(
+            &self.layout,
+            Replica { incarnation, ..self.me },
+            keep,
+            entropy,
+        )?;
+        Ok(Layout { at: self.end.index.next(), ..layout })
+    }
+
+    /// Makes the node the only voter of the metadata group, and removes all other members except those to keep.
+    /// `entropy` must be random.
+    pub fn recover(
+        self,
+        keep: &Set<NodeId>,
+        entropy: u64,
+        disk: &mut impl JobDisk,
+    ) -> Result<(), RecoveryError> {
+        let layout = self.plan(keep, entropy)?;
+        let me = Replica { incarnation: layout.members[&self.me.node].incarnation, ..self.me };
+        let base = EntryId { term: self.end.term.next(), index: layout.at };
+        let opened =
+            Opened::starting_after(METADATA, me, base, Membership::of([me]), LogPosition::START);
+        let mut batch = Batch::default();
+        Group::remove(METADATA, &mut batch);
+        Group::open(opened.in_era(layout.era()), Limits::default(), entropy, Mono(0))
+            .write(&mut batch);
+        batch.put_record(LAYOUT, &layout);
+        batch.put_record(IDENTITY, &Identity { incarnation: me.incarnation, ..self.identity });
+        Ok(self.store.replace_log(&batch, disk)?)
+    }
+}

@@ -1,0 +1,119 @@
+//! How a shard goes on after it has lost its majority.
+//!
+//! The layout then gives the shard a new *era*, and names a survivor. That replica keeps its whole log, because any
+//! entry may have been acknowledged, and becomes the only voter. It then adds the assigned members like any leader.
+//!
+//! All other replicas are *outdated*. They serve nothing and get no messages, so they can never form a majority again.
+//! Each is deleted only when the new era has proved to exist, because a second recovery may need it until then.
+
+use alloc::vec::Vec;
+
+use super::command::{Change, Command};
+use super::{Env, Strong};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::event::EventKind;
+use crate::model::id::{Index, ShardId, Term};
+use crate::model::message::cluster::ReplicaReport;
+use crate::model::message::raft::{EntryId, RaftMessage};
+use crate::model::ring::layout::FOUNDED_AT;
+use crate::model::time::LogTime;
+use crate::raft::Group;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+
+impl Strong {
+    /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
+    pub fn report_replicas<D>(&self, env: &Env<'_, D>) -> Vec<ReplicaReport> {
+        let report = |shard: ShardId| {
+            let group = env.groups.get(shard.group())?;
+            Some(ReplicaReport {
+                shard,
+                era: group.era(),
+                last: group.log().last(),
+                membership: group.membership().clone(),
+                has_state: self.has_state(shard, group),
+            })
+        };
+        self.shards().filter_map(report).collect()
+    }
+
+    /// Drops the messages of past eras. One of the current era replaces an outdated replica.
+    pub fn sort_out_eras<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        messages: &mut Vec<RaftMessage>,
+    ) {
+        messages.retain(|message| {
+            let Some(shard) = ShardId::of_group(message.group) else { return true };
+            let era = env.layout.era_of(shard);
+            let is_member = env.layout.is_member(env.me.node, env.me.incarnation);
+            if message.era == era
+                && is_outdated(env, shard)
+                && is_member
+                && !is_survivor(env, shard)
+            {
+                self.discard(env, shard);
+            }
+            era <= message.era
+        });
+    }
+
+    /// Begins the era of the layout if this node is the survivor. Deletes an outdated replica once the era has settled.
+    pub(super) fn follow_era<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let Some(placement) = env.layout.shards.get(shard.0 as usize) else { return };
+        let (era, group) = (placement.era, env.groups.get(shard.group()));
+        if placement.survivor.is_none() && is_outdated(env, shard) && placement.settled {
+            return self.discard(env, shard);
+        }
+        let has_left = self.promises.get(&shard).is_some_and(|promises| era <= promises.era);
+        if !is_survivor(env, shard) || has_left || group.is_some_and(|group| era <= group.era()) {
+            return;
+        }
+        let change = Change::Resume(env.now.wall);
+        let command = Command { stamp: LogTime(0), keeps_history: true, change }.encode();
+        let (now, command) =
+            (env.now.mono, Some(command).filter(|_| !is_injected(Bug::RevisionsReused)));
+        let take_over = |group: &mut Group| group.take_over(now, era, command);
+        let is_empty = !group.is_some_and(|group| self.has_state(shard, group));
+        if is_empty {
+            self.discard(env, shard);
+            if !self.create_copy(
+                env,
+                shard,
+                EntryId { term: Term(1), index: FOUNDED_AT },
+                take_over,
+            ) {
+                return;
+            }
+        } else if let Some(group) = env.groups.touch(shard.group()) {
+            take_over(group);
+        }
+        self.shards.dismissed.remove(&shard);
+        env.out.event(EventKind::ShardRecovered { shard, is_empty });
+    }
+
+    /// Whether a replica could serve its shard without getting a snapshot first.
+    fn has_state(&self, shard: ShardId, group: &Group) -> bool {
+        let is_intact = self.replicas.get(&shard).is_some_and(|replica| !replica.awaits_snapshot);
+        Index(0) < group.log().last().index && (is_intact || group.to_install().is_some())
+    }
+
+    /// Deletes a replica. If a crash or a full disk undoes that, it is found to be outdated again.
+    fn discard<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let mut batch = Batch::default();
+        self.forget_shard(env, shard, &mut batch);
+        let _ = env.store.apply_always(&batch, env.disk);
+    }
+}
+
+/// Whether this node has a replica of a shard from before its last recovery.
+pub(super) fn is_outdated<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+    let era = env.layout.era_of(shard);
+    era.0 > 0
+        && env.groups.get(shard.group()).is_some_and(|group| group.era() < era)
+        && !is_injected(Bug::OutdatedReplicaServes)
+}
+
+fn is_survivor<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+    env.layout.shards.get(shard.0 as usize).is_some_and(|shard| shard.survivor == Some(env.me))
+}

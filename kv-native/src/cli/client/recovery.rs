@@ -1,0 +1,74 @@
+//! `kv members remove --force --accept-data-loss`: recovers the shards that have lost their majority, and removes the
+//! lost members. Each step does nothing if it was done before, so the command can be repeated.
+
+use serde_json::json;
+use ureq::http::Method;
+
+use super::members::{await_copies, list, losses, request_removal};
+use super::{Client, Request};
+use crate::api::v1::bodies::cluster::{AcceptedLoss, LostShard, LostShards};
+use crate::cli::{Exit, Kind, ask, confirm, tell};
+
+const PATH: &str = "/v1/recovery";
+
+pub(super) fn remove_lost(client: &Client, names: &[String], yes: bool) -> Result<(), Exit> {
+    // This waits until silent members are suspected, so the list that follows shows them as down.
+    let LostShards { shards } = client.fetch(&Request::get(PATH))?;
+    let members = list(client)?.members;
+    let named: Vec<_> = members.iter().filter(|member| names.contains(&member.name)).collect();
+    if let Some(running) = named.iter().find(|member| member.alive && member.linked) {
+        let message = format!(
+            "{} is running, so it is not lost; nothing was changed. Leave out its name, or switch it off first",
+            running.name
+        );
+        return Err(Exit::new(Kind::Conflict, message));
+    }
+    for name in names.iter().filter(|name| named.iter().all(|member| member.name != **name)) {
+        tell(&format!("{name} is not a member, or was removed before"));
+    }
+    if shards.is_empty() && named.is_empty() {
+        return confirm(
+            &json!({ "recovered": [], "removed": [] }),
+            "every shard has its majority; nothing was changed",
+        );
+    }
+    shards.iter().for_each(|shard| tell(&describe(shard)));
+    for member in
+        named.iter().filter(|member| shards.is_empty() || member.sole_holder_of.partitions > 0)
+    {
+        tell(&losses(member));
+    }
+    tell(
+        "if the lost machines can be started again, do that instead. Otherwise, keep them switched off",
+    );
+    ask("Accept the loss?", yes)?;
+    let accepted = AcceptedLoss { shards: shards.iter().map(|shard| shard.shard).collect() };
+    let recovered: LostShards = client.fetch(&Request::new(Method::POST, PATH).json(&accepted))?;
+    for member in &named {
+        request_removal(client, &member.name, true)?;
+    }
+    await_copies(client)?;
+    let removed: Vec<&str> = named.iter().map(|member| member.name.as_str()).collect();
+    let shards = match recovered.shards.len() {
+        1 => "recovered 1 shard".to_owned(),
+        count => format!("recovered {count} shards"),
+    };
+    let message = if removed.is_empty() {
+        shards
+    } else {
+        format!("{shards}, and removed {}", removed.join(", "))
+    };
+    confirm(&json!({ "recovered": recovered.shards, "removed": removed }), &message)
+}
+
+fn describe(LostShard { shard, survivor, empty, missing }: &LostShard) -> String {
+    let missing = missing.join(", ");
+    match empty {
+        true => format!(
+            "shard {shard} of strong has no replica left without {missing}; ALL ITS KEYS will be lost"
+        ),
+        false => format!(
+            "shard {shard} of strong has no majority without {missing}; it will go on with the copy on {survivor}, and lose the acknowledged writes that this lacks"
+        ),
+    }
+}

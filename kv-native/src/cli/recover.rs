@@ -1,0 +1,194 @@
+//! `kv recover`: lets a stopped node go on without the majority of its cluster, or with a damaged log.
+
+mod copy;
+
+use std::path::PathBuf;
+use std::thread;
+use std::time::Duration;
+
+use clap::Args;
+use kv_core::collections::Set;
+use kv_core::model::id::{NodeId, PartitionId, ShardId};
+use kv_core::model::release::Release;
+use kv_core::model::ring::layout::{Layout, Member};
+use kv_core::node::survivor::{RecoveryError, Survivor};
+use kv_core::storage::StoreOptions;
+use serde_json::{Value, json};
+
+use super::serve::{allow_many_files, keep_files_private, random};
+use super::{Exit, Kind, ask, confirm, tell};
+use crate::server::disk::{FileDisk, FolderError};
+
+/// How long another member may take to show that it is running.
+const PROBE_WAIT: Duration = Duration::from_secs(3);
+
+/// The options of `kv recover`.
+#[derive(Args, Debug)]
+pub(super) struct RecoverArgs {
+    /// Data folder of the node
+    dir: PathBuf,
+    /// Other members that still have their data; all the rest are removed
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    keep: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs `kv recover`.
+pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
+    keep_files_private();
+    allow_many_files();
+    let folder = args.dir.display();
+    let unusable = |error| match error {
+        FolderError::InUse(_) => Exit::misuse(format!(
+            "a node is running on {folder}; nothing was changed. Stop it first"
+        )),
+        other => Exit::misuse(other.to_string()),
+    };
+    let failed =
+        |error: RecoveryError| Exit::failed(format!("{folder} cannot be recovered: {error}"));
+    // This creates no folder if the path is wrong.
+    drop(FileDisk::open_to_read(&args.dir).map_err(unusable)?);
+    let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
+    let survivor =
+        Survivor::read(StoreOptions::SERVER, &Release::default(), &disk).map_err(failed)?;
+    let (name, mut keep) =
+        (survivor.layout.name_of(survivor.me.node), members_named(&survivor.layout, &args.keep)?);
+    keep.insert(survivor.me.node);
+    let lost: Vec<String> = names(&survivor.layout, |node| !keep.contains(&node));
+    if survivor.damage.is_none()
+        && lost.is_empty()
+        && survivor.membership.is_sole_voter(survivor.me)
+    {
+        let message = format!(
+            "{name} needs no recovery, or was recovered before; nothing was changed. Start it"
+        );
+        return confirm(&json!({ "node": name, "removed": lost, "copy": null }), &message);
+    }
+    check_others(&survivor, &keep)?;
+    let entropy = u64::from_le_bytes(random()?);
+    survivor.plan(&keep, entropy).map_err(failed)?;
+    losses(&survivor, &keep, &lost).iter().for_each(|line| tell(line));
+    ask("Accept the loss?", args.yes)?;
+    let copy = copy::save(&args.dir, &disk).map_err(|error| {
+        Exit::failed(format!("{folder} cannot be copied: {error}; nothing was changed. Free some space, and try again"))
+    })?;
+    survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
+    let message = format!(
+        "recovered {name}; start it, and the members that you have kept. Its earlier state is in {}, which you can delete once the cluster works",
+        copy.display()
+    );
+    confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
+}
+
+fn members_named(layout: &Layout, wanted: &[String]) -> Result<Set<NodeId>, Exit> {
+    let find = |name: &String| {
+        Some(NodeId::of_name(name)).filter(|node| layout.members.contains_key(node)).ok_or_else(
+            || {
+                let all = names(layout, |_| true).join(", ");
+                Exit::new(
+                    Kind::NotFound,
+                    format!("{name} is not a member; nothing was changed. The members are {all}"),
+                )
+            },
+        )
+    };
+    wanted.iter().map(find).collect()
+}
+
+fn names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
+    let members = layout.members.iter().filter(|(node, _)| is_wanted(**node));
+    let mut names: Vec<String> = members.map(|(_, member)| member.name.clone()).collect();
+    names.sort();
+    names
+}
+
+/// Refuses a recovery that is not needed, or that would split the cluster.
+fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
+    let (layout, me) = (&survivor.layout, survivor.me.node);
+    let running: Set<NodeId> = thread::scope(|scope| {
+        let others = layout.members.iter().filter(|(node, _)| **node != me);
+        let probes: Vec<_> = others
+            .map(|(node, member)| scope.spawn(|| is_running(member).then_some(*node)))
+            .collect();
+        probes.into_iter().filter_map(|probe| probe.join().ok().flatten()).collect()
+    });
+    let usable = running.iter().copied().chain(survivor.damage.is_none().then_some(me)).collect();
+    let listed = |is_wanted: &dyn Fn(NodeId) -> bool| {
+        names(layout, |node| running.contains(&node) && is_wanted(node)).join(",")
+    };
+    let not_kept = listed(&|node| !keep.contains(&node));
+    let problem = if survivor.is_majority(&usable) && !running.is_empty() {
+        let next = match survivor.damage {
+            Some(_) => "Move this folder away, and start the node with an empty one",
+            None => "Start this node, and remove lost members with kv members remove --force",
+        };
+        format!(
+            "the metadata group has its majority, because these members answer: {}; nothing was changed. {next}",
+            listed(&|_| true)
+        )
+    } else if !not_kept.is_empty() {
+        format!(
+            "these members answer, but would be removed: {not_kept}; nothing was changed. Add --keep {not_kept}, or switch them off"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Exit::new(Kind::Conflict, problem))
+}
+
+/// Whether a member answers at its address. A replacement that has not been admitted fails the health check.
+fn is_running(member: &Member) -> bool {
+    let agent: ureq::Agent =
+        ureq::Agent::config_builder().timeout_global(Some(PROBE_WAIT)).proxy(None).build().into();
+    let body = agent
+        .get(format!("http://{}/health", member.address))
+        .call()
+        .and_then(|mut it| it.body_mut().read_to_vec());
+    body.is_ok_and(|body| {
+        serde_json::from_slice::<Value>(&body).is_ok_and(|health| health["node"] == *member.name)
+    })
+}
+
+/// What the recovery does and may lose, for people.
+fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<String> {
+    let layout = &survivor.layout;
+    let name = layout.name_of(survivor.me.node);
+    let mut lines = vec![format!(
+        "{name} will lead cluster {} on its own, from epoch {}",
+        layout.cluster, layout.epoch.0
+    )];
+    if let Some((damage, batches)) = &survivor.damage {
+        lines.push(format!(
+            "{damage}. The log will be cut there, which loses its last {batches} durable batches"
+        ));
+    }
+    if !lost.is_empty() {
+        lines.push(format!(
+            "{} will be removed. Acknowledged writes, and changes of members, settings and users, that only they have will be lost",
+            lost.join(", ")
+        ));
+    }
+    let partitions = (0..layout.ring.partitions()).map(PartitionId);
+    let partitions =
+        partitions.filter(|it| !layout.writers(*it).iter().any(|node| keep.contains(node))).count();
+    let has_copy = |shard: &ShardId| {
+        survivor.shards.contains(shard)
+            || layout.holders(*shard).any(|node| keep.contains(&node) && node != survivor.me.node)
+    };
+    let strong =
+        (0..layout.shards.len() as u32).map(ShardId).filter(|shard| !has_copy(shard)).count();
+    let causal = layout.causal.shards.iter().filter(|shard| shard.is_disjoint(keep)).count();
+    for (count, all, what) in [
+        (partitions, layout.ring.partitions().into(), "partitions of eventual"),
+        (strong, layout.shards.len(), "shards of strong"),
+        (causal, layout.causal.shards.len(), "shards of causal"),
+    ] {
+        lines.extend((count > 0).then(|| {
+            format!("{count} of {all} {what} have no replica left; ALL THEIR KEYS will be lost")
+        }));
+    }
+    lines.push("if the other machines can be started again, do that instead. Otherwise, keep them switched off".into());
+    lines
+}

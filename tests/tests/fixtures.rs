@@ -1,0 +1,154 @@
+//! This release opens the data folders and the backups of earlier ones. `tests/fixtures/` has a small one of each.
+//!
+//! `UPDATE=1` writes those of this release. That is allowed only until it is published.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use kv_tests::cluster::Cluster;
+use kv_tests::http::{Answer, call};
+use kv_tests::process::{NodeProcess, command, eventually};
+use serde_json::json;
+
+/// Fifty years.
+const TTL_MS: u64 = 1_576_800_000_000;
+
+/// The last release without stable formats. Only its backups can be used, by importing them.
+const UNSTABLE: &str = "0.1.0";
+
+fn fixtures() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
+}
+
+#[test]
+fn the_folders_and_backups_of_all_stable_releases_open() {
+    let own = fixtures().join(env!("CARGO_PKG_VERSION"));
+    if std::env::var_os("UPDATE").is_some() {
+        write_fixture(&own);
+    }
+    assert!(own.exists(), "this release has no fixture; run the test with UPDATE=1");
+    let releases = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
+    for release in releases.filter(|release| !release.ends_with(UNSTABLE)) {
+        let folder = tempfile::tempdir().unwrap();
+        let mut opened = NodeProcess::new(folder.path(), "n1", &[]);
+        copy(&release.join("data"), &opened.data);
+        check(opened.start().wait_healthy());
+        let backup = release.join("backup");
+        check(
+            NodeProcess::new(folder.path(), "restored", &["--restore", backup.to_str().unwrap()])
+                .start()
+                .wait_healthy(),
+        );
+    }
+}
+
+#[test]
+fn a_folder_from_before_the_stable_formats_is_refused_and_its_backup_imported() {
+    let (cluster, release) = (Cluster::start(&[0]), fixtures().join(UNSTABLE));
+    let folder = tempfile::tempdir().unwrap();
+    let mut old = NodeProcess::new(folder.path(), "n1", &[]);
+    copy(&release.join("data"), &old.data);
+    let (code, message) = old.fails_to_start();
+    assert!(code == Some(1) && message.contains("kv backup and kv restore"), "{message}");
+
+    let node = &cluster.nodes[0];
+    run(node, &["restore", release.join("backup").to_str().unwrap()]);
+    for keyspace in ["eventual", "causal", "strong"] {
+        assert_eq!(node.get(&format!("/v1/{keyspace}/keys/city")).text(), "Lisbon");
+    }
+}
+
+/// Stores every kind of record, some in tables and some in the log.
+fn write_fixture(fixture: &Path) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = NodeProcess::new(folder.path(), "n1", &[]);
+    node.start().wait_healthy();
+    for keyspace in ["eventual", "causal", "strong"] {
+        for (key, value) in [("city", "Porto"), ("city", "Lisbon"), ("gone", "v")] {
+            eventually("a write succeeds", || {
+                node.put(&format!("/v1/{keyspace}/keys/{key}"), value.as_bytes()).is(200)
+            });
+        }
+        node.delete(&format!("/v1/{keyspace}/keys/gone")).is(200).unwrap();
+    }
+    node.post("/v1/strong/sessions", b"").is(200).unwrap();
+    run(&node, &["compact"]);
+    let empty = node.get("/v1/eventual/keys/cart").header("kv-context").to_owned();
+    for value in ["milk", "salt"] {
+        let url = node.url(&format!("/v1/eventual/keys/cart?ttl_ms={TTL_MS}"));
+        call("PUT", &url, &[("KV-Context", &empty)], Some(value.as_bytes())).is(200).unwrap();
+    }
+    let lease = node.post("/v1/strong/leases", br#"{"ttl_ms":3600000}"#).is(200).unwrap().json();
+    node.put(&format!("/v1/strong/keys/lock?lease={}", lease["id"].as_str().unwrap()), b"v")
+        .is(200)
+        .unwrap();
+    run(&node, &["settings", "siblings_max", "7"]);
+    node.put("/v1/auth/users/root", br#"{"password": "fixture only", "roles": ["root"]}"#)
+        .is(200)
+        .unwrap();
+    let token = folder.path().join("token");
+    fs::write(&token, log_in(&node)).unwrap();
+    run(&node, &["auth", "enable", "--token-file", token.to_str().unwrap()]);
+
+    let _ = fs::remove_dir_all(fixture);
+    run(
+        &node,
+        &[
+            "backup",
+            fixture.join("backup").to_str().unwrap(),
+            "--token-file",
+            token.to_str().unwrap(),
+        ],
+    );
+    assert!(node.stop("TERM").success());
+    copy(&node.data, &fixture.join("data"));
+}
+
+fn check(node: &NodeProcess) {
+    node.get("/v1/strong/keys/city").is(401).unwrap();
+    let token = format!("Bearer {}", log_in(node));
+    let get = |path: &str, status| -> Answer {
+        eventually(path, || {
+            call("GET", &node.url(path), &[("Authorization", &token)], None).is(status)
+        })
+    };
+    for keyspace in ["eventual", "causal", "strong"] {
+        assert_eq!(get(&format!("/v1/{keyspace}/keys/city"), 200).text(), "Lisbon");
+        get(&format!("/v1/{keyspace}/keys/gone"), 404);
+    }
+    let city = get("/v1/strong/keys/city", 200);
+    assert_eq!(
+        ["etag", "kv-created", "kv-version"].map(|name| city.header(name)),
+        ["\"3\"", "2", "2"]
+    );
+    assert_eq!(get("/v1/eventual/keys/cart", 300).header("kv-siblings"), "2");
+    get(&format!("/v1/strong/leases/{}", get("/v1/strong/keys/lock", 200).header("kv-lease")), 200);
+    assert_eq!(get("/config", 200).json()["siblings_max"], 7);
+}
+
+fn log_in(node: &NodeProcess) -> String {
+    let body = json!({ "user": "root", "password": "fixture only" }).to_string();
+    node.post("/v1/auth/login", body.as_bytes()).is(200).unwrap().json()["token"]
+        .as_str()
+        .unwrap()
+        .into()
+}
+
+fn run(node: &NodeProcess, arguments: &[&str]) {
+    let output = command(arguments).env("KV_ADDR", &node.address).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// Copies a data folder without the space that it has only reserved.
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for path in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
+        let Some(kind) = path.extension() else { continue };
+        let mut bytes = fs::read(&path).unwrap();
+        if kind == "log" {
+            let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or_default();
+            bytes.truncate((used + 64).next_multiple_of(8));
+        }
+        fs::write(to.join(path.file_name().unwrap()), bytes).unwrap();
+    }
+}

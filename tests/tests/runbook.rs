@@ -1,0 +1,160 @@
+//! Runs the commands of `docs/runbook.md` against real nodes, one test for each situation.
+
+mod backups;
+mod disks;
+mod losses;
+mod upgrade;
+
+use std::collections::VecDeque;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::{fs, thread};
+
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, command, command_of, eventually, kv, send_signal};
+use tempfile::TempDir;
+
+const RUNBOOK: &str = include_str!("../../docs/runbook.md");
+
+/// The commands under one heading. The test must use all of them.
+struct Section {
+    blocks: VecDeque<&'static str>,
+    folder: TempDir,
+}
+
+impl Section {
+    fn of(title: &str) -> Self {
+        let (_, text) =
+            RUNBOOK.split_once(&format!("# {title}\n")).expect("the runbook has the section");
+        let text = text.split("\n##").next().unwrap();
+        let blocks = text.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap());
+        let mut section = Self::empty();
+        section.blocks.extend(blocks);
+        section
+    }
+
+    /// Only the shell in which the commands run.
+    fn empty() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        symlink(kv(), folder.path().join("kv")).unwrap();
+        Self { blocks: VecDeque::new(), folder }
+    }
+
+    /// The value of `BACKUP`.
+    fn backup(&self) -> PathBuf {
+        self.folder.path().join("backup")
+    }
+
+    /// Runs the next block on the machine of a node, and returns all that it prints.
+    fn run(&mut self, node: &NodeProcess) -> String {
+        let (code, printed) = self.try_run(node);
+        assert_eq!(code, Some(0), "{printed}");
+        printed
+    }
+
+    fn try_run(&mut self, node: &NodeProcess) -> (Option<i32>, String) {
+        let block = self.blocks.pop_front().expect("the section has another block");
+        self.shell(block, node)
+    }
+
+    fn shell(&self, script: &str, node: &NodeProcess) -> (Option<i32>, String) {
+        let mut shell = command_of(Path::new("sh"), &["-ec", &format!("exec 2>&1\n{script}")]);
+        shell.env(
+            "PATH",
+            format!("{}:{}", self.folder.path().display(), std::env::var("PATH").unwrap()),
+        );
+        shell.env("KV_ADDR", &node.address).env("DATA", &node.data).env("BACKUP", self.backup());
+        let output = shell.stdin(Stdio::null()).output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+impl Drop for Section {
+    fn drop(&mut self) {
+        assert!(thread::panicking() || self.blocks.is_empty(), "never run: {:?}", self.blocks);
+    }
+}
+
+/// Runs `kv` at a node, and requires that it fails with this code and a message that contains this text.
+fn refuses(node: &NodeProcess, arguments: &[&str], code: i32, text: &str) {
+    let output =
+        command(arguments).env("KV_ADDR", &node.address).stdin(Stdio::null()).output().unwrap();
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.code() == Some(code) && message.contains(text),
+        "{arguments:?}: {}: {message}",
+        output.status
+    );
+}
+
+fn paths() -> impl Iterator<Item = String> {
+    let of = |keyspace| (0..10).map(move |number| format!("/v1/{keyspace}/keys/k{number}"));
+    ["eventual", "causal", "strong"].into_iter().flat_map(of)
+}
+
+/// Writes keys in all keyspaces, and waits until every node can read its own copies.
+fn fill(cluster: &Cluster) {
+    for path in paths() {
+        eventually("a write succeeds", || cluster.nodes[0].put(&path, path.as_bytes()).is(200));
+    }
+    for node in &cluster.nodes {
+        for path in paths() {
+            let path = if path.contains("eventual") {
+                format!("{path}?r={}", cluster.nodes.len().min(3))
+            } else {
+                path
+            };
+            eventually("a node has the key", || node.get(&path).is(200));
+        }
+    }
+}
+
+/// Requires that a node serves the keys of [`fill`], and takes new ones.
+fn has_keys(node: &NodeProcess) {
+    for path in paths() {
+        assert_eq!(eventually("a read succeeds", || node.get(&path).is(200)).text(), path);
+        eventually("a write succeeds", || node.put(&format!("{path}-new"), b"v").is(200));
+    }
+}
+
+/// Starts a node that joins through another one, with an empty folder.
+fn start_empty(cluster: &mut Cluster, name: &str, through: usize) {
+    let (folder, through) =
+        (cluster.folder.path().join("new"), cluster.nodes[through].address.clone());
+    fs::create_dir_all(&folder).unwrap();
+    let mut node = NodeProcess::new(&folder, name, &["--join", &through]);
+    node.start().wait_healthy();
+    cluster.nodes.push(node);
+}
+
+#[test]
+fn every_section_with_commands_has_a_test() {
+    let tests = [
+        include_str!("runbook/backups.rs"),
+        include_str!("runbook/disks.rs"),
+        include_str!("runbook/losses.rs"),
+        include_str!("runbook/upgrade.rs"),
+    ]
+    .concat();
+    for section in RUNBOOK.split("\n##").filter(|section| section.contains("```")) {
+        let title = section.lines().next().unwrap().trim_start_matches(['#', ' ']);
+        assert!(tests.contains(&format!("Section::of({title:?})")), "no test runs {title:?}");
+    }
+}
+
+#[test]
+fn a_node_survives_reload_signals_and_stops_cleanly() {
+    let mut cluster = Cluster::start(&[0]);
+    let node = &mut cluster.nodes[0];
+    for (count, signal) in (1..).zip(["HUP", "USR1", "USR2"]) {
+        send_signal(node.id(), signal);
+        eventually("the signal is logged", || {
+            (node.log().matches("nothing to reload").count() == count)
+                .then_some(())
+                .ok_or_else(|| node.log_tail())
+        });
+    }
+    node.put("/v1/eventual/keys/k", b"v").is(200).unwrap();
+    assert!(node.stop("TERM").success());
+}

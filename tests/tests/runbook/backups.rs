@@ -1,0 +1,177 @@
+//! Scheduled backups, and the restore of a cluster.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+
+use kv_tests::cluster::Cluster;
+use kv_tests::http::call;
+use kv_tests::process::{NodeProcess, eventually};
+use serde_json::json;
+
+use super::{Section, fill, has_keys, refuses, start_empty};
+
+#[test]
+fn scheduled_backups_are_verified_and_rotated() {
+    let (cluster, mut section) = (Cluster::start(&[0]), Section::of("Scheduled backups"));
+    let node = &cluster.nodes[0];
+    fill(&cluster);
+    let printed = section.run(node);
+    assert!(
+        printed.contains("is intact")
+            && printed.contains("10 keys in eventual, 10 in causal and 10"),
+        "{printed}"
+    );
+
+    let folder = cluster.folder.path().join("backups");
+    for old in ["kv-2001-01-01T000000Z", "kv-2002-01-01T000000Z", "other", "unfinished/left"] {
+        fs::create_dir_all(folder.join(old)).unwrap();
+    }
+    let script =
+        format!("{}/../deploy/backup.sh {} 2", env!("CARGO_MANIFEST_DIR"), folder.display());
+    let (code, printed) = section.shell(&script, node);
+    let mut names: Vec<_> =
+        fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert!(code == Some(0) && names.len() == 3, "{names:?}: {printed}");
+    assert_eq!([&names[0], &names[2]], ["kv-2002-01-01T000000Z", "other"]);
+    assert!(folder.join(&names[1]).join("manifest.json").exists());
+}
+
+#[test]
+fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
+    let (mut cluster, mut section) =
+        (Cluster::start_with(&[0, 1, 2], &["--shards", "2"]), Section::of("Restore"));
+    fill(&cluster);
+    let old = &cluster.nodes[0];
+    let lease = old.post("/v1/strong/leases", br#"{"ttl_ms":600000}"#).is(200).unwrap().json();
+    let lease = format!("/v1/strong/leases/{}", lease["id"].as_str().unwrap());
+    old.put("/config", br#"{"siblings_max": 7}"#).is(200).unwrap();
+    let saved = old.get("/v1/strong/keys/k1");
+    assert_eq!(section.shell("kv backup \"$BACKUP\"", old).0, Some(0));
+    let lost = old.put("/v1/strong/keys/k1", b"lost").is(200).unwrap();
+    let contexts = ["eventual", "causal"].map(|keyspace| {
+        let path = format!("/v1/{keyspace}/keys/k1");
+        (old.get(&path).header("kv-context").to_owned(), path)
+    });
+    let session = old.post("/v1/strong/sessions", b"").is(200).unwrap().json();
+    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+
+    let backup = section.backup().display().to_string();
+    let (code, message) = cluster.nodes[0].add_arguments(&["--restore", &backup]).fails_to_start();
+    assert!(
+        code == Some(2) && message.contains("already contains the data of a node"),
+        "{message}"
+    );
+    assert_eq!(
+        section.blocks.pop_front(),
+        Some("kv node --name n1 --data \"$DATA\" --restore \"$BACKUP\"\n")
+    );
+    // The others start first, and are a majority of the list.
+    for node in cluster.nodes.iter_mut().rev() {
+        fs::remove_dir_all(&node.data).unwrap();
+        node.drop_argument("--shards");
+        node.drop_argument("--restore");
+        node.add_arguments(&["--restore", &backup]).start();
+    }
+    cluster.wait_settled(3);
+    start_empty(&mut cluster, "n4", 0);
+    let new = &cluster.nodes[3];
+    has_keys(new);
+    let restored = new.get("/v1/strong/keys/k1");
+    for header in ["etag", "kv-created", "kv-version"] {
+        assert_eq!(restored.header(header), saved.header(header));
+    }
+    new.get(&lease).is(200).unwrap();
+    assert_eq!(new.get("/config").json()["siblings_max"], 7);
+
+    let revision = |etag: &str| etag.trim_matches('"').parse::<u64>().unwrap();
+    let next = new.put("/v1/strong/keys/k1", b"next").is(200).unwrap();
+    assert!(revision(next.header("etag")) > revision(lost.header("etag")) + (1 << 40));
+    new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
+    for (context, path) in contexts {
+        call("PUT", &new.url(&path), &[("KV-Context", &context)], Some(b"v")).is(400).unwrap();
+    }
+    let headers = [("KV-Session", session["session"].as_str().unwrap()), ("KV-Seq", "1")];
+    let refused = call("PUT", &new.url("/v1/strong/keys/k1"), &headers, Some(b"v"));
+    assert_eq!(refused.json()["code"], "session_expired", "{}", refused.text());
+
+    section.run(new);
+    has_keys(new);
+    new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
+}
+
+#[test]
+fn no_backup_tears_a_batch() {
+    let (cluster, section) = (Cluster::start(&[0, 1, 2]), Section::empty());
+    let node = &cluster.nodes[0];
+    let put =
+        |key: &str, value: u64| json!({ "action": "put", "key": key, "value": value.to_string() });
+    let transfer = |amount: u64| {
+        let body = json!({ "operations": [put("a", amount), put("z", 1_000_000 - amount)] });
+        node.post("/v1/strong/batch", body.to_string().as_bytes()).is(200)
+    };
+    eventually("the shard has a leader", || transfer(0));
+    // Several pages lie between the two keys.
+    for number in 0..5 {
+        node.put(&format!("/v1/strong/keys/m{number}"), &vec![b'x'; 900 << 10]).is(200).unwrap();
+    }
+    let is_done = AtomicBool::new(false);
+    let backups = crate::test_or_soak(3, 10);
+    let saved = thread::scope(|scope| {
+        scope.spawn(|| {
+            (1..1_000_000)
+                .take_while(|_| !is_done.load(Relaxed))
+                .for_each(|amount| drop(transfer(amount)))
+        });
+        let script = format!("for n in $(seq {backups}); do kv backup \"$BACKUP/$n\"; done");
+        let saved = section.shell(&script, &cluster.nodes[1]);
+        is_done.store(true, Relaxed);
+        saved
+    });
+    assert_eq!(saved.0, Some(0), "{}", saved.1);
+    for number in 1..=backups {
+        let backup = section.backup().join(number.to_string());
+        let mut restored = restoring(cluster.folder.path(), &format!("restored{number}"), &backup);
+        restored.start().wait_healthy();
+        let amount = |key| {
+            eventually("a read succeeds", || restored.get(key).is(200))
+                .text()
+                .parse::<u64>()
+                .unwrap()
+        };
+        assert_eq!(amount("/v1/strong/keys/a") + amount("/v1/strong/keys/z"), 1_000_000);
+    }
+}
+
+#[test]
+fn a_bad_backup_is_refused() {
+    let (cluster, section) = (Cluster::start(&[0]), Section::empty());
+    fill(&cluster);
+    let (node, backup) = (&cluster.nodes[0], section.backup());
+    assert_eq!(section.shell("kv backup \"$BACKUP\"", node).0, Some(0));
+    let (pages, manifest) = (backup.join("pages.bin"), backup.join("manifest.json"));
+    let (intact, described) = (fs::read(&pages).unwrap(), fs::read_to_string(&manifest).unwrap());
+    let mut flipped = intact.clone();
+    flipped[intact.len() / 2] ^= 1;
+    let newer = described.replace("\"format\": 2", "\"format\": 3");
+    for (bytes, description, code, text) in [
+        (&intact[..intact.len() - 1], &*described, 11, "incomplete or damaged"),
+        (&flipped, &described, 11, "incomplete or damaged"),
+        (&intact, &newer, 2, "another release"),
+        (&intact, "{\"name\": \"an app\"}", 2, "not the manifest of a backup"),
+    ] {
+        fs::write(&pages, bytes).unwrap();
+        fs::write(&manifest, description).unwrap();
+        refuses(node, &["backup", "--verify", backup.to_str().unwrap()], code, text);
+        refuses(node, &["restore", backup.to_str().unwrap()], 2, text);
+        let (code, message) =
+            restoring(cluster.folder.path(), "restored", &backup).fails_to_start();
+        assert!(code == Some(2) && message.contains(text), "{message}");
+    }
+}
+
+fn restoring(folder: &Path, name: &str, backup: &Path) -> NodeProcess {
+    NodeProcess::new(folder, name, &["--restore", backup.to_str().unwrap()])
+}

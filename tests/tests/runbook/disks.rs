@@ -1,0 +1,79 @@
+//! Full and damaged disks.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+
+use kv_core::rng::Rng;
+use kv_core::storage::inspect::inspect;
+use kv_native::server::disk::FileDisk;
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, eventually};
+
+use super::{Section, fill, has_keys, start_empty};
+
+/// Mounts a small disk for one process.
+#[cfg(target_os = "linux")]
+const UNSHARE: [&str; 4] = ["--map-root-user", "--mount", "sh", "-c"];
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
+    let (folder, mut section) = (tempfile::tempdir().unwrap(), Section::of("Full disk"));
+    let mut node = NodeProcess::new(folder.path(), "n1", &[]);
+    fs::create_dir(&node.data).unwrap();
+    let mount =
+        format!("mount -t tmpfs -o size=150m none {} && exec \"$0\" \"$@\"", node.data.display());
+    node.start_through("unshare", &[&UNSHARE[..], &[&mount]].concat());
+    node.start().wait_healthy();
+    let mut rng = Rng::new(1);
+    let value: Vec<u8> = (0..1 << 16).flat_map(|_| rng.any().to_le_bytes()).collect();
+    let put = |number: usize| node.put(&format!("/v1/strong/keys/big/{number}"), &value);
+    let count = (1..1_000).find(|number| put(*number).status == 507).expect("the disk fills up");
+
+    let inner =
+        "mount -t tmpfs -o size=1m none \"$BACKUP\"; kv backup \"$BACKUP\" || ls -A \"$BACKUP\"";
+    let (_, printed) = section
+        .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node);
+    assert!(printed.ends_with("choose another disk; nothing was saved\n"), "{printed}");
+
+    for number in 2..count {
+        eventually("a delete succeeds", || {
+            node.delete(&format!("/v1/strong/keys/big/{number}")).is(200)
+        });
+    }
+    section.run(&node);
+    eventually("a write succeeds", || put(1).is(200));
+}
+
+#[test]
+fn one_of_three_damaged_logs_is_saved() {
+    let (mut cluster, mut section) = (Cluster::start(&[0, 1, 2]), Section::of("Damaged disk"));
+    fill(&cluster);
+    let mut ends = Vec::new();
+    for node in &mut cluster.nodes {
+        node.stop("TERM");
+        ends.push(inspect(&FileDisk::open_to_read(&node.data).unwrap()).unwrap().log.unwrap().end);
+    }
+    cluster.nodes.iter_mut().for_each(|node| _ = node.start());
+    eventually("the cluster works", || cluster.nodes[0].put("/v1/strong/keys/later", b"v").is(200));
+    for (node, end) in cluster.nodes.iter_mut().zip(ends) {
+        node.stop("TERM");
+        let log = fs::File::options().write(true).open(node.data.join(end.segment.name())).unwrap();
+        log.write_all_at(&[0x55; 40], end.offset).unwrap();
+        let (code, message) = node.fails_to_start();
+        assert!(code == Some(1) && message.contains("kv recover"), "{message}");
+    }
+
+    let node = &mut cluster.nodes[1];
+    assert_eq!(section.try_run(node).0, Some(11));
+    let printed = section.run(node);
+    assert!(printed.contains("The log will be cut there"), "{printed}");
+    assert_eq!(section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).0, Some(11));
+    has_keys(node.start());
+    node.get("/v1/strong/keys/later").is(404).unwrap();
+    for name in ["n1", "n3"] {
+        start_empty(&mut cluster, name, 1);
+    }
+    cluster.wait_settled(3);
+    has_keys(&cluster.nodes[4]);
+}

@@ -1,0 +1,59 @@
+//! `cargo xtask soak upgrade`: builds the earlier release, and upgrades real nodes from it.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+
+use crate::page::{self, Profile};
+use crate::{shell, workspace};
+
+/// The commit of the release before this one.
+const EARLIER: &str = "4b4e6c014571a393ce8f29e5d7ed647796d8dc4e";
+
+/// Runs the test of a rolling upgrade with both releases.
+pub(crate) fn run() -> Result<()> {
+    let earlier = shell::step(
+        "build the earlier release",
+        "from the history of the repository",
+        build_earlier,
+    )?;
+    shell::step("upgrade real nodes", "there and back again, under load", || {
+        shell::run(workspace::cargo().args(["build", "--workspace", "--bin=kv", "--test=nodes"]))?;
+        let mut cargo = workspace::cargo();
+        cargo.args([
+            "test",
+            "--workspace",
+            "--test=nodes",
+            "runbook::upgrade",
+            "--",
+            "--nocapture",
+        ]);
+        shell::run(
+            cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_EARLIER_BIN", &earlier),
+        )
+    })
+}
+
+/// Returns the path of the program. It shares the compiled dependencies with this release.
+fn build_earlier() -> Result<PathBuf> {
+    let target = workspace::target_folder()?;
+    let folder = target.join("earlier").join(EARLIER);
+    let (archive, program) = (folder.join("source.tar"), folder.join("kv"));
+    if !program.exists() {
+        fs::create_dir_all(&folder)?;
+        let mut git = shell::command("git", workspace::root());
+        shell::run(git.args(["archive", EARLIER, "--output"]).arg(&archive))
+            .context("the earlier release is not in this clone; run git fetch --unshallow")?;
+        shell::run(shell::command("tar", &folder).arg("-xf").arg(&archive))?;
+        let mut cargo = workspace::cargo();
+        shell::run(
+            cargo
+                .current_dir(&folder)
+                .args(["build", "--locked", "--workspace", "--bin=kv", "--target-dir"])
+                .arg(&target),
+        )?;
+        fs::copy(page::kv_path(Profile::Debug)?, &program)?;
+    }
+    Ok(program)
+}
