@@ -269,6 +269,12 @@ impl Cluster {
         self.holds_keys = holds_keys;
     }
 
+    /// Whether this node knows a leader of the metadata group.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        self.leader.is_some()
+    }
+
     /// Sets the leader of the metadata group, as far as this node knows it.
     pub fn set_leader(&mut self, leader: Option<NodeId>) {
         self.leader = leader;

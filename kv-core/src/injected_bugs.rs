@@ -197,6 +197,8 @@ pub enum Bug {
     OutdatedReplicaServes,
     /// A recovery continues with the replica that is furthest behind.
     WorstSurvivorChosen,
+    /// A recovery keeps the revisions of uncommitted entries, which may have named other values.
+    DoubtfulRevisionsKept,
 }
 
 impl Bug {
@@ -279,7 +281,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 29] = [
+    pub const PROMISES: [Self; 30] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -309,6 +311,7 @@ impl Bug {
         Self::RevisionsReused,
         Self::OutdatedReplicaServes,
         Self::WorstSurvivorChosen,
+        Self::DoubtfulRevisionsKept,
     ];
 }
 

@@ -9,6 +9,7 @@ mod exit;
 mod mgmt;
 mod output;
 mod play;
+mod probe;
 mod proxy;
 mod recover;
 mod replay;

@@ -30,12 +30,13 @@ fn the_folders_and_backups_of_all_stable_releases_open() {
     let releases = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
     for release in releases.filter(|release| !release.ends_with(UNSTABLE)) {
         let folder = tempfile::tempdir().unwrap();
-        let mut opened = NodeProcess::new(folder.path(), "n1", &[]);
+        let mut opened = with_secret(folder.path(), "n1");
         copy(&release.join("data"), &opened.data);
         check(opened.start().wait_healthy());
         let backup = release.join("backup");
         check(
-            NodeProcess::new(folder.path(), "restored", &["--restore", backup.to_str().unwrap()])
+            with_secret(folder.path(), "restored")
+                .add_arguments(&["--restore", backup.to_str().unwrap()])
                 .start()
                 .wait_healthy(),
         );
@@ -61,7 +62,7 @@ fn a_folder_from_before_the_stable_formats_is_refused_and_its_backup_imported() 
 /// Stores every kind of record, some in tables and some in the log.
 fn write_fixture(fixture: &Path) {
     let folder = tempfile::tempdir().unwrap();
-    let mut node = NodeProcess::new(folder.path(), "n1", &[]);
+    let mut node = with_secret(folder.path(), "n1");
     node.start().wait_healthy();
     for keyspace in ["eventual", "causal", "strong"] {
         for (key, value) in [("city", "Porto"), ("city", "Lisbon"), ("gone", "v")] {
@@ -124,6 +125,13 @@ fn check(node: &NodeProcess) {
     assert_eq!(get("/v1/eventual/keys/cart", 300).header("kv-siblings"), "2");
     get(&format!("/v1/strong/leases/{}", get("/v1/strong/keys/lock", 200).header("kv-lease")), 200);
     assert_eq!(get("/config", 200).json()["siblings_max"], 7);
+}
+
+/// A node that may have users.
+fn with_secret(folder: &Path, name: &str) -> NodeProcess {
+    let secret = folder.join(format!("{name}.secret")).display().to_string();
+    assert!(command(&["secret", &secret]).output().unwrap().status.success());
+    NodeProcess::new(folder, name, &["--secret-file", &secret])
 }
 
 fn log_in(node: &NodeProcess) -> String {

@@ -115,7 +115,7 @@ impl Balancer {
                 (self.urls.read().unwrap(), self.writes.fetch_add(1, Relaxed) as usize);
             let url =
                 |turn: usize| format!("{}/v1/{keyspace}/keys", urls[(number + turn) % urls.len()]);
-            let (key, value) = (format!("k{}", number % 500), number.to_string());
+            let (key, value) = (format!("load{}", number % 500), number.to_string());
             let start = Instant::now();
             let written =
                 client.call("PUT", &format!("{}/{key}", url(0)), &[], Some(value.as_bytes()));

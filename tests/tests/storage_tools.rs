@@ -83,7 +83,7 @@ fn inspect_and_verify_change_nothing() {
     let (code, output, error) = verify_with_flipped_bit(&folder, "0000000000000001.log", 100);
     assert_eq!(code, Some(11), "{output}{error}");
     assert!(error.contains("damage first occurs in 0000000000000001.log at offset "), "{error}");
-    assert!(error.contains("durable batches are lost"), "{error}");
+    assert!(error.contains("with these numbers are lost"), "{error}");
     assert!(contents(&folder) == before, "the command has changed the folder");
 
     // A named pipe must be skipped: opening it would block until another process writes to it.

@@ -37,7 +37,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 29] = [
+pub const DRILLS: [Drill; 30] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -78,6 +78,7 @@ pub const DRILLS: [Drill; 29] = [
     Drill { promise: "operations", name: "upgrade", stage: upgrade::rolling },
     Drill { promise: "operations", name: "restore", stage: backup::restore },
     Drill { promise: "operations", name: "lost majority", stage: recovery::lost_majority },
+    Drill { promise: "operations", name: "deposed survivor", stage: recovery::deposed_survivor },
     Drill { promise: "operations", name: "damaged logs", stage: recovery::damaged_logs },
 ];
 

@@ -514,7 +514,7 @@ impl World {
         self.check_claim(from, |checker, from, _| checker.sent(to, &envelope, from));
         let newest = self.machines[usize::from(to)].release.newest;
         if newest < ClusterVersion::NEWEST && newest < format::version_of(&envelope.message) {
-            self.misunderstood.get_or_insert((to, envelope.message.name()));
+            self.misunderstood.get_or_insert_with(|| (to, envelope.message.name()));
         }
         if self.network.fails_to_wake(from, to) {
             return Some(envelope);

@@ -128,6 +128,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::GapNeverForgotten => "watch across restarts",
         Bug::VersionIgnored => "upgrade",
         Bug::PinIgnored => "restore",
+        Bug::DoubtfulRevisionsKept => "deposed survivor",
         Bug::RevisionsReused | Bug::OutdatedReplicaServes | Bug::WorstSurvivorChosen => {
             "lost majority"
         }

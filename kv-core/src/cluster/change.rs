@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::{recovery, shards};
 use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
-use crate::model::id::{ClusterId, Epoch, NodeId};
+use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::release::ClusterVersion;
 use crate::model::ring::Ring;
@@ -179,16 +179,21 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             finish_stage(&mut layout, next);
         }
         ClusterCommand::ShardSettled { shard, .. } => {
-            if let Some(shard) = layout.shards.get_mut(shard.0 as usize) {
-                (shard.settled, shard.survivor) = (true, None);
-            }
-            if layout.unsettled().is_some() || !shards::place(&mut layout, before) {
+            if !settle(&mut layout, before, *shard) {
                 return Ok(Some(layout));
             }
         }
     }
     layout.epoch = next;
     Ok(Some(layout))
+}
+
+/// Notes that the assigned members vote in a shard. Returns whether other shards begin to move now.
+fn settle(layout: &mut Layout, before: &Layout, shard: ShardId) -> bool {
+    if let Some(shard) = layout.shards.get_mut(shard.0 as usize) {
+        (shard.settled, shard.survivor) = (true, None);
+    }
+    layout.unsettled().is_none() && shards::place(layout, before)
 }
 
 /// Places the data of all keyspaces anew, after a node was admitted or removed.

@@ -301,7 +301,7 @@ impl Cluster {
                 ),
                 false => format!(
                     "it is waiting for a cluster to join, but {} cannot offer one: start one node \
-                     without --join",
+                     without --join, or wait for the one that restores a backup",
                     list(&mut self.linked.keys().copied())
                 ),
             };

@@ -108,19 +108,7 @@ impl Node {
                     self.write_promise(disk);
                 }
             }
-            ClusterMessage::Adopt(layout) => {
-                self.update_holds_keys(&*disk);
-                let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
-                    mine.cluster == layout.cluster
-                        && mine.eras != layout.eras
-                        && mine.replaces(&layout, sender)
-                });
-                if is_before_recovery {
-                    self.send_layout(from);
-                } else if let Some(adoption) = self.cluster.consider(*layout) {
-                    self.adopt(now, adoption, disk);
-                }
-            }
+            ClusterMessage::Adopt(layout) => self.on_layout(now, sender, *layout, disk),
             ClusterMessage::Survey { correlation } => {
                 if self.is_from_member(cluster, from, incarnation) {
                     self.answer_survey(now, from, correlation, disk);
@@ -134,6 +122,21 @@ impl Node {
                     self.on_propose(from, epoch, command);
                 }
             }
+        }
+    }
+
+    /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
+    fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut impl Disk) {
+        self.update_holds_keys(&*disk);
+        let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
+            mine.cluster == layout.cluster
+                && mine.eras != layout.eras
+                && mine.replaces(&layout, sender)
+        });
+        if is_before_recovery {
+            self.send_layout(sender.node);
+        } else if let Some(adoption) = self.cluster.consider(layout) {
+            self.adopt(now, adoption, disk);
         }
     }
 

@@ -130,11 +130,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let restored = restored(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
-    let counters = Counters::read(&store, &*disk)
-        .map_err(|fault| OpenError::Damaged("the counters", fault))?
-        .ok_or(OpenError::Unreadable("a reservation"))?;
-    let clocks =
-        PartitionClocks::read(&store, &*disk).ok_or(OpenError::Unreadable("a partition clock"))?;
+    let (counters, clocks) = counters_and_clocks(&store, &*disk)?;
     let mut batch = Batch::default();
     batch.put_record(IDENTITY, &identity);
     let at = store.apply_always(&batch, disk).map_err(OpenError::Write)?;
@@ -151,11 +147,9 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         out.event(EventKind::LogCut { at: cut.at, bytes: cut.bytes });
     }
     let hello = hello(&boot, &identity, layout.as_ref());
-    let replicas = match (&layout, &restored) {
-        (Some(layout), _) => layout.replicas,
-        (None, Some((description, _))) => description.replicas,
-        (None, None) => Settings::default().get(Setting::Replicas),
-    };
+    let replicas = layout.as_ref().map(|layout| layout.replicas);
+    let replicas = replicas.or_else(|| Some(restored.as_ref()?.0.replicas));
+    let replicas = replicas.unwrap_or_else(|| Settings::default().get(Setting::Replicas));
     let settings = document.values(replicas).scaled(boot.scale);
     let correlation = hash::of_value(&(incarnation, count)) >> 1;
     let mut node = Node {
@@ -194,6 +188,19 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
     node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
     node.resume(now, at, disk).map(|()| node)
+}
+
+/// What `eventual` must know before it writes.
+fn counters_and_clocks(
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<(Counters, PartitionClocks), OpenError> {
+    let counters = Counters::read(store, disk)
+        .map_err(|fault| OpenError::Damaged("the counters", fault))?
+        .ok_or(OpenError::Unreadable("a reservation"))?;
+    let clocks =
+        PartitionClocks::read(store, disk).ok_or(OpenError::Unreadable("a partition clock"))?;
+    Ok((counters, clocks))
 }
 
 fn hello(boot: &Boot, identity: &Identity, layout: Option<&Layout>) -> Hello {

@@ -42,8 +42,8 @@ type Reports = Map<Replica, Vec<ReplicaReport>>;
 pub(super) enum Purpose {
     /// A client gets the list.
     Find(RequestId),
-    /// Those of these shards that are on the list are recovered.
-    Recover(RequestId, Vec<ShardId>),
+    /// Those of these shards that are on the list are recovered, if they still have these survivors.
+    Recover(RequestId, Map<ShardId, Option<NodeId>>),
     /// A member is removed by force, unless a shard on the list is waiting for it.
     Remove(RequestId, NodeId),
     /// All shards on the list are recovered, because the metadata group was. Every member must answer.
@@ -190,6 +190,11 @@ impl Node {
         purpose: Purpose,
         result: Result<Vec<LostShard>, RequestError>,
     ) {
+        // Only the metadata group can recover a shard, so it must be recovered first.
+        let result = result.and_then(|lost| match lost.is_empty() || self.cluster.has_leader() {
+            true => Ok(lost),
+            false => Err(Unavailable::NoMetadataLeader.into()),
+        });
         match (purpose, result) {
             (Purpose::Finish, Ok(lost)) => {
                 // If this fails, the next review tries again.
@@ -198,7 +203,13 @@ impl Node {
             }
             (Purpose::Finish, Err(_)) => {}
             (Purpose::Recover(id, accepted), Ok(mut lost)) => {
-                lost.retain(|lost| accepted.contains(&lost.shard));
+                lost.retain(|lost| accepted.contains_key(&lost.shard));
+                if let Some(changed) =
+                    lost.iter().find(|lost| accepted[&lost.shard] != lost.source())
+                {
+                    let error = Conflict::SurvivorChanged { shard: changed.shard };
+                    return self.out.reply(id, LogPosition::START, Err(error.into()));
+                }
                 self.request_change(now, id, PendingChange::Recover { lost, since: self.epoch() });
             }
             (Purpose::Remove(id, node), Ok(lost)) => {
@@ -247,7 +258,8 @@ fn lost(
     answering: &[Replica],
 ) -> Option<LostShard> {
     let candidates = || replicas.iter().filter(|(_, report)| report.has_state);
-    let rank = |(_, report): &(&Replica, &&ReplicaReport)| (report.era, report.last);
+    let rank =
+        |(_, report): &(&Replica, &&ReplicaReport)| (report.era, !report.is_damaged, report.last);
     let best = match is_injected(Bug::WorstSurvivorChosen) {
         true => candidates().min_by_key(rank),
         false => candidates().max_by_key(rank),
@@ -268,7 +280,9 @@ fn lost(
     let voters = best
         .into_iter()
         .flat_map(|(_, report)| report.membership.voters.iter().chain(&report.membership.outgoing));
-    let voters = voters.map(|voter| voter.node).chain(shard.replicas.iter().copied());
+    let is_silent = |node: &NodeId| best.is_none() || answering.iter().all(|it| it.node != *node);
+    let voters =
+        voters.map(|voter| voter.node).chain(shard.replicas.iter().copied().filter(is_silent));
     let is_missing = |node: &NodeId| !candidates().any(|(replica, _)| replica.node == *node);
     let missing: Set<NodeId> = voters.filter(is_missing).collect();
     let any = answering.iter().max_by_key(|replica| shard.replicas.contains(&replica.node));

@@ -37,7 +37,7 @@ pub struct Survivor {
     pub membership: Membership,
     /// The node that the folder belongs to.
     pub me: Replica,
-    /// The shards of `strong` of which it has a replica.
+    /// The shards of `strong` of which it has the data.
     pub shards: Vec<ShardId>,
     /// The first damage in the node's log, and the number of durable batches from there on.
     pub damage: Option<(Damage, u64)>,
@@ -99,8 +99,14 @@ impl Survivor {
         if let Some(member) = layout.members.get_mut(&me.node) {
             member.release = release.clone();
         }
-        let groups = Opened::list(&store, disk).map_err(OpenError::from)?;
-        let shards = groups.into_iter().filter_map(ShardId::of_group).collect();
+        let mut shards = Vec::new();
+        for group in Opened::list(&store, disk).map_err(OpenError::from)? {
+            // A replica that has never received a snapshot has no keys.
+            let opened = Opened::read(group, me, &store, disk).map_err(OpenError::from)?;
+            if opened.is_some_and(|opened| Index(0) < opened.log().last().index) {
+                shards.extend(ShardId::of_group(group));
+            }
+        }
         Ok(Self { layout, membership, me, shards, damage, store, identity, end })
     }
 

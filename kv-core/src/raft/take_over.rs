@@ -4,6 +4,7 @@
 //! which ignores theirs. They can join it only with an empty log.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 
@@ -14,9 +15,9 @@ use crate::model::message::raft::{EntryId, Membership, Payload};
 use crate::model::time::Mono;
 
 impl Group {
-    /// Makes this replica the only voter of a new era. All its entries will be committed, followed by `command`. One
+    /// Makes this replica the only voter of a new era. All its entries will be committed, followed by `commands`. One
     /// write makes all of this durable.
-    pub fn take_over(&mut self, now: Mono, era: Era, command: Option<Bytes>) {
+    pub fn take_over(&mut self, now: Mono, era: Era, commands: Vec<Bytes>) {
         self.core.out.messages.clear();
         self.follow_term(now, self.core.term.next());
         let core = &mut self.core;
@@ -26,9 +27,17 @@ impl Group {
             core.forget_incoming();
         }
         core.append(Payload::Membership(Box::new(Membership::of([core.me]))));
-        if let Some(command) = command {
+        for command in commands {
             core.append(Payload::Command(command));
         }
+    }
+
+    /// The commands that are not known to be committed. The lost majority may have replaced them with others.
+    pub fn uncommitted(&self) -> impl Iterator<Item = &Bytes> {
+        self.core.log.from(self.core.commit.next()).filter_map(|entry| match &entry.payload {
+            Payload::Command(command) => Some(command),
+            _ => None,
+        })
     }
 }
 

@@ -125,7 +125,7 @@ impl fmt::Display for Damage {
         if self.lost.is_empty() {
             return f.write_str(", but every batch can still be read");
         }
-        f.write_str(", and these durable batches are lost:")?;
+        f.write_str(", and the durable batches with these numbers are lost:")?;
         for (index, (first, last)) in self.lost.iter().take(GAPS_SHOWN).enumerate() {
             let comma = if index == 0 { "" } else { "," };
             match first == last {

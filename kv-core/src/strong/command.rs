@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::format;
 pub(super) use crate::format::strong::{Change, Command, Retention, WriteId};
 use crate::model::error::ReadFault;
-use crate::model::request::strong::{Action, LeaseAction, Step, WriteOperation};
+use crate::model::request::strong::{Action, LeaseAction, Step, Transaction, WriteOperation};
 
 /// The writes in an encoded command, for tools that show a log.
 #[must_use]
@@ -25,6 +25,19 @@ impl Command {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
         format::decode(bytes).map_err(|_| ReadFault::Undecodable("a command of a shard"))
+    }
+
+    /// The keys to which this command may give a new revision.
+    pub(super) fn into_written_keys(self) -> impl Iterator<Item = Bytes> {
+        let transaction = match self.change {
+            Change::Write { operations, .. } => Transaction::of_batch(&operations),
+            Change::Transact { transaction, .. } => transaction,
+            _ => Transaction::default(),
+        };
+        transaction.0.into_iter().filter_map(|step| match step {
+            Step::Put { key, .. } => Some(key),
+            _ => None,
+        })
     }
 
     /// Whether an encoded command adds no values, so that a full disk should accept it.

@@ -8,15 +8,23 @@
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::command::{Change, Command};
 use super::{Env, Strong};
+use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
 use crate::model::id::{Index, ShardId, Term};
 use crate::model::message::cluster::ReplicaReport;
 use crate::model::message::raft::{EntryId, RaftMessage};
+use crate::model::request::Room;
+use crate::model::request::strong::{
+    Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
+};
 use crate::model::ring::layout::FOUNDED_AT;
-use crate::model::time::LogTime;
+use crate::model::time::{LogTime, Wall};
 use crate::raft::Group;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -32,6 +40,7 @@ impl Strong {
                 last: group.log().last(),
                 membership: group.membership().clone(),
                 has_state: self.has_state(shard, group),
+                is_damaged: self.shards.damaged.contains(&shard),
             })
         };
         self.shards().filter_map(report).collect()
@@ -69,12 +78,10 @@ impl Strong {
         if !is_survivor(env, shard) || has_left || group.is_some_and(|group| era <= group.era()) {
             return;
         }
-        let change = Change::Resume(env.now.wall);
-        let command = Command { stamp: LogTime(0), keeps_history: true, change }.encode();
-        let (now, command) =
-            (env.now.mono, Some(command).filter(|_| !is_injected(Bug::RevisionsReused)));
-        let take_over = |group: &mut Group| group.take_over(now, era, command);
-        let is_empty = !group.is_some_and(|group| self.has_state(shard, group));
+        let intact = group.filter(|group| self.has_state(shard, group));
+        let (is_empty, commands) = (intact.is_none(), first_commands(intact, env.now.wall));
+        let now = env.now.mono;
+        let take_over = |group: &mut Group| group.take_over(now, era, commands);
         if is_empty {
             self.discard(env, shard);
             if !self.create_copy(
@@ -104,6 +111,33 @@ impl Strong {
         self.forget_shard(env, shard, &mut batch);
         let _ = env.store.apply_always(&batch, env.disk);
     }
+}
+
+/// The commands that begin an era. Each key that an uncommitted entry writes gets a new revision, because the lost
+/// majority may have given that entry's revision to another value.
+fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
+    let doubtful =
+        survivor.into_iter().flat_map(Group::uncommitted).flat_map(|it| Command::decode(it));
+    let keys: Set<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();
+    let resume = Some(Change::Resume(now)).filter(|_| !is_injected(Bug::RevisionsReused));
+    let rewrites =
+        keys.into_iter().filter(|_| !is_injected(Bug::DoubtfulRevisionsKept)).map(rewrite);
+    let encode = |change| Command { stamp: LogTime(0), keeps_history: true, change }.encode();
+    resume.into_iter().chain(rewrites).map(encode).collect()
+}
+
+/// Writes a key again as it is, if it exists.
+fn rewrite(key: Bytes) -> Change {
+    let exists = Compare {
+        keys: KeyRange::of_key(&key),
+        relation: Relation::NotEqual,
+        operand: Operand::Version(0),
+    };
+    let put =
+        Step::Put { key, value: None, lifetime: Lifetime::Unchanged, previous: Detail::Count };
+    let transaction =
+        Transaction::branch([exists].into(), Transaction([put].into()), Transaction::default());
+    Change::Transact { transaction, scope: Scope::ALL, room: Room::ANY, id: None }
 }
 
 /// Whether this node has a replica of a shard from before its last recovery.

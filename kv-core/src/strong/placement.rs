@@ -280,7 +280,9 @@ impl Strong {
         }
         for shard in self.replicas.keys() {
             let group = env.groups.get(shard.group()).filter(|group| group.is_leader());
-            let Some(group) = group else { continue };
+            let Some(group) = group.filter(|_| !super::era::is_outdated(env, *shard)) else {
+                continue;
+            };
             let voters = env.layout.replicas_of(*shard);
             let membership = group.membership();
             let is_settled = !membership.is_joint()

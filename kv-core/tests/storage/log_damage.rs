@@ -146,7 +146,7 @@ fn every_lost_batch_is_reported() {
     assert_eq!(
         damage.to_string(),
         format!(
-            "segment 1 of the log is damaged at offset {}, and these durable batches are lost: 5 to 6, 18",
+            "segment 1 of the log is damaged at offset {}, and the durable batches with these numbers are lost: 5 to 6, 18",
             history.ends[4].offset
         )
     );

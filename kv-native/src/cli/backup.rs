@@ -16,7 +16,7 @@ mod restore;
 
 pub(super) use create::create;
 pub(super) use import::import;
-pub(super) use restore::restore;
+pub(super) use restore::{not_empty, restore};
 
 use std::fs::{File, OpenOptions};
 use std::io;

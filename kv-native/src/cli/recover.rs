@@ -3,24 +3,19 @@
 mod copy;
 
 use std::path::PathBuf;
-use std::thread;
-use std::time::Duration;
 
 use clap::Args;
 use kv_core::collections::Set;
 use kv_core::model::id::{NodeId, PartitionId, ShardId};
 use kv_core::model::release::Release;
-use kv_core::model::ring::layout::{Layout, Member};
+use kv_core::model::ring::layout::Layout;
 use kv_core::node::survivor::{RecoveryError, Survivor};
 use kv_core::storage::StoreOptions;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::serve::{allow_many_files, keep_files_private, random};
-use super::{Exit, Kind, ask, confirm, tell};
+use super::{Exit, Kind, ask, confirm, probe, tell};
 use crate::server::disk::{FileDisk, FolderError};
-
-/// How long another member may take to show that it is running.
-const PROBE_WAIT: Duration = Duration::from_secs(3);
 
 /// The options of `kv recover`.
 #[derive(Args, Debug)]
@@ -107,13 +102,10 @@ fn names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
 /// Refuses a recovery that is not needed, or that would split the cluster.
 fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
     let (layout, me) = (&survivor.layout, survivor.me.node);
-    let running: Set<NodeId> = thread::scope(|scope| {
-        let others = layout.members.iter().filter(|(node, _)| **node != me);
-        let probes: Vec<_> = others
-            .map(|(node, member)| scope.spawn(|| is_running(member).then_some(*node)))
-            .collect();
-        probes.into_iter().filter_map(|probe| probe.join().ok().flatten()).collect()
-    });
+    let others = layout.members.iter().filter(|(node, _)| **node != me);
+    let mut found = probe::members_at(others.map(|(_, member)| member.address.as_str()));
+    found.retain(|it| layout.members.contains_key(&NodeId::of_name(&it.name)));
+    let running: Set<NodeId> = found.iter().map(|it| NodeId::of_name(&it.name)).collect();
     let usable = running.iter().copied().chain(survivor.damage.is_none().then_some(me)).collect();
     let listed = |is_wanted: &dyn Fn(NodeId) -> bool| {
         names(layout, |node| running.contains(&node) && is_wanted(node)).join(",")
@@ -128,27 +120,24 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
             "the metadata group has its majority, because these members answer: {}; nothing was changed. {next}",
             listed(&|_| true)
         )
+    } else if let Some(other) = found.iter().find(|it| it.has_leader) {
+        format!(
+            "{} has a leader of the metadata group, so a second recovery would split the cluster; nothing was changed. Move this folder away, and start the node with an empty one and --join",
+            other.name
+        )
     } else if !not_kept.is_empty() {
         format!(
             "these members answer, but would be removed: {not_kept}; nothing was changed. Add --keep {not_kept}, or switch them off"
         )
     } else {
+        for name in
+            names(layout, |node| node != me && keep.contains(&node) && !running.contains(&node))
+        {
+            tell(&format!("{name} does not answer; no shard of strong is recovered until it runs"));
+        }
         return Ok(());
     };
     Err(Exit::new(Kind::Conflict, problem))
-}
-
-/// Whether a member answers at its address. A replacement that has not been admitted fails the health check.
-fn is_running(member: &Member) -> bool {
-    let agent: ureq::Agent =
-        ureq::Agent::config_builder().timeout_global(Some(PROBE_WAIT)).proxy(None).build().into();
-    let body = agent
-        .get(format!("http://{}/health", member.address))
-        .call()
-        .and_then(|mut it| it.body_mut().read_to_vec());
-    body.is_ok_and(|body| {
-        serde_json::from_slice::<Value>(&body).is_ok_and(|health| health["node"] == *member.name)
-    })
 }
 
 /// What the recovery does and may lose, for people.
@@ -160,8 +149,12 @@ fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<Strin
         layout.cluster, layout.epoch.0
     )];
     if let Some((damage, batches)) = &survivor.damage {
+        let count = match batches {
+            0 => "an unknown number of".into(),
+            _ => format!("at least {batches}"),
+        };
         lines.push(format!(
-            "{damage}. The log will be cut there, which loses its last {batches} durable batches"
+            "{damage}. The log will be cut there, which loses {count} durable batches"
         ));
     }
     if !lost.is_empty() {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::OptionFuture;
 use kv_core::io::{Boot, Founding};
 use kv_core::model::auth::Hidden;
 use kv_core::model::limit::Scale;
@@ -123,14 +124,11 @@ async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
     let clock = Clock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = boot(&config, &setup, limits.budget)?;
-    let (data, backup, own_clock) = (setup.data.clone(), args.restore.clone(), clock.clone());
-    let opening =
-        tokio::task::spawn_blocking(move || open(boot, &data, backup.as_deref(), &own_clock));
-    let (node, disk) = tokio::select! {
-        opened = opening => opened.map_err(|_| Exit::failed("internal error: the node panicked while it started (see above)"))??,
-        // Nothing has been served, and opening or restoring can be repeated after any interruption.
-        () = &mut stop, if args.restore.is_some() => return Err(Exit::failed("stopped before the backup was restored; start the node with --restore again")),
-    };
+    let peers = config.seeds.iter().filter(|seed| !setup.own_addresses.contains(seed));
+    let (data, backup, peers) =
+        (setup.data.clone(), args.restore.clone(), Vec::from_iter(peers.cloned()));
+    let opening = move || open(boot, &data, (backup.as_deref(), &peers), &clock);
+    let (node, disk) = unless_stopped(opening, args.restore.as_ref().map(|_| &mut stop)).await?;
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
     let (handle, mut ended) = driver::start(node, disk, clock, &limits).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle);
@@ -183,27 +181,52 @@ async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
         }
 }
 
+/// Opens the node on another thread. A restore can take long, so it ends at `stop`; it can be repeated afterwards.
+async fn unless_stopped(
+    open: impl FnOnce() -> Result<(Node, FileDisk), Exit> + Send + 'static,
+    stop: Option<impl Future<Output = ()>>,
+) -> Result<(Node, FileDisk), Exit> {
+    let panicked =
+        |_| Exit::failed("internal error: the node panicked while it started (see above)");
+    tokio::select! {
+        opened = tokio::task::spawn_blocking(open) => opened.map_err(panicked)?,
+        Some(()) = OptionFuture::from(stop) => {
+            Err(Exit::failed("stopped before the backup was restored; start the node with --restore again"))
+        }
+    }
+}
+
 /// Opens the node on its data folder, after loading a backup if there is one.
 fn open(
     mut boot: Boot,
     data: &Path,
-    backup: Option<&Path>,
+    (backup, peers): (Option<&Path>, &[String]),
     clock: &Clock,
 ) -> Result<(Node, FileDisk), Exit> {
     let mut disk = FileDisk::open(data).map_err(|error| unusable_folder(&error))?;
-    match (backup, &boot.founding) {
-        (None, _) => {}
-        (Some(_), Founding::Listed { nodes }) if nodes.first() != Some(&boot.name) => {
-            info!("waiting for {} to restore the backup", nodes[0]);
-            // Together with others, this node could found an empty cluster meanwhile.
-            boot.founding = Founding::Join;
+    let restorer = match &boot.founding {
+        Founding::Listed { nodes } if backup.is_some() => {
+            nodes.first().filter(|first| **first != boot.name).cloned()
         }
-        (Some(backup), _) => backup::restore(backup, &boot, clock.now().wall, (data, &mut disk))?,
+        _ => None,
+    };
+    if restorer.is_some() {
+        // Together with others, this node could found an empty cluster meanwhile.
+        boot.founding = Founding::Join;
+    } else if let Some(backup) = backup {
+        backup::restore(backup, (&boot, peers), clock.now().wall, (data, &mut disk))?;
     }
     let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
         // The error names a segment by its number, which is also the name of its file.
         Exit::failed(format!("the data folder {} cannot be used: {error}", data.display()))
     })?;
+    if let Some(restorer) = restorer {
+        // With its old data, this node would keep the old cluster alive.
+        if node.layout().is_some() {
+            return Err(backup::not_empty(data));
+        }
+        info!("waiting for {restorer} to restore the backup");
+    }
     Ok((node, disk))
 }
 

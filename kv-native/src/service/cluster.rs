@@ -3,6 +3,7 @@
 mod plan;
 mod ready;
 
+use kv_core::collections::Map;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, ShardId};
 use kv_core::model::release::ClusterVersion;
@@ -75,7 +76,7 @@ impl Cluster<'_> {
     /// Lets those of these shards that have lost their majority go on without it, and returns them.
     pub(crate) async fn recover_shards(
         self,
-        shards: Vec<ShardId>,
+        shards: Map<ShardId, Option<NodeId>>,
     ) -> Result<Vec<LostShard>, Error> {
         self.request_shards(AdminRequest::RecoverShards(shards)).await
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
 use kv_tests::cluster::Cluster;
+use kv_tests::events::Events;
 use kv_tests::http::call;
 use kv_tests::process::{NodeProcess, eventually};
 use serde_json::json;
@@ -45,7 +46,8 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
         (Cluster::start_with(&[0, 1, 2], &["--shards", "2"]), Section::of("Restore"));
     fill(&cluster);
     let old = &cluster.nodes[0];
-    let lease = old.post("/v1/strong/leases", br#"{"ttl_ms":600000}"#).is(200).unwrap().json();
+    let lease =
+        old.post("/v1/strong/leases", br#"{"ttl_ms":600000,"shard":1}"#).is(200).unwrap().json();
     let lease = format!("/v1/strong/leases/{}", lease["id"].as_str().unwrap());
     old.put("/config", br#"{"siblings_max": 7}"#).is(200).unwrap();
     let saved = old.get("/v1/strong/keys/k1");
@@ -55,27 +57,11 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
         let path = format!("/v1/{keyspace}/keys/k1");
         (old.get(&path).header("kv-context").to_owned(), path)
     });
+    let position = Events::open(old, "/v1/eventual/watch", &[]).next().unwrap().id;
     let session = old.post("/v1/strong/sessions", b"").is(200).unwrap().json();
     cluster.nodes.iter_mut().for_each(NodeProcess::kill);
 
-    let backup = section.backup().display().to_string();
-    let (code, message) = cluster.nodes[0].add_arguments(&["--restore", &backup]).fails_to_start();
-    assert!(
-        code == Some(2) && message.contains("already contains the data of a node"),
-        "{message}"
-    );
-    assert_eq!(
-        section.blocks.pop_front(),
-        Some("kv node --name n1 --data \"$DATA\" --restore \"$BACKUP\"\n")
-    );
-    // The others start first, and are a majority of the list.
-    for node in cluster.nodes.iter_mut().rev() {
-        fs::remove_dir_all(&node.data).unwrap();
-        node.drop_argument("--shards");
-        node.drop_argument("--restore");
-        node.add_arguments(&["--restore", &backup]).start();
-    }
-    cluster.wait_settled(3);
+    restore_all(&mut cluster, &mut section);
     start_empty(&mut cluster, "n4", 0);
     let new = &cluster.nodes[3];
     has_keys(new);
@@ -90,6 +76,7 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     let next = new.put("/v1/strong/keys/k1", b"next").is(200).unwrap();
     assert!(revision(next.header("etag")) > revision(lost.header("etag")) + (1 << 40));
     new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
+    new.get(&format!("/v1/eventual/watch?after={position}")).is(410).unwrap();
     for (context, path) in contexts {
         call("PUT", &new.url(&path), &[("KV-Context", &context)], Some(b"v")).is(400).unwrap();
     }
@@ -100,6 +87,33 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     section.run(new);
     has_keys(new);
     new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
+
+    // The first node loses its disk, and still has the option.
+    cluster.nodes[0].kill();
+    fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+    let (code, message) = cluster.nodes[0].fails_to_start();
+    assert!(code == Some(2) && message.contains("a restore would split"), "{message}");
+}
+
+/// Starts the stopped nodes of a list with `--restore`, which they refuse until their folders are empty.
+fn restore_all(cluster: &mut Cluster, section: &mut Section) {
+    let backup = section.backup().display().to_string();
+    for node in &mut cluster.nodes[..2] {
+        let (code, message) = node.add_arguments(&["--restore", &backup]).fails_to_start();
+        assert!(code == Some(2) && message.contains("already contains the data"), "{message}");
+    }
+    assert_eq!(
+        section.blocks.pop_front(),
+        Some("kv node --name n1 --data \"$DATA\" --restore \"$BACKUP\"\n")
+    );
+    // The others start first, and are a majority of the list.
+    for node in cluster.nodes.iter_mut().rev() {
+        fs::remove_dir_all(&node.data).unwrap();
+        node.drop_argument("--shards");
+        node.drop_argument("--restore");
+        node.add_arguments(&["--restore", &backup]).start();
+    }
+    cluster.wait_settled(3);
 }
 
 #[test]

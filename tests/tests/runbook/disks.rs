@@ -9,7 +9,7 @@ use kv_native::server::disk::FileDisk;
 use kv_tests::cluster::Cluster;
 use kv_tests::process::{NodeProcess, eventually};
 
-use super::{Section, fill, has_keys, start_empty};
+use super::{Section, fill, has_keys, refuses, start_empty};
 
 /// Mounts a small disk for one process.
 #[cfg(target_os = "linux")]
@@ -30,19 +30,21 @@ fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
     let put = |number: usize| node.put(&format!("/v1/strong/keys/big/{number}"), &value);
     let count = (1..1_000).find(|number| put(*number).status == 507).expect("the disk fills up");
 
-    let inner =
-        "mount -t tmpfs -o size=1m none \"$BACKUP\"; kv backup \"$BACKUP\" || ls -A \"$BACKUP\"";
-    let (_, printed) = section
-        .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node);
-    assert!(printed.ends_with("choose another disk; nothing was saved\n"), "{printed}");
-
     for number in 2..count {
         eventually("a delete succeeds", || {
             node.delete(&format!("/v1/strong/keys/big/{number}")).is(200)
         });
     }
     section.run(&node);
-    eventually("a write succeeds", || put(1).is(200));
+    for number in 1..=3 {
+        eventually("a write succeeds", || put(number).is(200));
+    }
+
+    let inner =
+        "mount -t tmpfs -o size=1m none \"$BACKUP\"; kv backup \"$BACKUP\" || ls -A \"$BACKUP\"";
+    let (_, printed) = section
+        .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node);
+    assert!(printed.ends_with("choose another disk; nothing was saved\n"), "{printed}");
 }
 
 #[test]
@@ -71,6 +73,13 @@ fn one_of_three_damaged_logs_is_saved() {
     assert_eq!(section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).0, Some(11));
     has_keys(node.start());
     node.get("/v1/strong/keys/later").is(404).unwrap();
+    let second = cluster.nodes[0].data.display().to_string();
+    refuses(
+        &cluster.nodes[1],
+        &["recover", &second, "--keep", "n2", "--yes"],
+        5,
+        "would split the cluster",
+    );
     for name in ["n1", "n3"] {
         start_empty(&mut cluster, name, 1);
     }

@@ -23,7 +23,7 @@ fn a_lost_zone_is_removed() {
     fill(&cluster);
     cluster.nodes.iter_mut().skip(2).step_by(3).for_each(NodeProcess::kill);
     eventually("the metadata group has a leader", || {
-        cluster.nodes[0].put("/v1/auth/roles/r", b"{}").is(200)
+        cluster.nodes[0].put("/v1/auth/roles/r", br#"{"grants": []}"#).is(200)
     });
     Section::of("Lost zone").run(&cluster.nodes[0]);
     cluster.wait_settled(4);
@@ -46,15 +46,17 @@ fn shards_go_on_without_their_majority() {
 
     lost.iter_mut().for_each(|node| node.kill());
     eventually("the metadata group has a leader", || {
-        rest[0].put("/v1/auth/roles/r", b"{}").is(200)
+        rest[0].put("/v1/auth/roles/r", br#"{"grants": []}"#).is(200)
     });
     refuses(rest[0], &["members", "remove", &names[0], "--force"], 5, "--accept-data-loss");
     refuses(
         rest[0],
-        &["members", "remove", &names[0], "--force", "--accept-data-loss"],
+        &["members", "remove", &names[0], &names[1], "--force", "--accept-data-loss"],
         2,
         "--yes",
     );
+    let misspelled = section.shell(&script.replace(&names[1], "n9"), rest[0]);
+    assert!(misspelled.0 == Some(5) && misspelled.1.contains("is down, too"), "{misspelled:?}");
     let (code, printed) = section.shell(&script, rest[0]);
     assert!(code == Some(0) && printed.contains("shard 0 of strong has no majority"), "{printed}");
     rest.iter_mut().for_each(|node| node.wait_settled(3));
@@ -92,6 +94,13 @@ fn a_lone_survivor_goes_on() {
     let next = survivor.put(path, path.as_bytes()).is(200).unwrap();
     assert!(next.header("etag").len() > lost.header("etag").len() + 10);
 
+    let second = cluster.nodes[1].data.display().to_string();
+    refuses(
+        &cluster.nodes[0],
+        &["recover", &second, "--keep", "n1", "--yes"],
+        5,
+        "nothing was changed",
+    );
     return_of(&mut cluster.nodes[1..].iter_mut().collect::<Vec<_>>());
     start_empty(&mut cluster, "n2", 0);
     cluster.nodes[3].wait_settled(2);

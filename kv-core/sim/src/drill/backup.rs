@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use bytes::Bytes;
-use kv_core::backup::{LoadError, Loader, Position, Progress};
+use kv_core::backup::{Loader, Position, Progress};
 use kv_core::collections::Map;
 use kv_core::format::backup::{Page, Part};
 use kv_core::model::auth::AuthChange;
@@ -169,7 +169,7 @@ fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
     cluster.with_power_failures(first, |disk, entropy| {
         let mut loader = Loader::begin(StoreOptions::SIMULATED, now, entropy, disk)?;
         pages.iter().try_for_each(|page| loader.load(page, disk))?;
-        Ok::<_, LoadError>(drop(loader.finish(disk)?))
+        loader.finish(disk).map(drop)
     })?;
     cluster.act(Action::Restart { node: first })?;
     cluster.run_for(cluster.span(0, 1));

@@ -50,14 +50,7 @@ pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
     lost.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
     survivors.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
 
-    // The voters of the metadata group may have changed until the last moment, so look as an operator would.
-    cluster.run_for(cluster.span(15_000, 40));
-    let has_metadata = cluster.leader(GroupId(0)).is_some();
-    let are_removed = !has_metadata || cluster.rng.below(3) > 0;
-    match has_metadata {
-        true => recover_shards(cluster, &lost, are_removed)?,
-        false => recover_metadata(cluster)?,
-    }
+    let are_removed = recover_from(cluster, &lost)?;
     if !are_removed {
         lost.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
     }
@@ -68,6 +61,32 @@ pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
     }
     kept.iter().try_for_each(|key| cluster.require_value(Keyspace::Strong, key, Some(key)))?;
     require_service(cluster)
+}
+
+/// A leader takes a write that reaches nobody. Its successor gives the same revision to another value, and is then lost.
+pub(super) fn deposed_survivor(cluster: &mut Cluster) -> Verdict {
+    let key = write_keys(cluster, 0)?.remove(0);
+    let survivor = cluster.leader(SHARD.group()).ok_or("the shard has no leader")?;
+    let mut lost = voters_of(cluster, SHARD.group())?;
+    lost.retain(|node| *node != survivor);
+    lost.iter().try_for_each(|&to| cluster.act(Action::Cut { from: survivor, to }))?;
+    let outcome = cluster
+        .call(survivor, Keyspace::Strong.put(key.clone(), Bytes::from_static(b"doubtful")))?;
+    require!(outcome.is_err(), "a leader without followers has confirmed a write");
+    cluster.act(Action::Crash { node: survivor })?;
+    cluster.act(Action::Heal)?;
+    let revision = put(cluster, &key)?;
+    lost.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    cluster.act(Action::Restart { node: survivor })?;
+    recover_from(cluster, &lost)?;
+    let operation =
+        WriteOperation { key, condition: Condition::Revision(revision), action: KeyAction::Delete };
+    match cluster
+        .insist(&strong(StrongRequest::Write { operations: [operation].into(), session: None }))?
+    {
+        Reply::Strong(StrongReply::Unmet { found: Some(_), .. }) => Ok(()),
+        other => Err(format!("a write that requires a lost revision ends with {other:?}")),
+    }
 }
 
 /// Each node has a damaged log, so none starts. An operator recovers one, and empties the others.
@@ -179,6 +198,17 @@ impl Memories {
     }
 }
 
+/// Recovers whatever has lost its majority. Returns whether the lost nodes were removed.
+fn recover_from(cluster: &mut Cluster, lost: &[u16]) -> Verdict<bool> {
+    // The voters of the metadata group may have changed until the last moment, so look as an operator would.
+    cluster.run_for(cluster.span(15_000, 40));
+    if cluster.leader(GroupId(0)).is_none() {
+        return recover_metadata(cluster).map(|()| true);
+    }
+    let removes = cluster.rng.below(3) > 0;
+    recover_shards(cluster, lost, removes).map(|()| removes)
+}
+
 /// Recovers the shards as `kv members remove` does, and crashes a node after each step.
 fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict {
     let removal = |cluster: &Cluster, node| {
@@ -199,7 +229,13 @@ fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict
         return Err("the lost shards are not listed".into());
     };
     require!(shards.iter().all(|lost| !lost.is_empty), "a shard with a survivor would start empty");
-    let shards = shards.iter().map(|lost| lost.shard).collect();
+    let emptied = AdminRequest::RecoverShards([(SHARD, None)].into());
+    let outcome = cluster.call(node, Request::Admin(emptied))?;
+    require!(
+        matches!(outcome, Err(RequestError::Conflict(Conflict::SurvivorChanged { .. }))),
+        "a recovery with another survivor ends with {outcome:?}"
+    );
+    let shards = shards.iter().map(|lost| (lost.shard, lost.source())).collect();
     cluster.insist(&Request::Admin(AdminRequest::RecoverShards(shards)))?;
     for &node in lost {
         let victim = cluster.any_node();

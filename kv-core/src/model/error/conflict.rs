@@ -123,6 +123,12 @@ pub enum Conflict {
         shard.0
     )]
     MajorityLost { shard: ShardId },
+    #[error(
+        "the replicas of shard {} have changed, so a recovery would lose other data than was \
+         accepted; nothing was changed. Check which members are running, and try again",
+        shard.0
+    )]
+    SurvivorChanged { shard: ShardId },
 }
 
 impl Conflict {
@@ -145,6 +151,7 @@ impl Conflict {
             | Self::CannotHandOver { .. }
             | Self::NeededForMajority { .. }
             | Self::MajorityLost { .. }
+            | Self::SurvivorChanged { .. }
             | Self::NeededForCopies { .. } => Code::RemovalRefused,
             Self::NotUpgraded { .. } | Self::ReleaseUnknown { .. } | Self::NotFinalized { .. } => {
                 Code::UpgradeIncomplete

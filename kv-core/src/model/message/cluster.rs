@@ -100,6 +100,8 @@ pub struct ReplicaReport {
     pub membership: Membership,
     /// Whether it could serve without getting a snapshot first.
     pub has_state: bool,
+    /// Whether a part of its state cannot be read.
+    pub is_damaged: bool,
 }
 
 /// What two clusters compare before one joins the other.

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::collections::Map;
 use crate::model::auth::AuthChange;
 use crate::model::id::{NodeId, Replica, ShardId};
 use crate::model::settings::Setting;
@@ -41,8 +42,9 @@ pub enum AdminRequest {
     /// [`Reply::LostShards`](super::Reply::LostShards).
     FindLostShards,
     /// Lets those of these shards that have lost their majority go on with their most advanced replica. Writes that only
-    /// the others had are lost. Answered with the shards that were recovered.
-    RecoverShards(Vec<ShardId>),
+    /// the others had are lost. Refused unless each shard still has the given [source](LostShard::source). Answered with
+    /// the shards that were recovered.
+    RecoverShards(Map<ShardId, Option<NodeId>>),
 }
 
 /// A shard of `strong` whose reachable replicas cannot elect a leader.
@@ -56,4 +58,12 @@ pub struct LostShard {
     pub is_empty: bool,
     /// The voters that do not answer, or have lost their data.
     pub missing: Vec<NodeId>,
+}
+
+impl LostShard {
+    /// The member whose data the shard would keep, if any.
+    #[must_use]
+    pub fn source(&self) -> Option<NodeId> {
+        (!self.is_empty).then_some(self.survivor.node)
+    }
 }

@@ -146,7 +146,7 @@ fn verification_locates_a_flipped_bit_in_every_file() {
     let record = flipped(segment, 150).place();
     assert!(record.0 == segment && 48 < record.1 && record.1 <= 150, "{record:?}");
     let flaw = flipped(segment, 150);
-    assert!(format!("{flaw}").contains("durable batches are lost"), "{flaw}");
+    assert!(format!("{flaw}").contains("with these numbers are lost"), "{flaw}");
 }
 
 #[test]

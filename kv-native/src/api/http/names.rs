@@ -16,5 +16,7 @@ pub(crate) const VERSION: HeaderName = HeaderName::from_static("kv-version");
 pub(crate) const LEASE: HeaderName = HeaderName::from_static("kv-lease");
 /// The number of siblings under the key, if there is more than one.
 pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");
+/// The leader of the metadata group, if the node knows one.
+pub(crate) const METADATA_LEADER: HeaderName = HeaderName::from_static("kv-metadata-leader");
 /// The cursor of the next page of a backup, if there is one.
 pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");

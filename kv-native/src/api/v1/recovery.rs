@@ -4,11 +4,11 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use kv_core::model::error::Code;
-use kv_core::model::id::ShardId;
+use kv_core::model::id::{NodeId, ShardId};
 use kv_core::model::request::admin;
 use utoipa_axum::routes;
 
-use super::bodies::cluster::{AcceptedLoss, LostShard, LostShards};
+use super::bodies::cluster::{LostShard, LostShards};
 use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
@@ -37,11 +37,14 @@ async fn find(app: App, _: NoOptions) -> Result<Json<LostShards>, Failure> {
 /// Lets shards go on without their majority. Acknowledged writes may be lost.
 #[utoipa::path(
     post, path = "/v1/recovery", operation_id = "recover_shards", tag = "cluster",
-    request_body(content = AcceptedLoss, example = json!({"shards": [0]})),
+    request_body(
+        content = LostShards, description = "The loss to accept, as it was listed",
+        example = json!({"shards": [{"shard": 0, "survivor": "n1", "empty": false, "missing": ["n2", "n3"]}]}),
+    ),
     responses(
         WriteErrors,
         (status = 200, body = LostShards, description = "The recovered shards; those that have a majority are left alone"),
-        (status = 409, description = "The last upgrade is not finalized; nothing was changed"),
+        (status = 409, description = "A shard now has another survivor, or the last upgrade is not finalized; nothing was changed"),
     ),
 )]
 async fn recover(
@@ -52,23 +55,26 @@ async fn recover(
 ) -> Result<Json<LostShards>, Failure> {
     app.service.check_administrator()?;
     let body = body::small(&headers, body).await?;
-    let Ok(AcceptedLoss { shards }) = Fields::parse(&body).and_then(|fields| fields.to()) else {
+    let Ok(LostShards { shards }) = Fields::parse(&body).and_then(|fields| fields.to()) else {
         return Err(Failure::new(
             Code::InvalidBody,
-            "send {\"shards\": [NUMBER, …]}; nothing was changed",
+            "send the answer of GET /v1/recovery as the body; nothing was changed",
         ));
     };
-    let shards = shards.into_iter().map(ShardId).collect();
+    let source = |lost: &LostShard| (!lost.empty).then(|| NodeId::of_name(&lost.survivor));
+    let shards = shards.iter().map(|lost| (ShardId(lost.shard), source(lost))).collect();
     Ok(describe(&app, app.service.cluster().recover_shards(shards).await?))
 }
 
 fn describe(app: &App, shards: Vec<admin::LostShard>) -> Json<LostShards> {
     let status = app.service.status();
+    let member = |node| status.layout.as_ref()?.members.get(&node);
+    let name = |node| member(node).map_or("a removed member", |member| &member.name).to_owned();
     let describe = |lost: admin::LostShard| LostShard {
         shard: lost.shard.0,
         survivor: status.name_of(lost.survivor.node),
         empty: lost.is_empty,
-        missing: lost.missing.into_iter().map(|node| status.name_of(node)).collect(),
+        missing: lost.missing.into_iter().map(name).collect(),
     };
     Json(LostShards { shards: shards.into_iter().map(describe).collect() })
 }

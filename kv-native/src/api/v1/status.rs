@@ -1,14 +1,16 @@
 //! The state of a node: `/v1/status`, `/v1/ring`, `/health`.
 
 use axum::Json;
+use axum::response::IntoResponse;
 use kv_core::model::error::Code;
-use kv_core::model::id::ShardId;
+use kv_core::model::id::{GroupId, ShardId};
 use kv_core::node::NodeView;
 use utoipa_axum::routes;
 
 use super::bodies::cluster::Healthy;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
+use crate::api::http::names::METADATA_LEADER;
 use crate::api::http::openapi::Routes;
 use crate::api::http::query::NoOptions;
 use crate::service::status::{Ring, ServerStatus, Status};
@@ -48,11 +50,14 @@ async fn ring(app: App, _: NoOptions) -> Result<Json<Ring>, Failure> {
 #[utoipa::path(
     get, path = "/health", operation_id = "get_health", tag = "node",
     responses(
-        (status = 200, body = Healthy, description = "It is a member; `/ready` says whether requests can succeed"),
+        (
+            status = 200, body = Healthy, description = "It is a member; `/ready` says whether requests can succeed",
+            headers(("KV-Metadata-Leader" = Option<String>, description = "The leader of the metadata group, if the node knows one")),
+        ),
         (status = 503, description = "It is not a member, or it is stopping"),
     ),
 )]
-async fn health(app: App) -> Result<Json<Healthy>, Failure> {
+async fn health(app: App) -> Result<impl IntoResponse, Failure> {
     // Load balancers have no token.
     let app = App { service: app.service.as_node(), ..app };
     let view = view(&app).await?;
@@ -67,5 +72,15 @@ async fn health(app: App) -> Result<Json<Healthy>, Failure> {
         Some((_, leader)) => leader.is_some(),
         None => app.service.strong().leader(&view, ShardId(0)).await.is_some(),
     };
-    Ok(Json(Healthy { status: "ok".into(), node: view.name, health: Some(has_leader.to_string()) }))
+    let leader = view.groups.iter().find(|it| it.group == GroupId(0)).and_then(|it| it.leader);
+    let header =
+        leader.map(|leader| [(METADATA_LEADER, app.service.status().name_of(leader.node))]);
+    Ok((
+        header,
+        Json(Healthy {
+            status: "ok".into(),
+            node: view.name,
+            health: Some(has_leader.to_string()),
+        }),
+    ))
 }

@@ -223,7 +223,7 @@ fn write_all(
             format!("it is unknown whether these keys were written: {}", unknown.join(", ")),
         )
     });
-    let exit = match (failure.or(read.err()), in_doubt) {
+    let exit = match (failure.or_else(|| read.err()), in_doubt) {
         (None, None) => return Ok(()),
         (None, Some(exit)) | (Some(exit), None) => exit,
         (Some(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),

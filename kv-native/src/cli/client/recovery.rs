@@ -6,7 +6,7 @@ use ureq::http::Method;
 
 use super::members::{await_copies, list, losses, request_removal};
 use super::{Client, Request};
-use crate::api::v1::bodies::cluster::{AcceptedLoss, LostShard, LostShards};
+use crate::api::v1::bodies::cluster::{LostShard, LostShards};
 use crate::cli::{Exit, Kind, ask, confirm, tell};
 
 const PATH: &str = "/v1/recovery";
@@ -20,6 +20,17 @@ pub(super) fn remove_lost(client: &Client, names: &[String], yes: bool) -> Resul
         let message = format!(
             "{} is running, so it is not lost; nothing was changed. Leave out its name, or switch it off first",
             running.name
+        );
+        return Err(Exit::new(Kind::Conflict, message));
+    }
+    // A member that is only restarting may have the latest writes.
+    let is_needed = |name| shards.iter().any(|shard| shard.missing.contains(name));
+    let mut unnamed =
+        members.iter().filter(|it| !(it.alive && it.linked || names.contains(&it.name)));
+    if let Some(down) = unnamed.find(|member| is_needed(&member.name)) {
+        let message = format!(
+            "{} is down, too, and a shard is waiting for it; nothing was changed. Start it, or add its name if it is lost",
+            down.name
         );
         return Err(Exit::new(Kind::Conflict, message));
     }
@@ -42,7 +53,7 @@ pub(super) fn remove_lost(client: &Client, names: &[String], yes: bool) -> Resul
         "if the lost machines can be started again, do that instead. Otherwise, keep them switched off",
     );
     ask("Accept the loss?", yes)?;
-    let accepted = AcceptedLoss { shards: shards.iter().map(|shard| shard.shard).collect() };
+    let accepted = LostShards { shards };
     let recovered: LostShards = client.fetch(&Request::new(Method::POST, PATH).json(&accepted))?;
     for member in &named {
         request_removal(client, &member.name, true)?;

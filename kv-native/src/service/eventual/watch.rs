@@ -46,6 +46,8 @@ const REMEMBERED_BYTES: u64 = 24;
 pub(crate) struct EventualWatch {
     service: Service,
     prefix: Bytes,
+    /// The id of the cluster, which is part of every position.
+    cluster: String,
     /// Everything before this was reported.
     cursor: Cursor,
     /// The members with an open request.
@@ -82,7 +84,14 @@ impl Eventual<'_> {
         prefix: Bytes,
         after: Option<&str>,
     ) -> Result<EventualWatch, Error> {
-        let given = after.map(|text| Cursor::from_text(text).ok_or(Error::InvalidPosition));
+        let cluster = self
+            .0
+            .status()
+            .layout
+            .as_ref()
+            .map(|layout| layout.cluster.to_string())
+            .unwrap_or_default();
+        let given = after.map(|text| cursor_in(text, &cluster));
         let members = self.0.status().layout.as_ref().map_or(0, |layout| layout.members.len());
         let bytes = WATCH_BYTES * members as u64 + REMEMBERED_MAX as u64 * REMEMBERED_BYTES;
         let memory = self.0.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)?;
@@ -94,6 +103,7 @@ impl Eventual<'_> {
             _memory: memory,
             service: self.0.clone(),
             prefix,
+            cluster,
             cursor: Cursor::default(),
             asked: BTreeSet::new(),
             asked_before_gap: BTreeSet::new(),
@@ -106,6 +116,13 @@ impl Eventual<'_> {
         watch.start(given.transpose()?).await?;
         Ok(watch)
     }
+}
+
+/// Reads a position. The members of another cluster, such as a restored one, cannot say what came after it.
+fn cursor_in(position: &str, cluster: &str) -> Result<Cursor, Error> {
+    let (cursor, origin) = position.split_once('.').ok_or(Error::InvalidPosition)?;
+    let cursor = Cursor::from_text(cursor).ok_or(Error::InvalidPosition)?;
+    if origin == cluster { Ok(cursor) } else { Err(Error::ChangesMissed) }
 }
 
 impl Watch for EventualWatch {
@@ -146,7 +163,7 @@ impl Watch for EventualWatch {
     }
 
     fn position(&self) -> String {
-        self.cursor.to_text()
+        format!("{}.{}", self.cursor.to_text(), self.cluster)
     }
 }
 

@@ -106,9 +106,3 @@ pub(crate) struct LostShard {
     /// The replicas that do not answer, or have no data. Writes that only they have are lost.
     pub(crate) missing: Vec<String>,
 }
-
-/// The shards in which the loss of acknowledged writes is accepted.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct AcceptedLoss {
-    pub(crate) shards: Vec<u32>,
-}
