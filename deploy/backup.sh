@@ -8,6 +8,9 @@ set -eu
 
 cd "$1"
 keep=${2:-7}
+[ "$keep" -ge 1 ] || { echo "keep at least one backup; nothing was changed" >&2; exit 2; }
+exec 9>.lock
+flock -n 9 || { echo "another backup is running in $1; nothing was changed" >&2; exit 1; }
 
 # Only a verified backup gets a name with a date, so a failure never pushes a good one out.
 rm -rf unfinished

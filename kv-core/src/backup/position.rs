@@ -62,6 +62,12 @@ impl Progress {
         Self::of(&Page::Cluster(description), Some(Position::Begin(Part::Strong(ShardId(0)))))
     }
 
+    /// The step that saves one of this many shards of `strong` as empty.
+    #[must_use]
+    pub fn without(shard: ShardId, shards: u32) -> Self {
+        Self::of(&Page::Begin(Part::Strong(shard)), Some(Position::Begin(after(shard, shards))))
+    }
+
     fn of(page: &Page<'_>, next: Option<Position>) -> Self {
         Self { page: format::encode(page).into(), next }
     }
@@ -106,16 +112,9 @@ impl Position {
         };
         Some(match (self, reply) {
             (
-                &Self::Begin(part @ Part::Strong(ShardId(shard))),
+                &Self::Begin(part @ Part::Strong(shard)),
                 Reply::Strong(StrongReply::Pinned(cursor)),
-            ) => {
-                let then = if shard + 1 < shards {
-                    Part::Strong(ShardId(shard + 1))
-                } else {
-                    Part::Causal(0)
-                };
-                begin(part, Some(cursor), then)
-            }
+            ) => begin(part, Some(cursor), after(shard, shards)),
             (&Self::Begin(part), Reply::Causal(CausalReply::Pinned { cursor, end })) => begin(
                 part,
                 cursor,
@@ -146,6 +145,14 @@ impl Position {
             ) => Some(Self::Begin(*part)),
             _ => None,
         }
+    }
+}
+
+fn after(ShardId(shard): ShardId, shards: u32) -> Part {
+    if shard.saturating_add(1) < shards {
+        Part::Strong(ShardId(shard + 1))
+    } else {
+        Part::Causal(0)
     }
 }
 

@@ -283,7 +283,13 @@ fn lost(
     let is_silent = |node: &NodeId| best.is_none() || answering.iter().all(|it| it.node != *node);
     let voters =
         voters.map(|voter| voter.node).chain(shard.replicas.iter().copied().filter(is_silent));
-    let is_missing = |node: &NodeId| !candidates().any(|(replica, _)| replica.node == *node);
+    // A damaged replica may be ahead of the survivor, and then loses writes too.
+    let is_covered = |report: &ReplicaReport| {
+        best.is_some_and(|(_, best)| (report.era, report.last) <= (best.era, best.last))
+    };
+    let is_missing = |node: &NodeId| {
+        !candidates().any(|(replica, report)| replica.node == *node && is_covered(report))
+    };
     let missing: Set<NodeId> = voters.filter(is_missing).collect();
     let any = answering.iter().max_by_key(|replica| shard.replicas.contains(&replica.node));
     let survivor = *best.map(|(replica, _)| replica).or(any)?;

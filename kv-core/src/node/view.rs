@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::{Node, NotReady};
 use crate::causal;
-use crate::collections::Map;
+use crate::collections::{Map, Set};
 use crate::eventual::RepairView;
 use crate::model::causality::Version;
 use crate::model::id::{BootCount, Incarnation, NodeId};
@@ -80,6 +80,18 @@ pub struct PeerView {
     pub silent: Option<Micros>,
     /// What it has last said about itself.
     pub condition: Condition,
+}
+
+impl NodeView {
+    /// The members that take requests from this node, including itself.
+    #[must_use]
+    pub fn reachable(&self) -> Set<NodeId> {
+        let peers = self
+            .peers
+            .iter()
+            .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
+        peers.map(|peer| peer.node).chain([self.node]).collect()
+    }
 }
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]

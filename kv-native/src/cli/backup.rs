@@ -30,7 +30,13 @@ use super::{Exit, Kind, report};
 
 /// Runs `kv backup --verify`.
 pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
-    let manifest = Manifest::read(folder)?;
+    // A wrong folder, or a backup of another release, is not damaged.
+    let is_ours = match manifest::read_as::<serde_json::Value>(folder) {
+        Ok(json) => json["format"] == manifest::FORMAT,
+        Err(_) => File::open(manifest::path_in(folder)).is_ok(),
+    };
+    let manifest = Manifest::read(folder)
+        .map_err(|exit| if is_ours { exit.into_kind(Kind::Violation) } else { exit })?;
     let mut found = Counts::default();
     let read = pages::read_items(folder, &manifest, Some("checked"), |items| {
         found.add(&items);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::api::http::names::METADATA_LEADER;
+use crate::api::http::names::{LAYOUT, METADATA_LEADER};
 
 /// How long a node may take to answer.
 const WAIT: Duration = Duration::from_secs(3);
@@ -15,6 +15,8 @@ pub(super) struct Running {
     pub(super) name: String,
     /// Whether it knows a leader of the metadata group.
     pub(super) has_leader: bool,
+    /// The id of its cluster and its epoch, unless its release does not tell them.
+    pub(super) layout: Option<(String, u64)>,
 }
 
 /// The members that answer at these addresses. A node that waits to be admitted fails the health check.
@@ -31,5 +33,9 @@ fn member_at(address: &str) -> Option<Running> {
     let mut answer = agent.get(format!("http://{address}/health")).call().ok()?;
     let health: Value = serde_json::from_slice(&answer.body_mut().read_to_vec().ok()?).ok()?;
     let has_leader = answer.headers().contains_key(METADATA_LEADER);
-    Some(Running { name: health["node"].as_str()?.into(), has_leader })
+    let layout = answer.headers().get(LAYOUT).and_then(|layout| {
+        let (cluster, epoch) = layout.to_str().ok()?.split_once(':')?;
+        Some((cluster.into(), epoch.parse().ok()?))
+    });
+    Some(Running { name: health["node"].as_str()?.into(), has_leader, layout })
 }

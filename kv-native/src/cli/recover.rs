@@ -2,7 +2,8 @@
 
 mod copy;
 
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kv_core::collections::Set;
@@ -11,6 +12,8 @@ use kv_core::model::release::Release;
 use kv_core::model::ring::layout::Layout;
 use kv_core::node::survivor::{RecoveryError, Survivor};
 use kv_core::storage::StoreOptions;
+use kv_core::storage::disk::Disk;
+use rustix::process::geteuid;
 use serde_json::json;
 
 use super::serve::{allow_many_files, keep_files_private, random};
@@ -22,7 +25,7 @@ use crate::server::disk::{FileDisk, FolderError};
 pub(super) struct RecoverArgs {
     /// Data folder of the node
     dir: PathBuf,
-    /// Other members that still have their data; all the rest are removed
+    /// Other members that still have their data, and are running; all the rest are removed
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     keep: Vec<String>,
     /// Do not ask for confirmation
@@ -44,7 +47,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     let failed =
         |error: RecoveryError| Exit::failed(format!("{folder} cannot be recovered: {error}"));
     // This creates no folder if the path is wrong.
-    drop(FileDisk::open_to_read(&args.dir).map_err(unusable)?);
+    check_owner(&args.dir, &FileDisk::open_to_read(&args.dir).map_err(unusable)?)?;
     let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
     let survivor =
         Survivor::read(StoreOptions::SERVER, &Release::default(), &disk).map_err(failed)?;
@@ -77,6 +80,19 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
 }
 
+/// Refuses to create files that the node could not read.
+fn check_owner(folder: &Path, disk: &impl Disk) -> Result<(), Exit> {
+    let files = disk.list().unwrap_or_default().into_iter();
+    let mut owners = files.filter_map(|file| Some(folder.join(file.name()).metadata().ok()?.uid()));
+    match owners.next().filter(|owner| *owner != geteuid().as_raw()) {
+        None => Ok(()),
+        Some(owner) => Err(Exit::misuse(format!(
+            "the files in {} belong to another user; nothing was changed. Run the command as that user, for example with sudo -u '#{owner}'",
+            folder.display()
+        ))),
+    }
+}
+
 fn members_named(layout: &Layout, wanted: &[String]) -> Result<Set<NodeId>, Exit> {
     let find = |name: &String| {
         Some(NodeId::of_name(name)).filter(|node| layout.members.contains_key(node)).ok_or_else(
@@ -99,7 +115,7 @@ fn names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
     names
 }
 
-/// Refuses a recovery that is not needed, or that would split the cluster.
+/// Refuses a recovery that is not needed, would split the cluster, or could lose more than its plan says.
 fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
     let (layout, me) = (&survivor.layout, survivor.me.node);
     let others = layout.members.iter().filter(|(node, _)| **node != me);
@@ -111,7 +127,18 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
         names(layout, |node| running.contains(&node) && is_wanted(node)).join(",")
     };
     let not_kept = listed(&|node| !keep.contains(&node));
-    let problem = if survivor.is_majority(&usable) && !running.is_empty() {
+    let silent =
+        names(layout, |node| node != me && keep.contains(&node) && !running.contains(&node));
+    let layouts = || found.iter().filter_map(|it| Some((&it.name, it.layout.as_ref()?)));
+    let foreign = layouts().find(|(_, (cluster, _))| *cluster != layout.cluster.to_string());
+    let latest = layouts()
+        .max_by_key(|(_, (_, epoch))| epoch)
+        .filter(|(_, (_, epoch))| layout.epoch.0 < *epoch);
+    let problem = if let Some((name, _)) = foreign {
+        format!(
+            "{name} belongs to another cluster, which does not have the keys in this folder; nothing was changed. Nodes with empty folders may have founded it. Stop its nodes, and try again"
+        )
+    } else if survivor.is_majority(&usable) && !running.is_empty() {
         let next = match survivor.damage {
             Some(_) => "Move this folder away, and start the node with an empty one",
             None => "Start this node, and remove lost members with kv members remove --force",
@@ -125,16 +152,20 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
             "{} has a leader of the metadata group, so a second recovery would split the cluster; nothing was changed. Move this folder away, and start the node with an empty one and --join",
             other.name
         )
+    } else if let Some((name, _)) = latest {
+        format!(
+            "{name} knows later changes of members or users, which would be lost; nothing was changed. Start this node if it can run, and recover {name} instead"
+        )
     } else if !not_kept.is_empty() {
         format!(
             "these members answer, but would be removed: {not_kept}; nothing was changed. Add --keep {not_kept}, or switch them off"
         )
+    } else if !silent.is_empty() {
+        format!(
+            "these members do not answer, so it is unknown what they still have: {}; nothing was changed. Start them with their data folders, or leave them out of --keep",
+            silent.join(",")
+        )
     } else {
-        for name in
-            names(layout, |node| node != me && keep.contains(&node) && !running.contains(&node))
-        {
-            tell(&format!("{name} does not answer; no shard of strong is recovered until it runs"));
-        }
         return Ok(());
     };
     Err(Exit::new(Kind::Conflict, problem))
@@ -159,7 +190,7 @@ fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<Strin
     }
     if !lost.is_empty() {
         lines.push(format!(
-            "{} will be removed. Acknowledged writes, and changes of members, settings and users, that only they have will be lost",
+            "{} will be removed, and so will any member that has joined since that epoch. Acknowledged writes, and changes of members, settings and users, that only they have will be lost",
             lost.join(", ")
         ));
     }
@@ -172,7 +203,9 @@ fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<Strin
     };
     let strong =
         (0..layout.shards.len() as u32).map(ShardId).filter(|shard| !has_copy(shard)).count();
-    let causal = layout.causal.shards.iter().filter(|shard| shard.is_disjoint(keep)).count();
+    let causal = layout
+        .causal_shards_where(|holders| !holders.iter().any(|node| keep.contains(node)))
+        as usize;
     for (count, all, what) in [
         (partitions, layout.ring.partitions().into(), "partitions of eventual"),
         (strong, layout.shards.len(), "shards of strong"),

@@ -5,33 +5,67 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::backup::{Position, Progress};
 use kv_core::codec;
+use kv_core::format::backup::Part;
 use kv_core::model::error::Unavailable;
+use kv_core::model::id::{NodeId, PartitionId};
 
 use super::{Error, Service};
 
 impl Service {
-    /// The page at a position, or the first one. With `stale`, no quorum is needed.
+    /// The page at a position, or the first one. With `stale`, no quorum is needed, and the page may come with a
+    /// description of what is left out.
     pub(crate) async fn backup(
         &self,
         position: Option<Position>,
         stale: bool,
-    ) -> Result<Progress, Error> {
+    ) -> Result<(Progress, Option<String>), Error> {
         self.check_administrator()?;
         let Some(mut position) = position else {
             let view = self.view().await?;
-            return Ok(Progress::first(&view.layout.ok_or(Unavailable::NotMember)?, &view.choices));
+            return Ok((
+                Progress::first(&view.layout.ok_or(Unavailable::NotMember)?, &view.choices),
+                None,
+            ));
         };
         let shards = self.strong().shards()?.len() as u32;
         loop {
             match self.handle.request(position.request(stale)).await {
                 Ok(reply) => {
-                    return position
+                    let progress = position
                         .advance(reply, shards)
-                        .ok_or_else(|| Error::unexpected(&position));
+                        .ok_or_else(|| Error::unexpected(&position))?;
+                    let is_pinned = matches!(progress.next, Some(Position::Pinned { .. }));
+                    return Ok((progress, self.gap_at(&position, stale && !is_pinned).await?));
                 }
-                Err(error) => position = position.start_over(&error).ok_or(error)?,
+                Err(error) => match (&position, self.gap_at(&position, stale).await?) {
+                    (&Position::Begin(Part::Strong(shard)), gap @ Some(_)) => {
+                        return Ok((Progress::without(shard, shards), gap));
+                    }
+                    _ => position = position.start_over(&error).ok_or(error)?,
+                },
             }
         }
+    }
+
+    /// Describes what a stale backup must leave out of the part that begins here, because no replica can be reached.
+    async fn gap_at(&self, position: &Position, stale: bool) -> Result<Option<String>, Error> {
+        let (Position::Begin(part), true) = (position, stale) else { return Ok(None) };
+        let view = self.view().await?;
+        let (reachable, layout) = (view.reachable(), view.layout.ok_or(Unavailable::NotMember)?);
+        let is_lost = |nodes: Vec<NodeId>| {
+            !nodes.is_empty() && !nodes.iter().any(|node| reachable.contains(node))
+        };
+        Ok(match *part {
+            Part::Strong(shard) => is_lost(layout.holders(shard).collect())
+                .then(|| format!("shard {} of strong", shard.0)),
+            Part::Causal(partition) => is_lost(layout.causal.replicas(partition).collect())
+                .then(|| format!("shard {} of causal", layout.causal.shard_at(partition))),
+            Part::Eventual => {
+                let all = layout.ring.partitions();
+                let lost = (0..all).filter(|it| is_lost(layout.readers(PartitionId(*it)))).count();
+                (lost > 0).then(|| format!("{lost} of {all} partitions of eventual"))
+            }
+        })
     }
 }
 

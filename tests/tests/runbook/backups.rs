@@ -34,9 +34,11 @@ fn scheduled_backups_are_verified_and_rotated() {
     let (code, printed) = section.shell(&script, node);
     let mut names: Vec<_> =
         fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    names.retain(|name| name != ".lock");
     names.sort();
     assert!(code == Some(0) && names.len() == 3, "{names:?}: {printed}");
     assert_eq!([&names[0], &names[2]], ["kv-2002-01-01T000000Z", "other"]);
+    assert_eq!(section.shell(&script.replace(" 2", " 0"), node).0, Some(2), "it would keep none");
     assert!(folder.join(&names[1]).join("manifest.json").exists());
 }
 

@@ -107,6 +107,63 @@ fn a_lone_survivor_goes_on() {
     has_keys(&cluster.nodes[3]);
 }
 
+#[test]
+fn the_last_copy_of_a_causal_shard_is_not_removed_silently() {
+    let mut cluster = Cluster::start_with(&[0, 1, 2, 3, 4], &["--causal-shards", "2"]);
+    fill(&cluster);
+    cluster.nodes[3..].iter_mut().for_each(NodeProcess::kill);
+    let (node, shell) = (&cluster.nodes[0], Section::empty());
+    eventually("the metadata group has a leader", || {
+        node.put("/v1/auth/roles/r", br#"{"grants": []}"#).is(200)
+    });
+    refuses(node, &["members", "remove", "n4", "--force"], 5, "the keys of 1 shard of causal");
+    // The replica that replaces n4 has nobody to copy from.
+    let lost = eventually("the lost shards are listed", || node.get("/v1/recovery").is(200));
+    node.post("/v1/recovery", &lost.body).is(200).unwrap();
+    eventually("n4 is removed", || node.delete("/v1/members/n4?force=1").is(404));
+    refuses(node, &["members", "remove", "n5", "--force"], 5, "--accept-data-loss");
+    let (code, printed) =
+        shell.shell("kv members remove n5 --force --accept-data-loss --yes", node);
+    assert!(code == Some(0) && printed.contains("1 shard of causal; ALL THESE KEYS"), "{printed}");
+}
+
+#[test]
+fn a_stale_backup_names_what_it_lacks() {
+    let options = ["--shards", "8", "--causal-shards", "2"];
+    let mut cluster = Cluster::start_with(&[0, 1, 2, 3], &options);
+    fill(&cluster);
+    cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
+    let shell = Section::empty();
+    for option in ["--stale", "--verify"] {
+        let (code, printed) =
+            shell.shell(&format!("kv backup {option} $BACKUP"), &cluster.nodes[0]);
+        let gaps = ["NO KEYS of shard", "of strong", "shard 1 of causal", "of 64 partitions"];
+        assert!(code == Some(0) && gaps.iter().all(|gap| printed.contains(gap)), "{printed}");
+    }
+    let mut restored = NodeProcess::new(cluster.folder.path(), "new", &options[..2]);
+    restored.add_arguments(&["--restore", shell.backup().to_str().unwrap()]).start().wait_healthy();
+    eventually("all shards serve", || restored.get("/v1/strong/keys").is(200));
+}
+
+#[test]
+fn a_recovery_is_refused_if_it_could_lose_more_than_it_says() {
+    let mut cluster = Cluster::start(&[0, 1, 2, 3, 4]);
+    let data = cluster.nodes[0].data.display().to_string();
+    cluster.nodes[0].kill();
+    eventually("n1 misses a change", || {
+        cluster.nodes[1].put("/v1/auth/roles/r", br#"{"grants": []}"#).is(200)
+    });
+    cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
+    let (other, recover) = (&mut cluster.nodes[1], ["recover", &data, "--keep", "n2", "--yes"]);
+    refuses(other, &recover, 5, "unknown what they still have");
+    refuses(other.start().wait_healthy(), &recover, 5, "recover n2 instead");
+    other.kill();
+    let empty = tempfile::tempdir().unwrap();
+    let mut foreign =
+        NodeProcess::at(empty.path(), "n2", &other.address, &["--listen", &other.address]);
+    refuses(foreign.start().wait_healthy(), &recover, 5, "belongs to another cluster");
+}
+
 /// Starts lost nodes, waits until they refuse requests, and kills them again.
 fn return_of(lost: &mut [&mut NodeProcess]) {
     lost.iter_mut().for_each(|node| _ = node.start());

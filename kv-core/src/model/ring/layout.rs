@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::sharding::{Sharding, ShardingChange};
+use super::sharding::{Progress, Sharding, ShardingChange};
 use super::{PARTITIONS, Placement, Ring, position_of};
 use crate::collections::{self, Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
@@ -335,9 +335,9 @@ impl Layout {
     }
 
     /// What would be lost if a member vanished now and only these nodes could be reached: the number of
-    /// partitions that nobody could read, and the number of shards with too few replicas to serve.
+    /// partitions that nobody could read, of `strong` shards without a majority, and of `causal` shards without a copy.
     #[must_use]
-    pub fn lost_without(&self, node: NodeId, reachable: &Set<NodeId>) -> (u64, u64) {
+    pub fn lost_without(&self, node: NodeId, reachable: &Set<NodeId>) -> (u64, u64, u64) {
         let is_available = |other: &NodeId| *other != node && reachable.contains(other);
         let partitions = (0..self.ring.partitions()).map(PartitionId).filter(|partition| {
             let readers = self.readers(*partition);
@@ -347,10 +347,41 @@ impl Layout {
             let up = shard.replicas.iter().filter(|other| is_available(other)).count();
             shard.replicas.contains(&node) && up <= shard.replicas.len() / 2
         });
-        let causal = self.causal.shards.iter();
-        let causal =
-            causal.filter(|shard| shard.contains(&node) && !shard.iter().any(is_available));
-        (partitions.count() as u64, (shards.count() + causal.count()) as u64)
+        let causal = self.causal_shards_where(|holders| {
+            holders.contains(&node) && !holders.iter().any(is_available)
+        });
+        (partitions.count() as u64, shards.count() as u64, causal)
+    }
+
+    /// The number of shards of `causal` in which the members that have the keys of some partition meet a condition. A
+    /// replica that is still copying is not among them.
+    #[must_use]
+    pub fn causal_shards_where(&self, condition: impl Fn(&[NodeId]) -> bool) -> u64 {
+        let causal = &self.causal;
+        let filled = self.moving.as_ref().map_or(self.epoch, |moving| moving.ring_epoch);
+        let holders = |partition: u16| {
+            let earlier = causal.settled_spans.iter().filter(|(node, span)| {
+                span.contains(partition) && self.holds_since(**node, filled)
+            });
+            let earlier: Vec<NodeId> = earlier.map(|(node, _)| *node).collect();
+            let has_copied = |node: &NodeId| {
+                earlier.is_empty()
+                    || causal.is_settled()
+                    || causal.progress.get(node) == Some(&Progress::Complete)
+            };
+            causal
+                .replicas(partition)
+                .filter(has_copied)
+                .chain(earlier.iter().copied())
+                .collect::<Vec<_>>()
+        };
+        // The holders change only where an earlier or a current shard begins or ends.
+        let earlier = causal.settled_spans.values().flat_map(|span| [span.start, span.end]);
+        let current = (0..causal.shards.len()).map(|shard| causal.span(shard).start);
+        let bounds: Set<u16> = earlier.chain(current).collect();
+        let shards =
+            bounds.into_iter().filter(|at| condition(&holders(*at))).map(|at| causal.shard_at(at));
+        shards.filter(|shard| *shard < causal.shards.len()).collect::<Set<_>>().len() as u64
     }
 
     /// Whether all partitions and shards have reached their place, so that every key has its full number

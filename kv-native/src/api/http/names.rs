@@ -18,5 +18,9 @@ pub(crate) const LEASE: HeaderName = HeaderName::from_static("kv-lease");
 pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");
 /// The leader of the metadata group, if the node knows one.
 pub(crate) const METADATA_LEADER: HeaderName = HeaderName::from_static("kv-metadata-leader");
+/// The cluster and the epoch of the node's layout, as `ID:EPOCH`.
+pub(crate) const LAYOUT: HeaderName = HeaderName::from_static("kv-layout");
+/// What a stale backup leaves out at this page, because no replica can be reached.
+pub(crate) const GAP: HeaderName = HeaderName::from_static("kv-gap");
 /// The cursor of the next page of a backup, if there is one.
 pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");

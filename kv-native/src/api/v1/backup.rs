@@ -6,7 +6,7 @@ use utoipa_axum::routes;
 
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
-use crate::api::http::names::NEXT;
+use crate::api::http::names::{GAP, NEXT};
 use crate::api::http::openapi::{Binary, ReadErrors, Routes};
 use crate::api::http::query::Query;
 use crate::service::backup::{cursor_of, position_of};
@@ -26,14 +26,15 @@ pub(super) fn routes() -> Routes {
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The page",
-            headers(("KV-Next"))),
+            headers(("KV-Next"), ("KV-Gap" = Option<String>, description = "With `stale`: what is left out, because no replica can be reached"))),
     ),
 )]
 async fn page(app: App, uri: Uri) -> Result<Response, Failure> {
     let query = Query::parse(&uri, &["cursor", "stale"])?;
     let position = query.parsed("cursor", "the previous page's KV-Next header", position_of)?;
-    let progress = app.service.backup(position, query.flag("stale")?.unwrap_or(false)).await?;
-    let mut response = progress.page.into_response();
+    let (progress, gap) =
+        app.service.backup(position, query.flag("stale")?.unwrap_or(false)).await?;
+    let mut response = (gap.map(|gap| [(GAP, gap)]), progress.page).into_response();
     if let Some(Ok(next)) =
         progress.next.as_ref().map(|next| HeaderValue::try_from(cursor_of(next)))
     {

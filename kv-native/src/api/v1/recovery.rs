@@ -1,5 +1,7 @@
 //! `/v1/recovery`: finds and recovers the shards of `strong` that have lost their majority.
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::body::Body;
 use axum::http::HeaderMap;
@@ -74,7 +76,7 @@ fn describe(app: &App, shards: Vec<admin::LostShard>) -> Json<LostShards> {
         shard: lost.shard.0,
         survivor: status.name_of(lost.survivor.node),
         empty: lost.is_empty,
-        missing: lost.missing.into_iter().map(name).collect(),
+        missing: lost.missing.into_iter().map(name).collect::<BTreeSet<_>>().into_iter().collect(),
     };
     Json(LostShards { shards: shards.into_iter().map(describe).collect() })
 }

@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 use super::bodies::cluster::Healthy;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
-use crate::api::http::names::METADATA_LEADER;
+use crate::api::http::names::{LAYOUT, METADATA_LEADER};
 use crate::api::http::openapi::Routes;
 use crate::api::http::query::NoOptions;
 use crate::service::status::{Ring, ServerStatus, Status};
@@ -52,7 +52,10 @@ async fn ring(app: App, _: NoOptions) -> Result<Json<Ring>, Failure> {
     responses(
         (
             status = 200, body = Healthy, description = "It is a member; `/ready` says whether requests can succeed",
-            headers(("KV-Metadata-Leader" = Option<String>, description = "The leader of the metadata group, if the node knows one")),
+            headers(
+                ("KV-Layout" = String, description = "The cluster and the epoch that the node knows, as `ID:EPOCH`"),
+                ("KV-Metadata-Leader" = Option<String>, description = "The leader of the metadata group, if the node knows one"),
+            ),
         ),
         (status = 503, description = "It is not a member, or it is stopping"),
     ),
@@ -77,6 +80,7 @@ async fn health(app: App) -> Result<impl IntoResponse, Failure> {
         leader.map(|leader| [(METADATA_LEADER, app.service.status().name_of(leader.node))]);
     Ok((
         header,
+        view.layout.map(|layout| [(LAYOUT, format!("{}:{}", layout.cluster, layout.epoch.0))]),
         Json(Healthy {
             status: "ok".into(),
             node: view.name,

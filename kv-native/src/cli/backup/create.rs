@@ -5,7 +5,6 @@ use std::sync::mpsc::{self, SyncSender};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
-use bytes::Bytes;
 use indicatif::{HumanBytes, ProgressBar};
 use kv_core::backup::Reader;
 use kv_core::format;
@@ -15,9 +14,9 @@ use serde_json::json;
 use super::manifest::{Counts, FORMAT, Manifest};
 use super::pages::{End, PageWriter};
 use super::styled;
-use crate::api::http::names::NEXT;
+use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
-use crate::cli::client::{Client, Request};
+use crate::cli::client::{Client, Request, Response};
 use crate::cli::{Exit, Kind, confirm};
 use crate::server::disk::{make_folder, sync_folder};
 
@@ -84,12 +83,15 @@ fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
         restarts: 0,
     };
     let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved, {msg}");
+    let mut gaps = Vec::new();
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(PAGES_WAITING);
         scope.spawn(move || fetch(client, stale, &sender));
         let mut bytes = 0;
         pages.into_iter().try_for_each(|page| {
-            let page = page?;
+            let response = page?;
+            gaps.extend(response.header(GAP).map(String::from));
+            let page = response.body;
             bytes += page.len() as u64;
             saving.add(&page)?;
             bar.set_position(saving.counts.total());
@@ -101,14 +103,23 @@ fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
     let cluster = reader.finish().map_err(not_understood)?.cluster.to_string();
     let (bytes, sha256) = file.finish().map_err(failed)?;
     let (release, started_s) = (env!("CARGO_PKG_VERSION").into(), started.as_secs());
-    let manifest =
-        Manifest { format: FORMAT, release, cluster, started_s, stale, counts, bytes, sha256 };
+    let manifest = Manifest {
+        format: FORMAT,
+        release,
+        cluster,
+        started_s,
+        stale,
+        gaps,
+        counts,
+        bytes,
+        sha256,
+    };
     manifest.write(folder).and_then(|()| sync_folder(folder)).map_err(failed)?;
     Ok(manifest)
 }
 
 /// Requests the pages, until the last one, the first failure, or the end of the receiver.
-fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Bytes, Exit>>) {
+fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Response, Exit>>) {
     let mut cursor = None;
     loop {
         let request =
@@ -116,7 +127,7 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Bytes, Exit>>) 
         let response = client.call_with_retries(&request);
         cursor =
             response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);
-        if pages.send(response.map(|response| response.body)).is_err() || cursor.is_none() {
+        if pages.send(response).is_err() || cursor.is_none() {
             return;
         }
     }

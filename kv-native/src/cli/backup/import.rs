@@ -83,8 +83,9 @@ pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
             }
             None => json_lines::read(folder, send),
         })?;
-        let message =
-            format!("restored {}{}", summary.counts.keys(), manifest::warning(summary.stale));
+        let warning =
+            manifest.map_or_else(|| manifest::warning(summary.stale).into(), |it| it.warning());
+        let message = format!("restored {}{warning}", summary.counts.keys());
         confirm(&json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }), &message)
     })
 }

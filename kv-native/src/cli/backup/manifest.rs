@@ -34,6 +34,9 @@ pub(super) struct Manifest {
     pub(super) started_s: u64,
     /// Whether it was made with `--stale`, so that acknowledged writes may be missing.
     pub(super) stale: bool,
+    /// The shards and partitions of which it has no keys, because none of their replicas could be reached.
+    #[serde(default)]
+    pub(super) gaps: Vec<String>,
     pub(super) counts: Counts,
     /// The size of the file with the pages, and its SHA-256 digest.
     pub(super) bytes: u64,
@@ -79,8 +82,11 @@ impl Manifest {
     }
 
     /// What to add to a message about this backup.
-    pub(super) fn warning(&self) -> &'static str {
-        warning(self.stale)
+    pub(super) fn warning(&self) -> String {
+        match self.gaps.is_empty() {
+            true => warning(self.stale).into(),
+            false => format!("{}. It has NO KEYS of {}", warning(self.stale), self.gaps.join(", ")),
+        }
     }
 }
 

@@ -142,7 +142,15 @@ fn remove(client: &Client, name: &str) -> Result<(), Exit> {
 /// Removes a member by force. A script is not asked for confirmation, because no shard may need the member.
 fn remove_dead(client: &Client, name: &str, yes: bool) -> Result<(), Exit> {
     if let Some(member) = list(client)?.members.iter().find(|member| member.name == name) {
-        tell(&losses(member));
+        if let Some(loss) = last_copies(member) {
+            return Err(Exit::new(
+                Kind::Conflict,
+                format!(
+                    "{loss}; nothing was changed. Start a member that has them. If all of those are permanently lost, add --accept-data-loss"
+                ),
+            ));
+        }
+        tell(&format!("writes that only {name} has confirmed will be lost"));
         ask("Remove it anyway?", yes || !io::stdin().is_terminal())?;
     }
     request_removal(client, name, true)?;
@@ -193,15 +201,17 @@ fn report_progress(list: &MemberList, reported: &mut Option<String>) -> bool {
     unreachable.is_empty()
 }
 
-/// What a forced removal loses.
-pub(super) fn losses(member: &MemberStatus) -> String {
-    let name = &member.name;
-    match (member.sole_holder_of.partitions, member.sole_holder_of.shards) {
-        (0, 0) => format!(
-            "other reachable members store the same keys as {name}; only writes that no other member has confirmed will be lost"
-        ),
-        (partitions, shards) => format!(
-            "without {name}, {partitions} partitions of the eventual keyspace have no reachable replica and {shards} shards of strong or causal have too few replicas; their keys will be lost"
-        ),
-    }
+/// Describes the keys of `eventual` and `causal` that no other reachable member has, if there are any. For `strong`, the
+/// cluster itself refuses a removal that loses data.
+pub(super) fn last_copies(
+    MemberStatus { name, sole_holder_of: risk, .. }: &MemberStatus,
+) -> Option<String> {
+    let parts =
+        [(risk.partitions, "partition", "eventual"), (risk.causal_shards, "shard", "causal")];
+    let parts =
+        parts.into_iter().filter(|(count, ..)| *count > 0).map(|(count, noun, keyspace)| {
+            format!("{count} {noun}{} of {keyspace}", if count == 1 { "" } else { "s" })
+        });
+    let parts = parts.reduce(|all, next| format!("{all} and {next}"))?;
+    Some(format!("without {name}, no reachable member has the keys of {parts}"))
 }

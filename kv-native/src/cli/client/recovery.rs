@@ -4,7 +4,7 @@
 use serde_json::json;
 use ureq::http::Method;
 
-use super::members::{await_copies, list, losses, request_removal};
+use super::members::{await_copies, last_copies, list, request_removal};
 use super::{Client, Request};
 use crate::api::v1::bodies::cluster::{LostShard, LostShards};
 use crate::cli::{Exit, Kind, ask, confirm, tell};
@@ -44,10 +44,11 @@ pub(super) fn remove_lost(client: &Client, names: &[String], yes: bool) -> Resul
         );
     }
     shards.iter().for_each(|shard| tell(&describe(shard)));
-    for member in
-        named.iter().filter(|member| shards.is_empty() || member.sole_holder_of.partitions > 0)
-    {
-        tell(&losses(member));
+    for member in &named {
+        tell(&match last_copies(member) {
+            Some(loss) => format!("{loss}; ALL THESE KEYS will be lost"),
+            None => format!("writes that only {} has confirmed will be lost", member.name),
+        });
     }
     tell(
         "if the lost machines can be started again, do that instead. Otherwise, keep them switched off",
@@ -75,9 +76,7 @@ pub(super) fn remove_lost(client: &Client, names: &[String], yes: bool) -> Resul
 fn describe(LostShard { shard, survivor, empty, missing }: &LostShard) -> String {
     let missing = missing.join(", ");
     match empty {
-        true => format!(
-            "shard {shard} of strong has no replica left without {missing}; ALL ITS KEYS will be lost"
-        ),
+        true => format!("shard {shard} of strong has no replica left; ALL ITS KEYS will be lost"),
         false => format!(
             "shard {shard} of strong has no majority without {missing}; it will go on with the copy on {survivor}, and lose the acknowledged writes that this lacks"
         ),

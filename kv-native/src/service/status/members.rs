@@ -65,6 +65,9 @@ pub(crate) struct DataAtRisk {
     pub(crate) partitions: u64,
     /// The number of `strong` shards without a majority, plus `causal` shards without a reachable copy.
     pub(crate) shards: u64,
+    /// The latter alone.
+    #[serde(default)]
+    pub(crate) causal_shards: u64,
 }
 
 impl MemberList {
@@ -84,15 +87,11 @@ impl MemberList {
     /// The members that a node knows.
     pub(crate) fn of(view: &NodeView) -> Self {
         let Some(layout) = &view.layout else { return Self::default() };
-        let reachable = view
-            .peers
-            .iter()
-            .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
-        let reachable = reachable.map(|peer| peer.node).chain([view.node]).collect();
+        let reachable = view.reachable();
         let members = layout.members.iter().map(|(node, member)| {
             let peer = view.peers.iter().find(|peer| peer.node == *node);
             let this_node = *node == view.node;
-            let (partitions, shards) = layout.lost_without(*node, &reachable);
+            let (partitions, strong, causal_shards) = layout.lost_without(*node, &reachable);
             MemberStatus {
                 name: member.name.clone(),
                 id: node.to_string(),
@@ -109,7 +108,11 @@ impl MemberList {
                 condition: peer.map(|peer| peer.condition.name().to_owned()).unwrap_or_default(),
                 silent_ms: peer.and_then(|peer| peer.silent).map(|silent| silent.as_millis()),
                 leaving: member.leaving,
-                sole_holder_of: DataAtRisk { partitions, shards },
+                sole_holder_of: DataAtRisk {
+                    partitions,
+                    shards: strong + causal_shards,
+                    causal_shards,
+                },
             }
         });
         let warning = zone_warning(layout).map(str::to_owned);

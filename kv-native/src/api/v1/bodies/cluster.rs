@@ -103,6 +103,6 @@ pub(crate) struct LostShard {
     pub(crate) survivor: String,
     /// Whether no reachable member has its data, so that all its keys are lost.
     pub(crate) empty: bool,
-    /// The replicas that do not answer, or have no data. Writes that only they have are lost.
+    /// The replicas that do not answer, or have no intact data. Writes that only they have are lost.
     pub(crate) missing: Vec<String>,
 }
