@@ -209,14 +209,16 @@ fn lacks_majority_with_space<D>(env: &Env<'_, D>, group: &Group) -> bool {
 /// without it. A snapshot gets nothing, because it would not fit anyway.
 fn loan_for<D>(env: &Env<'_, D>, message: &RaftMessage, bytes: u64) -> Option<Loan> {
     let group = env.groups.get(message.group)?;
-    let RaftBody::Append { entries, .. } = &message.body else { return None };
+    let RaftBody::Append { entries, commit, .. } = &message.body else { return None };
     let adds_values = |entry: &Entry| matches!(&entry.payload, Payload::Command(command) if !Command::only_deletes(command));
     if !entries.iter().any(adds_values) {
         return Some(Loan::ForDeletes);
     }
     let voters = &group.membership().voters;
     let full = voters.iter().filter(|it| **it == group.me() || env.full.contains(&it.node));
-    let is_needed = 2 * full.count() >= voters.len() && group.is_caught_up();
+    // If these entries are committed already, the shard has done without this replica.
+    let is_current = group.is_caught_up() && *commit <= group.log().last().index;
+    let is_needed = 2 * full.count() >= voters.len() && is_current;
     // A value is stored twice: in its entry, and under its key.
     (is_needed || env.store.has_room_to_flush(2 * bytes)).then_some(Loan::ForAcceptedWrites)
 }
