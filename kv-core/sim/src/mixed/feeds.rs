@@ -59,7 +59,10 @@ impl Watcher {
         if let Ok(Reply::Eventual(EventualReply::Changed(changed))) = outcome {
             self.silent.remove(&member);
             self.reported.extend(changed.keys.iter().cloned());
-            self.cursor.advance(member, changed);
+            match self.began {
+                Some(_) => self.cursor.advance(member, changed),
+                None => self.cursor.begin(member, changed.upto),
+            }
             self.cursor.forget_covered_gaps(layout);
             match changed.is_last {
                 true => drop(self.read.insert(member, self.asked)),

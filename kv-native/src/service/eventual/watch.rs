@@ -176,6 +176,7 @@ impl EventualWatch {
         };
         for (member, answer) in join_all(self.members().into_iter().map(ask)).await {
             match answer {
+                Ok(changed) if given.is_none() => self.cursor.begin(member, changed.upto),
                 Ok(changed) => self.cursor.advance(member, &changed),
                 Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. }))) => {
                     return Err(Error::WatchBusy);
@@ -243,12 +244,13 @@ impl EventualWatch {
 
     /// Moves past an answer whose keys have been reported.
     fn advance(&mut self, member: NodeId, changed: &ChangedKeys) {
-        if changed.gap && !self.cursor.has_gap(member) {
+        let needs_cover = self.cursor.needs_cover(member, changed);
+        if needs_cover && !self.cursor.has_gap(member) {
             // The other members are asked again, without a wait. Repeated gaps must not keep them from answering.
             self.requests.clear();
             self.asked.clear();
         }
-        if changed.gap {
+        if needs_cover {
             self.asked_before_gap.clone_from(&self.asked);
         }
         self.cursor.advance(member, changed);

@@ -59,10 +59,21 @@ pub struct FeedPosition {
 /// How far a client has followed the feed of each member, and whether it has found a gap there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
-    feeds: Map<NodeId, (FeedPosition, bool)>,
+    feeds: Map<NodeId, (FeedPosition, Coverage)>,
     /// The members whose feeds were read to their ends after the latest gap was found.
     #[serde(skip)]
     read: Set<NodeId>,
+}
+
+/// Which changes of a member's partitions a client has been told about. Clients store this, so the order is fixed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Coverage {
+    /// All since the watch began.
+    Whole,
+    /// Some may be missing.
+    Gap,
+    /// All since the member joined. It knows nothing of the keys that were deleted before.
+    Joined,
 }
 
 impl Cursor {
@@ -73,59 +84,71 @@ impl Cursor {
         self.feeds.get(&member).map(|(position, _)| *position).unwrap_or_default()
     }
 
-    /// Moves past the answer of a member. After a gap, `is_last` counts only in the answers to later requests, so the
-    /// caller must clear it in the others.
+    /// Begins at the end of a member's feed.
+    pub fn begin(&mut self, member: NodeId, end: FeedPosition) {
+        self.feeds.insert(member, (end, Coverage::Whole));
+    }
+
+    /// Moves past the answer of a member. After an answer that [needs cover](Self::needs_cover), `is_last` counts only
+    /// in the answers to later requests, so the caller must clear it in the others.
     pub fn advance(&mut self, member: NodeId, answer: &ChangedKeys) {
-        let (position, gap) = self.feeds.entry(member).or_default();
-        *position = answer.upto;
-        *gap |= answer.gap;
-        if answer.gap {
+        if self.needs_cover(member, answer) {
             self.read = Set::new();
         }
+        let coverage = if answer.gap { Some(Coverage::Gap) } else { self.coverage(member) };
+        self.feeds.insert(member, (answer.upto, coverage.unwrap_or(Coverage::Joined)));
         if answer.is_last {
             self.read.insert(member);
         }
     }
 
+    /// Whether other owners must report what came before an answer: it has a gap, or is the first of a new member.
+    #[must_use]
+    pub fn needs_cover(&self, member: NodeId, answer: &ChangedKeys) -> bool {
+        answer.gap || !self.feeds.contains_key(&member)
+    }
+
     /// Whether a gap was found in a member's feed, and is not covered yet.
     #[must_use]
     pub fn has_gap(&self, member: NodeId) -> bool {
-        self.feeds.get(&member).is_some_and(|(_, gap)| *gap)
+        self.coverage(member) == Some(Coverage::Gap)
     }
 
     /// Whether a member should answer without waiting for a change, because that may cover a gap.
     #[must_use]
     pub fn is_needed_now(&self, member: NodeId) -> bool {
-        !self.read.contains(&member) && self.feeds.values().any(|(_, gap)| *gap)
+        !self.read.contains(&member) && !self.is_whole()
     }
 
     /// Forgets the gaps that other owners have covered, and the members that have left.
     pub fn forget_covered_gaps(&mut self, layout: &Layout) {
         self.feeds.retain(|member, _| layout.members.contains_key(member));
-        if !self.feeds.values().any(|(_, gap)| *gap) || is_injected(Bug::GapNeverForgotten) {
+        if self.is_whole() || is_injected(Bug::GapNeverForgotten) {
             return;
         }
-        let covers = |owner: &NodeId| {
-            self.read.contains(owner) && self.feeds.get(owner).is_some_and(|(_, gap)| !gap)
-        };
         let owners = (0..layout.ring.partitions()).map(|at| layout.owners(PartitionId(at)));
+        let is_read = |owner: &NodeId| self.read.contains(owner);
+        let is_covered = |owners: &[NodeId]| {
+            self.has_whole_feed(owners, is_read)
+                || self.has_no_gaps(owners) && owners.iter().all(is_read)
+        };
         let uncovered: Set<NodeId> =
-            owners.filter(|owners| !owners.iter().any(covers)).flatten().collect();
-        for (member, (_, gap)) in self.feeds.iter_mut() {
-            *gap &= uncovered.contains(member);
+            owners.filter(|owners| !is_covered(owners)).flatten().collect();
+        for (member, (_, coverage)) in self.feeds.iter_mut() {
+            if !uncovered.contains(member) {
+                *coverage = Coverage::Whole;
+            }
         }
     }
 
     /// Whether no change can have been missed: each partition has an owner without a gap. An owner that does
-    /// not answer cannot make up for the gaps of others.
+    /// not answer, or has just joined, cannot make up for the gaps of others.
     #[must_use]
     pub fn is_complete(&self, layout: &Layout, silent: &Set<NodeId>) -> bool {
-        let has_no_gap = |owner: &NodeId| self.feeds.get(owner).is_some_and(|(_, gap)| !gap);
         let mut partitions = (0..layout.ring.partitions()).map(PartitionId);
         partitions.all(|partition| {
             let owners = layout.owners(partition);
-            owners.iter().all(has_no_gap)
-                || owners.iter().any(|owner| has_no_gap(owner) && !silent.contains(owner))
+            self.has_no_gaps(&owners) || self.has_whole_feed(&owners, |it| !silent.contains(it))
         })
     }
 
@@ -139,5 +162,21 @@ impl Cursor {
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         codec::decode(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
+    }
+
+    fn coverage(&self, member: NodeId) -> Option<Coverage> {
+        self.feeds.get(&member).map(|(_, coverage)| *coverage)
+    }
+
+    fn is_whole(&self) -> bool {
+        self.feeds.values().all(|(_, coverage)| *coverage == Coverage::Whole)
+    }
+
+    fn has_no_gaps(&self, owners: &[NodeId]) -> bool {
+        owners.iter().all(|&owner| self.coverage(owner).is_some_and(|it| it != Coverage::Gap))
+    }
+
+    fn has_whole_feed(&self, owners: &[NodeId], counts: impl Fn(&NodeId) -> bool) -> bool {
+        owners.iter().any(|owner| counts(owner) && self.coverage(*owner) == Some(Coverage::Whole))
     }
 }
