@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::mpsc::{self, SyncSender};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
 use indicatif::{HumanBytes, ProgressBar};
@@ -25,6 +25,9 @@ const RESTARTS_MAX: u32 = 10;
 
 /// How many pages may wait to be written.
 const PAGES_WAITING: usize = 4;
+
+/// The longest pause between two pages.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Runs `kv backup`.
 pub(in crate::cli) fn create(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
@@ -124,12 +127,16 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Response, Exit>
     loop {
         let request =
             Request::get("/v1/backup").option("stale", stale.then_some(1)).option("cursor", cursor);
+        let began = Instant::now();
         let response = client.call_with_retries(&request);
+        let took = began.elapsed();
         cursor =
             response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);
         if pages.send(response).is_err() || cursor.is_none() {
             return;
         }
+        // Half of the time is left to the other clients.
+        thread::sleep(took.min(PAUSE_MAX));
     }
 }
 
