@@ -5,6 +5,7 @@
 //! | the keys in a node's store | [`keys`] |
 //! | their values, the commands in Raft logs, and the pages of backups | the table of [`Record`]s below |
 //! | the frames of a link | a [`Hello`](crate::Hello), and then [`Envelope`](crate::Envelope)s |
+//! | inquiries between servers, and the recorder | JSON with the types of [`crate::health`], which may gain optional fields |
 //! | every type that occurs in these, and sample bytes | `kv-core/tests/formats/` |
 //! | the files that contain a store | [`crate::storage`] |
 //!

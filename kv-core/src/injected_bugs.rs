@@ -199,6 +199,8 @@ pub enum Bug {
     WorstSurvivorChosen,
     /// A recovery keeps the revisions of uncommitted entries, which may have named other values.
     DoubtfulRevisionsKept,
+    /// A diagnosis counts replicas towards a quorum although they cannot reach each other.
+    CutLinksIgnored,
 }
 
 impl Bug {
@@ -281,7 +283,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 30] = [
+    pub const PROMISES: [Self; 31] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -312,6 +314,7 @@ impl Bug {
         Self::OutdatedReplicaServes,
         Self::WorstSurvivorChosen,
         Self::DoubtfulRevisionsKept,
+        Self::CutLinksIgnored,
     ];
 }
 

@@ -80,6 +80,8 @@ pub mod gossip;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod hash;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod health;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod injected_bugs;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod io;

@@ -21,6 +21,7 @@ pub mod metadata;
 mod opening;
 mod queues;
 mod readiness;
+mod report;
 mod status;
 mod survey;
 pub mod survivor;

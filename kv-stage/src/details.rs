@@ -1,5 +1,6 @@
 //! The contents of the Lab's panels: one node, the messages under way, the log of events, and the checkers' verdicts.
 
+use kv_core::health::Diagnosis;
 use kv_core::model::Keyspace;
 use kv_core::model::event::Severity;
 use kv_core::model::id::FileKind;
@@ -29,6 +30,8 @@ pub enum Panel {
     Events,
     /// The verdicts of the checkers.
     Checks,
+    /// What an operator would be told about the cluster.
+    Health,
 }
 
 /// What a panel shows.
@@ -43,6 +46,8 @@ pub enum Details {
     Events(Vec<(String, String, bool)>),
     /// The properties that apply to the operations so far.
     Checks(Vec<Check>),
+    /// The diagnosis of the member that an operator would ask, unless none is running.
+    Health(Option<Box<Diagnosis>>),
 }
 
 /// A node and its machine.

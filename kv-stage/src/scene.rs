@@ -160,6 +160,8 @@ pub enum State {
     Halted,
     /// It is no longer a member.
     Removed,
+    /// A real node that nobody reaches, for whatever reason.
+    Silent,
 }
 
 /// A client, and what it was told.

@@ -5,6 +5,7 @@
 
 pub mod command;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
 use serde::{Deserialize, Serialize};
 
+use crate::Arrangement;
 use crate::config::{LinkConfig, NetworkConfig, Workload};
 
 /// A change to the simulated world. Nodes are counted from 0.
@@ -217,6 +219,8 @@ pub enum Action {
     },
     /// A new machine starts, and its node joins the cluster. It gets the next free index.
     Add,
+    /// Restarts a new cluster with the layout of a real one.
+    Arrange(Box<Arrangement>),
 }
 
 /// What a client asks for in a simulated run.
@@ -344,6 +348,7 @@ impl Action {
             | Self::CausalShare(_)
             | Self::Vary
             | Self::Add
+            | Self::Arrange(_)
             | Self::MixedClients(_)
             | Self::Bandwidth { .. }
             | Self::Workload(_) => None,

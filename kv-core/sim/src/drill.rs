@@ -14,6 +14,7 @@ mod copies;
 mod keyspace;
 mod progress;
 mod recovery;
+mod safe_to_stop;
 mod status;
 mod time;
 mod upgrade;
@@ -37,7 +38,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 30] = [
+pub const DRILLS: [Drill; 31] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -75,6 +76,7 @@ pub const DRILLS: [Drill; 30] = [
     Drill { promise: "status", name: "backup", stage: status::backup },
     Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },
     Drill { promise: "time", name: "lifetime across leaders", stage: time::across_leaders },
+    Drill { promise: "status", name: "safe to stop", stage: safe_to_stop::random_states },
     Drill { promise: "operations", name: "upgrade", stage: upgrade::rolling },
     Drill { promise: "operations", name: "restore", stage: backup::restore },
     Drill { promise: "operations", name: "lost majority", stage: recovery::lost_majority },

@@ -96,6 +96,7 @@ impl Fault {
             | Action::CausalShare(_)
             | Action::Vary
             | Action::Add
+            | Action::Arrange(_)
             | Action::MixedClients(_)
             | Action::Bandwidth { per_second: 0, .. }
             | Action::Client { .. } => None,

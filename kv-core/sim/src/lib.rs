@@ -58,6 +58,7 @@ pub mod transcript;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use self::{
     action::{Action, CausalOperation, ClientOperation, StrongOperation, TimedAction},
+    arrangement::Arrangement,
     clients::{OperationRecord, Outcome},
     config::{LinkConfig, NetworkConfig, Run, SimConfig, Workload},
     history::History,
@@ -66,9 +67,11 @@ pub use self::{
     world::{TraceEntry, World},
 };
 
+mod arrangement;
 mod causal;
 mod clients;
 mod durability;
+mod health;
 mod history;
 mod keys;
 mod machine;

@@ -54,6 +54,7 @@ impl World {
             Action::Heal | Action::Vary | Action::MixedClients(_) | Action::Bandwidth { .. } => {
                 Ok(())
             }
+            Action::Arrange(arrangement) => self.check_arrangement(arrangement),
             Action::Add => SimConfig { nodes: self.nodes() + 1, ..SimConfig::default() }.check(),
             Action::Stop { node } if self.is_paused(*node) => {
                 refuse(format!("{} is suspended; resume it first", self.name(*node)?))
@@ -268,6 +269,9 @@ impl World {
                 self.ask_causal(by, CausalRequest::Change(change));
             }
             Action::Vary => self.vary(),
+            Action::Arrange(ref arrangement) => {
+                self.arrange(arrangement).expect("it has worked on a copy")
+            }
             Action::Add => self.add_machine(),
             Action::MixedClients(on) => self.switch_mixed_clients(on),
             Action::Bandwidth { per_second, queue } => self.network.limit(per_second, queue),

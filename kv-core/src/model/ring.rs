@@ -48,9 +48,15 @@ impl Ring {
     /// The ring for other members, or for other weights and zones, that moves as few partitions as possible.
     #[must_use]
     pub fn with_members(&self, members: &Map<NodeId, Placement>) -> Self {
+        Self::with_claimants(claims::divide(&self.claimants, members), members)
+    }
+
+    /// The ring in which these members claim the partitions, in this order.
+    #[must_use]
+    pub fn with_claimants(claimants: Vec<NodeId>, members: &Map<NodeId, Placement>) -> Self {
         let zones = members.iter().filter(|(_, placement)| !placement.zone.is_empty());
         Self {
-            claimants: claims::divide(&self.claimants, members),
+            claimants,
             zones: zones.map(|(node, placement)| (*node, placement.zone.clone())).collect(),
         }
     }

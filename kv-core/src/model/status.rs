@@ -199,8 +199,8 @@ pub struct RepairStatus {
 
 /// The names from the standard prelude that derived schemas use.
 #[cfg(feature = "openapi")]
-mod schema_prelude {
-    pub(super) use alloc::string::String;
-    pub(super) use alloc::vec::Vec;
-    pub(super) use alloc::{format, vec};
+pub(crate) mod schema_prelude {
+    pub(crate) use alloc::string::String;
+    pub(crate) use alloc::vec::Vec;
+    pub(crate) use alloc::{format, vec};
 }

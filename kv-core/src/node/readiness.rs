@@ -90,7 +90,7 @@ impl Node {
 
     /// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica
     /// without a vote does not count: the nodes of a growing cluster may all be copying some shard.
-    fn is_behind(&self, group: &Group) -> bool {
+    pub(super) fn is_behind(&self, group: &Group) -> bool {
         let voters = &group.membership().voters;
         // After a start, the links come up one by one. So a member counts until it is suspected.
         let up = voters.iter().filter(|voter| self.gossip.is_trusted(voter.node));

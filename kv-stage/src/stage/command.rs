@@ -149,7 +149,7 @@ impl Stage {
             State::Frozen => vec![Action::Resume { node }],
             State::Removed => vec![Action::Wipe { node }, restart],
             State::Halted if self.world.is_up(node) => vec![crash, restart],
-            State::Halted | State::Down => vec![restart],
+            State::Halted | State::Down | State::Silent => vec![restart],
         };
         actions.into_iter().try_for_each(|action| self.perform(action))
     }

@@ -287,7 +287,7 @@ impl Stage {
         match self.state(node) {
             State::Removed => false,
             State::Up => self.badges(node).iter().any(|badge| badge != "flipped bit"),
-            State::Down | State::Frozen | State::Halted => true,
+            State::Down | State::Frozen | State::Halted | State::Silent => true,
         }
     }
 

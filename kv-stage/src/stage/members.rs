@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use kv_core::health::Diagnosis;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::node::metadata::METADATA;
@@ -64,6 +65,11 @@ impl Stage {
         } else {
             refuse("no node is running; start one first")
         }
+    }
+
+    /// What the member with the best view would tell an operator.
+    pub(crate) fn diagnosis(&self) -> Option<Diagnosis> {
+        self.world.diagnosis(self.best_operator(None)?)
     }
 
     /// The member that is awake and reaches the most others. Of equal ones, the present operator, which knows best.

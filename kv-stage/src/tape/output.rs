@@ -75,6 +75,7 @@ impl Tape {
             Panel::Node(node) => Details::Node(stage.machine(node)),
             Panel::Messages => Details::Messages(stage.message_lines()),
             Panel::Events => Details::Events(stage.event_lines()),
+            Panel::Health => Details::Health(stage.diagnosis().map(Box::new)),
             Panel::Checks => {
                 let branch = &mut self.branches[self.branch];
                 let checks =

@@ -43,7 +43,7 @@ const CORE: [Level; 9] = [
         "request",
         "message",
     ]),
-    Ordered(&["format"]),
+    Independent(&["format", "health"]),
     Ordered(&["timers", "requests", "catch_up"]),
     Ordered(&["storage"]),
     Ordered(&["io", "outbox", "pins"]),
@@ -59,7 +59,8 @@ const NATIVE: [(&str, &[Level]); 4] = [
         "crate::server",
         &[
             Ordered(&["echo"]),
-            Independent(&["auth", "clock", "disk", "limits", "log"]),
+            Independent(&["auth", "clock", "disk", "limits", "log", "meter"]),
+            Ordered(&["recorder"]),
             Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),
         ],
     ),

@@ -22,8 +22,8 @@ use operation::operation_of;
 pub use operation::{is_operation, quoted};
 
 use super::Action;
-use crate::World;
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, SimConfig, Workload, refuse};
+use crate::{Arrangement, World};
 
 /// The `name=value` pairs of a command.
 pub type Pairs<'a> = [(&'a str, &'a str)];
@@ -74,6 +74,7 @@ impl fmt::Display for Action {
             }
             Self::CausalShare(ratio) => format!("causal share={}", share(*ratio)),
             Self::Vary => String::from("vary"),
+            Self::Arrange(arrangement) => format!("arrange {arrangement}"),
             Self::Add => String::from("add"),
             Self::MixedClients(on) => format!("mixed {}", if *on { "on" } else { "off" }),
             Self::Bandwidth { per_second, queue } => {
@@ -197,6 +198,7 @@ fn other_command(
             Action::Fill { node: node_of(node)?, free: number(free)? }
         }
         ("vary", [], []) => Action::Vary,
+        ("arrange", [], pairs) => Action::Arrange(Arrangement::parse(pairs)?.into()),
         ("add", [], []) => Action::Add,
         ("mixed", [state @ ("on" | "off")], []) => Action::MixedClients(*state == "on"),
         ("bandwidth", [per_second], [("queue", queue)]) => {

@@ -239,6 +239,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::CausalShare(_)
         | Action::Vary
         | Action::Add
+        | Action::Arrange(_)
         | Action::MixedClients(_)
         | Action::Bandwidth { per_second: 0, .. }
         | Action::Client { .. } => return,

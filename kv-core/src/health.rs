@@ -1,0 +1,23 @@
+//! The health of a whole cluster, from what its members report.
+//!
+//! Each member knows only its own view. A shell collects a [`MemberReport`] from as many as answer, and [`diagnose`]
+//! compares them with the [`Topology`]. `kv status`, the console and the Lab all show its result.
+//!
+//! These types contain no keys, values or secrets. They travel as JSON, so later releases may add fields. No protocol
+//! reads them.
+
+mod diagnosis;
+mod findings;
+mod observations;
+mod quorums;
+mod report;
+#[cfg(test)]
+mod tests;
+mod topology;
+mod words;
+
+pub use self::diagnosis::{
+    Availability, Diagnosis, Finding, MemberHealth, Presence, Problem, diagnose,
+};
+pub use self::report::{GroupReport, MemberReport, Vitals};
+pub use self::topology::{ListedMember, Topology};

@@ -1,0 +1,239 @@
+//! The verdict on a cluster: what works, what is wrong, and which members are safe to stop.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::observations::Observations;
+use super::quorums::{Quorum, Service};
+use super::{MemberReport, Topology, findings, words};
+use crate::collections::{Map, Set};
+#[cfg(feature = "openapi")]
+use crate::model::status::schema_prelude::*;
+
+/// The health of a cluster. Numbers of members are positions in the topology.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Diagnosis {
+    /// The most important finding and its effect on clients, in two sentences.
+    pub headline: String,
+    /// `eventual`, `causal`, `strong`, and `metadata` for changes of the cluster.
+    pub services: Vec<Availability>,
+    /// What is wrong, the most urgent first.
+    pub findings: Vec<Finding>,
+    /// All members, in the order of the topology.
+    pub members: Vec<MemberHealth>,
+    /// The pairs of members that both report the link between them as down.
+    pub cuts: Vec<Vec<u16>>,
+    /// The number of partitions of `eventual` with an owner that does not work.
+    pub under_replicated_partitions: u64,
+}
+
+/// How much of a keyspace can be used.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Availability {
+    /// The keyspace, or `metadata`.
+    pub name: String,
+    /// The number of its partitions or shards.
+    pub parts: u64,
+    /// Those without a quorum for reads.
+    pub unreadable: u64,
+    /// Those without a quorum for writes.
+    pub unwritable: u64,
+    /// Those that have a majority, but no leader yet.
+    pub leaderless: u64,
+}
+
+/// Something that is wrong.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Finding {
+    /// Its kind, for programs. Later releases may add kinds.
+    pub problem: Problem,
+    /// The members that it is about.
+    pub members: Vec<u16>,
+    /// What is wrong.
+    pub summary: String,
+    /// What follows from it.
+    pub consequence: String,
+    /// What to do.
+    pub advice: String,
+    /// The observations behind it.
+    pub evidence: Vec<String>,
+}
+
+/// The kinds of findings. Causes come before their effects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "each finding describes itself")]
+pub enum Problem {
+    #[default]
+    Silent,
+    DiskHangs,
+    DiskFull,
+    LinkDown,
+    NoQuorum,
+    Damaged,
+    NoLeader,
+    SlowDisk,
+    Lagging,
+    RequestsFail,
+    DiskNearlyFull,
+    ClockWrong,
+    CertificateExpires,
+    Stopping,
+    Unconfirmed,
+    MissedWrites,
+    SettingsDiffer,
+    Moving,
+    StaleReads,
+    SharedZone,
+}
+
+/// The verdict on one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct MemberHealth {
+    /// The name of the member.
+    pub name: String,
+    /// Whether it has reported.
+    pub presence: Presence,
+    /// Whether all its partitions and groups have their quorums if this member, and no other, stops.
+    pub safe_to_stop: bool,
+    /// What needs the member; empty if it is safe to stop.
+    pub needed_by: String,
+    /// The number of shards of `strong` that it leads.
+    pub leads: u64,
+}
+
+/// Whether a member has reported. Nobody can tell a crash from a broken network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "snake_case")]
+pub enum Presence {
+    /// It has.
+    Answers,
+    /// It has not, but another member still reaches it.
+    Unconfirmed,
+    /// No member that has reported reaches it.
+    #[default]
+    Silent,
+}
+
+/// Diagnoses a cluster from the reports of those members that have answered. Any input gives a result.
+#[must_use]
+pub fn diagnose(topology: &Topology, reports: &[MemberReport]) -> Diagnosis {
+    let seen = &Observations::new(topology, reports);
+    let (existing, lost): (Vec<Quorum>, Vec<Quorum>) =
+        Quorum::all(seen).into_iter().partition(|it| it.exists(seen));
+    let services = Service::ALL.map(|service| availability(seen, service, &existing, &lost));
+    let lacks_owner = |owners: &&Vec<u16>| !owners.iter().all(|owner| seen.works(*owner));
+    let mut diagnosis = Diagnosis {
+        services: services.into(),
+        members: members(seen, &existing, &lost),
+        cuts: seen.cuts().map(|(one, other)| [one, other].into()).collect(),
+        under_replicated_partitions: topology.owners.iter().filter(lacks_owner).count() as u64,
+        ..Diagnosis::default()
+    };
+    diagnosis.findings = findings::all(seen, &diagnosis, &lost);
+    diagnosis.headline = headline(&diagnosis);
+    diagnosis
+}
+
+fn availability(
+    seen: &Observations<'_>,
+    service: Service,
+    existing: &[Quorum],
+    lost: &[Quorum],
+) -> Availability {
+    let count = |quorums: &[Quorum], is_wanted: &dyn Fn(&Quorum) -> bool| -> u64 {
+        quorums.iter().filter(|it| it.service == service && is_wanted(it)).map(|it| it.count).sum()
+    };
+    let unreadable = count(lost, &|it| !it.writes);
+    Availability {
+        name: service.name().into(),
+        parts: unreadable + count(existing, &|it| !it.writes),
+        unreadable,
+        unwritable: unreadable.max(count(lost, &|it| it.writes)),
+        leaderless: count(existing, &|it| {
+            Service::Strong <= service
+                && !it.writes
+                && seen.group(it.shard).is_some()
+                && seen.leader(it.shard).is_none()
+        }),
+    }
+}
+
+fn members(seen: &Observations<'_>, existing: &[Quorum], lost: &[Quorum]) -> Vec<MemberHealth> {
+    // How many quorums of reads and of writes need each member.
+    let mut needs: Map<u16, Map<Service, [u64; 2]>> = Map::new();
+    for quorum in existing {
+        for member in quorum.coordinators(seen).collect::<Set<_>>() {
+            if quorum.may_count(seen, member) && !quorum.can_spare(seen, member) {
+                let counts = needs.entry(member).or_default().entry(quorum.service).or_default();
+                counts[usize::from(quorum.writes)] += quorum.count;
+            }
+        }
+    }
+    let leaders: Vec<u16> =
+        (0..seen.topology.strong.len() as u32).filter_map(|it| seen.leader(Some(it))).collect();
+    let waiting: Set<u16> = lost
+        .iter()
+        .flat_map(|quorum| quorum.members().into_iter().filter(|it| quorum.may_count(seen, *it)))
+        .collect();
+    let verdict = |member| {
+        let needs = needs.remove(&member).unwrap_or_default().into_iter();
+        let mut needs: Vec<String> =
+            needs.map(|(service, [reads, writes])| service.parts(reads.max(writes))).collect();
+        if needs.is_empty() && waiting.contains(&member) {
+            needs.push("replicas that have lost their quorum".into());
+        }
+        // From the small side of a split network, the members that do all the work look silent.
+        if seen.presence(member) == Presence::Silent
+            && 2 * seen.reports().count() <= seen.members().len()
+        {
+            needs.push("the other silent members, if they are only cut off".into());
+        }
+        MemberHealth {
+            name: seen.name(member).into(),
+            presence: seen.presence(member),
+            safe_to_stop: needs.is_empty(),
+            needed_by: words::listed(&needs),
+            leads: leaders.iter().filter(|leader| **leader == member).count() as u64,
+        }
+    };
+    seen.members().map(verdict).collect()
+}
+
+fn headline(Diagnosis { services, findings, members, .. }: &Diagnosis) -> String {
+    let keyspaces = &services[..Service::Metadata as usize];
+    let has = |problem| findings.iter().any(|it| it.problem == problem);
+    let effect = match () {
+        () if keyspaces.iter().any(|it| it.unreadable > 0) => "Some reads and writes fail.",
+        () if keyspaces.iter().any(|it| it.unwritable > 0) => "Some writes fail.",
+        () if keyspaces.iter().any(|it| it.leaderless > 0) => "Some requests wait for an election.",
+        () if has(Problem::RequestsFail) && findings[0].problem != Problem::RequestsFail => {
+            "Some requests fail."
+        }
+        () if has(Problem::Unconfirmed) => "No quorum is known to be lost.",
+        () if has(Problem::LinkDown) || has(Problem::RequestsFail) => {
+            "Every key still has a quorum."
+        }
+        () => "Reads and writes work.",
+    };
+    match (findings.first().filter(|it| it.problem < Problem::StaleReads), members.len()) {
+        (Some(finding), _) => format!("{} {effect}", finding.summary),
+        (None, 1) => format!("The only member is healthy. {effect}"),
+        (None, count) => format!("All {count} members are healthy. {effect}"),
+    }
+}

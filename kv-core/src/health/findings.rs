@@ -1,0 +1,320 @@
+//! The findings about a cluster as a whole. Each says what is wrong, what follows, what to do, and how it is known.
+
+mod member;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::observations::Observations;
+use super::quorums::{Quorum, Service};
+use super::words::{by_number, count, listed, span};
+use super::{Availability, Diagnosis, Finding, MemberReport, Presence, Problem};
+use crate::collections::{self, Map, Set};
+use crate::model::settings::Setting;
+
+/// The most observations that a finding lists.
+const EVIDENCE_MAX: usize = 12;
+
+/// All findings, the most urgent first. `so_far` lacks only these and its headline.
+pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) -> Vec<Finding> {
+    let of_cluster = [
+        silent(seen, so_far),
+        unconfirmed(seen),
+        links(seen),
+        failures(seen),
+        missed_writes(seen),
+        settings(seen),
+        moving(seen),
+        stale_reads(seen),
+        shared_zone(seen),
+    ];
+    let mut findings: Vec<Finding> = of_cluster.into_iter().flatten().collect();
+    for (service, availability) in Service::ALL.into_iter().zip(&so_far.services) {
+        findings.extend(no_quorum(seen, service, availability, lost));
+        findings.extend(no_leader(service, availability));
+    }
+    findings
+        .extend(seen.reports().flat_map(|(place, report)| member::findings(seen, place, report)));
+    findings.iter_mut().for_each(|finding| finding.evidence.truncate(EVIDENCE_MAX));
+    collections::sort_by_key(&mut findings, |finding| {
+        (finding.problem, finding.members.first().copied())
+    });
+    findings
+}
+
+fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
+    let members: Vec<u16> =
+        seen.members().filter(|it| seen.presence(*it) == Presence::Silent).collect();
+    let first = seen.name(*members.first()?);
+    let silences =
+        seen.reports().filter_map(|(_, report)| report.suspected.get(first).filter(|ms| **ms > 0));
+    let summary = match (&members[..], silences.min()) {
+        ([_], Some(ms)) => format!("{first} has been silent for {}.", span(ms / 1_000)),
+        _ => format!("{} {} silent.", seen.names(&members), by_number(&members, "is", "are")),
+    };
+    let mut evidence = Vec::new();
+    for name in members.iter().map(|member| seen.name(*member)) {
+        evidence.push(format!("{name} has sent no report."));
+        let mut add = |what: &str, holds: &dyn Fn(&MemberReport) -> bool| {
+            let witnesses: Vec<u16> =
+                seen.reports().filter(|(_, it)| holds(it)).map(|(it, _)| it).collect();
+            let verb = by_number(&witnesses, "has", "have");
+            evidence.extend(
+                witnesses
+                    .first()
+                    .map(|_| format!("{} {verb} {what} {name}.", seen.names(&witnesses))),
+            );
+        };
+        add("no link to", &|report| report.unlinked.iter().any(|it| it == name));
+        add("no recent heartbeat of", &|report| report.suspected.contains_key(name));
+    }
+    let missed =
+        seen.reports().fold(0_u64, |sum, (_, report)| sum.saturating_add(report.missed_writes));
+    evidence.extend(
+        (missed > 0).then(|| format!("The others keep hints for {}.", count(missed, "write"))),
+    );
+    let needed = seen
+        .reports()
+        .map(|(it, _)| it)
+        .filter(|it| !so_far.members[usize::from(*it)].safe_to_stop);
+    let keep = match seen.names(&needed.collect::<Vec<_>>()) {
+        names if names.is_empty() => names,
+        names => format!("Keep {names} running. "),
+    };
+    Some(Finding {
+        problem: Problem::Silent,
+        summary,
+        consequence: format!(
+            "Replicas are missing in {}.",
+            count(so_far.under_replicated_partitions, "partition")
+        ),
+        advice: format!("{keep}Check the process and the network of {}.", seen.names(&members)),
+        evidence,
+        members,
+    })
+}
+
+fn unconfirmed(seen: &Observations<'_>) -> Option<Finding> {
+    let members: Vec<u16> =
+        seen.members().filter(|it| seen.presence(*it) == Presence::Unconfirmed).collect();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::Unconfirmed,
+        summary: format!("There is no report from {}.", seen.names(&members)),
+        consequence: "A member without a report does not count when another one is to stop.".into(),
+        advice: "If this lasts, look for overload, a slow link, or an earlier release.".into(),
+        evidence: ["Another member still has a link and a recent heartbeat.".into()].into(),
+        members,
+    })
+}
+
+fn links(seen: &Observations<'_>) -> Option<Finding> {
+    let pairs: Vec<String> = seen.cuts().map(|(one, other)| seen.names(&[one, other])).collect();
+    let members: Set<u16> = seen.cuts().flat_map(|(one, other)| [one, other]).collect();
+    let members: Vec<u16> = members.into_iter().collect();
+    Some(Finding {
+        problem: Problem::LinkDown,
+        summary: match &pairs[..] {
+            [] => return None,
+            [pair] => format!("The link between {pair} is down."),
+            _ => format!("{} links between {} are down.", pairs.len(), seen.names(&members)),
+        },
+        consequence:
+            "A request at one end fails if it needs the other end, such as the leader of its shard."
+                .into(),
+        advice: "Check the network and the firewalls between these machines.".into(),
+        evidence: pairs
+            .iter()
+            .map(|pair| format!("{pair} both run, and both report the link as down."))
+            .collect(),
+        members,
+    })
+}
+
+fn no_quorum(
+    seen: &Observations<'_>,
+    service: Service,
+    state: &Availability,
+    lost: &[Quorum],
+) -> Option<Finding> {
+    let mut missing = Set::new();
+    for quorum in lost.iter().filter(|quorum| quorum.service == service) {
+        missing
+            .extend(quorum.members().into_iter().filter(|member| !quorum.may_count(seen, *member)));
+    }
+    let missing: Vec<u16> = missing.into_iter().collect();
+    let advice = match service {
+        _ if missing.is_empty() => "Repair the links between the replicas.".into(),
+        Service::Eventual | Service::Causal => {
+            format!("Bring {} back to work.", seen.names(&missing))
+        }
+        Service::Strong | Service::Metadata => {
+            format!(
+                "Bring {} back to work. If that is impossible, see \"Lost majority\" in the runbook.",
+                seen.names(&missing)
+            )
+        }
+    };
+    (state.unwritable > 0).then(|| Finding {
+        problem: Problem::NoQuorum,
+        summary: format!("There is no quorum for {}.", service.parts(state.unwritable)),
+        consequence: String::from(match service {
+            Service::Metadata => "Members, users and roles cannot be changed.",
+            _ if state.unreadable == 0 => "Writes of these keys fail. Reads work.",
+            _ => "Requests for these keys fail.",
+        }),
+        advice,
+        evidence: [format!(
+            "Too few replicas work and reach each other: for reads in {} of {}, and for writes in {}.",
+            state.unreadable, state.parts, state.unwritable
+        )]
+        .into(),
+        members: Vec::new(),
+    })
+}
+
+fn no_leader(service: Service, state: &Availability) -> Option<Finding> {
+    (state.leaderless > 0).then(|| Finding {
+        problem: Problem::NoLeader,
+        summary: format!("There is no leader for {}.", service.parts(state.leaderless)),
+        consequence: "Requests that need one wait for the election.".into(),
+        advice: "This should end within seconds. If it does not, raise election_timeout_ms.".into(),
+        evidence: [
+            "A majority of the voters works, but none of them leads in the latest term.".into()
+        ]
+        .into(),
+        members: Vec::new(),
+    })
+}
+
+fn failures(seen: &Observations<'_>) -> Option<Finding> {
+    let share = |(member, report): (u16, &MemberReport)| {
+        let vitals = report.vitals.as_ref()?;
+        let percent = vitals
+            .failures_per_minute
+            .saturating_mul(100)
+            .checked_div(vitals.requests_per_minute)?;
+        (percent > 0).then(|| {
+            (
+                member,
+                format!(
+                    "{percent} % of the latest requests at {} have failed or timed out.",
+                    report.name
+                ),
+            )
+        })
+    };
+    let (members, evidence): (Vec<u16>, Vec<String>) = seen.reports().filter_map(share).unzip();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::RequestsFail,
+        summary: format!("Requests fail at {}.", seen.names(&members)),
+        consequence: "Clients must repeat them.".into(),
+        advice: "Look at the recorded errors. Check for overload and slow links.".into(),
+        evidence,
+        members,
+    })
+}
+
+/// While a member is silent, hints are to be expected.
+fn missed_writes(seen: &Observations<'_>) -> Option<Finding> {
+    let holders = seen.reports().filter(|(_, report)| report.missed_writes > 0);
+    let evidence: Vec<String> = holders
+        .map(|(_, it)| format!("{} keeps hints for {}.", it.name, count(it.missed_writes, "write")))
+        .collect();
+    (!evidence.is_empty() && seen.members().all(|member| seen.works(member))).then(|| Finding {
+        problem: Problem::MissedWrites,
+        summary: "Some writes of eventual have not reached all their owners.".into(),
+        consequence: "They have fewer copies until their hints are delivered.".into(),
+        advice: "If this lasts, look for a slow link or disk.".into(),
+        evidence,
+        members: Vec::new(),
+    })
+}
+
+fn settings(seen: &Observations<'_>) -> Option<Finding> {
+    let mut camps: Map<&str, Vec<u16>> = Map::new();
+    seen.reports().for_each(|(member, report)| {
+        camps.entry(&report.settings_digest).or_default().push(member)
+    });
+    let members = camps.values().min_by_key(|camp| camp.len()).filter(|_| camps.len() > 1)?.clone();
+    Some(Finding {
+        problem: Problem::SettingsDiffer,
+        summary: format!(
+            "The settings of {} differ from those of the others.",
+            seen.names(&members)
+        ),
+        consequence: "A request uses the settings of the member that coordinates it.".into(),
+        advice: "Changes spread within seconds. If this lasts, check the links and the clocks."
+            .into(),
+        evidence: camps
+            .iter()
+            .map(|(digest, camp)| format!("Digest {digest}: {}.", seen.names(camp)))
+            .collect(),
+        members,
+    })
+}
+
+fn moving(seen: &Observations<'_>) -> Option<Finding> {
+    seen.topology.progress.as_ref().map(|progress| Finding {
+        problem: Problem::Moving,
+        summary: "Data is moving between members.".into(),
+        consequence: format!("{progress}."),
+        advice: "Keep all members running until it has arrived.".into(),
+        evidence: [format!("The layout of epoch {} has not settled.", seen.topology.epoch)].into(),
+        members: Vec::new(),
+    })
+}
+
+fn stale_reads(seen: &Observations<'_>) -> Option<Finding> {
+    let [r, w, sloppy] = [Setting::ReadQuorum, Setting::WriteQuorum, Setting::SloppyQuorum]
+        .map(|it| seen.topology.setting(it));
+    let n = seen.topology.owners.first()?.len() as u64;
+    let (cause, cure) = match () {
+        () if r.saturating_add(w) <= n => (
+            format!("R + W is {r} + {w}, which does not exceed the {n} replicas."),
+            "raise read_quorum or write_quorum",
+        ),
+        () if sloppy > 0 && n < seen.members().len() as u64 => {
+            ("Quorums are sloppy.".into(), "switch sloppy_quorum off")
+        }
+        () => return None,
+    };
+    Some(Finding {
+        problem: Problem::StaleReads,
+        summary: "The quorums of eventual need not overlap.".into(),
+        consequence: "A read may miss the latest write.".into(),
+        advice: format!("If you do not want that, {cure}."),
+        evidence: [cause].into(),
+        members: Vec::new(),
+    })
+}
+
+fn shared_zone(seen: &Observations<'_>) -> Option<Finding> {
+    let zone = |member: &u16| {
+        seen.topology.members.get(usize::from(*member)).map_or("", |it| it.zone.as_str())
+    };
+    let (mut zones, mut evidence) = (Set::new(), Vec::new());
+    for (shard, replicas) in seen.topology.strong.iter().enumerate() {
+        for name in replicas.iter().map(zone).filter(|name| !name.is_empty()).collect::<Set<_>>() {
+            let inside = replicas.iter().filter(|member| zone(member) == name).count();
+            if inside > 1 && 2 * inside >= replicas.len() {
+                zones.insert(String::from(name));
+                evidence.push(format!(
+                    "Shard {shard} has {inside} of its {} replicas in {name}.",
+                    replicas.len()
+                ));
+            }
+        }
+    }
+    (!zones.is_empty()).then(|| Finding {
+        problem: Problem::SharedZone,
+        summary: format!(
+            "The majority of a shard of strong depends on {}.",
+            listed(&zones.into_iter().collect::<Vec<_>>())
+        ),
+        consequence: "If such a zone fails, the keys of that shard become unavailable.".into(),
+        advice: "Spread the members over at least three zones.".into(),
+        evidence,
+        members: Vec::new(),
+    })
+}

@@ -1,0 +1,175 @@
+//! The findings that follow from the report of one member alone.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::health::observations::Observations;
+use crate::health::words::{count, size, span};
+use crate::health::{Finding, MemberReport, Problem};
+
+/// A disk is nearly full if less than this percentage is free.
+const FREE_PERCENT_MIN: u64 = 10;
+
+/// A disk is slow if one sync in a hundred takes longer than this, in microseconds.
+const SYNC_US_MAX: u64 = 250_000;
+
+/// How long before its end a certificate is reported, in seconds.
+const CERTIFICATE_WARNING_S: i64 = 14 * 86_400;
+
+/// The findings about the member at this position.
+pub(super) fn findings(
+    seen: &Observations<'_>,
+    member: u16,
+    report: &MemberReport,
+) -> impl Iterator<Item = Finding> {
+    let found = [hung_disk, slow_disk, full_disk, damage, clock, certificate, stop]
+        .map(|check| check(report));
+    found
+        .into_iter()
+        .chain([lag(seen, report)])
+        .flatten()
+        .map(move |finding| Finding { members: [member].into(), ..finding })
+}
+
+fn finding(
+    problem: Problem,
+    summary: String,
+    consequence: &str,
+    advice: &str,
+    evidence: impl Into<Vec<String>>,
+) -> Finding {
+    let (consequence, advice, evidence) = (consequence.into(), advice.into(), evidence.into());
+    Finding { problem, members: Vec::new(), summary, consequence, advice, evidence }
+}
+
+fn hung_disk(MemberReport { name, disk_hangs, .. }: &MemberReport) -> Option<Finding> {
+    disk_hangs.then(|| {
+        finding(
+            Problem::DiskHangs,
+            format!("The disk of {name} hangs."),
+            "It confirms no writes, and leaves its work to the others.",
+            "Check the disk and the log of the kernel. If it does not recover, replace the member.",
+            [format!("A sync on {name} has outlasted the election timeout.")],
+        )
+    })
+}
+
+fn slow_disk(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let us = vitals.as_ref()?.sync_p99_us.filter(|us| SYNC_US_MAX < *us)?;
+    Some(finding(
+        Problem::SlowDisk,
+        format!("The disk of {name} is slow."),
+        "Writes that need this member wait for it.",
+        "Check the disk, and what else uses it.",
+        [format!("Its slowest syncs of the last seconds took about {} ms.", us / 1_000)],
+    ))
+}
+
+fn full_disk(MemberReport { name, disk_full, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let (free, all) = vitals.as_ref().map_or((0, 0), |it| (it.disk_free_bytes, it.disk_bytes));
+    let (problem, state, consequence) = match () {
+        () if *disk_full => (Problem::DiskFull, "full", "It accepts only reads and deletes."),
+        () if all > 0 && free >> 20 == 0 => (
+            Problem::DiskFull,
+            "full",
+            "It will refuse writes once the space that it has reserved is used up.",
+        ),
+        () if free < all / 100 * FREE_PERCENT_MIN => (
+            Problem::DiskNearlyFull,
+            "nearly full",
+            "Once it is full, the member accepts only reads and deletes.",
+        ),
+        () => return None,
+    };
+    let evidence = match all {
+        0 => format!("A write on {name} has found no space."),
+        _ => format!("{} of {} are free.", size(free), size(all)),
+    };
+    let advice = "Enlarge the disk, or delete keys and run kv compact.";
+    Some(finding(
+        problem,
+        format!("The disk of {name} is {state}."),
+        consequence,
+        advice,
+        [evidence],
+    ))
+}
+
+fn damage(MemberReport { name, damaged_ranges, .. }: &MemberReport) -> Option<Finding> {
+    (*damaged_ranges > 0).then(|| {
+        finding(
+            Problem::Damaged,
+            format!("Data on {name} is damaged."),
+            "Other replicas answer for these keys, and repair them.",
+            "If this lasts, stop the member and run kv storage verify.",
+            [format!("{name} cannot read {} of keys.", count(*damaged_ranges, "range"))],
+        )
+    })
+}
+
+fn lag(
+    seen: &Observations<'_>,
+    MemberReport { name, groups, causal_lag, disk_hangs, .. }: &MemberReport,
+) -> Option<Finding> {
+    let behind = |what: &str, lag: u64| match lag {
+        0 => format!("It does not keep up with {what}."),
+        _ => format!("It lacks {} of {what}.", count(lag, "write")),
+    };
+    // Without a leader, there is nothing to catch up with.
+    let groups =
+        groups.iter().filter(|group| seen.leader(group.shard).is_some()).filter_map(|group| {
+            let what = group.shard.map_or_else(
+                || "the metadata group".into(),
+                |shard| format!("shard {shard} of strong"),
+            );
+            // A follower on a slow link does not know how far the leader has come.
+            let by_leader = seen.group(group.shard).and_then(|it| it.follower_lags.get(name));
+            Some(behind(&what, group.lag?.max(by_leader.copied().unwrap_or(0))))
+        });
+    let evidence: Vec<String> = groups.chain(causal_lag.map(|lag| behind("causal", lag))).collect();
+    (!evidence.is_empty() && !disk_hangs).then(|| {
+        finding(
+            Problem::Lagging,
+            format!("{name} lags behind the other replicas."),
+            "If another replica stops, requests may have to wait for it.",
+            "Let it catch up. If it does not, check its disk and its links.",
+            evidence,
+        )
+    })
+}
+
+fn clock(MemberReport { name, clock_error_ms, .. }: &MemberReport) -> Option<Finding> {
+    clock_error_ms.map(|error| finding(
+        Problem::ClockWrong,
+        format!("The clock of {name} is {} {}.", span(error.unsigned_abs() / 1_000), if error > 0 { "ahead" } else { "behind" }),
+        "It uses the time of the others for the lifetimes of keys, but may misjudge tokens and certificates.",
+        "Set the clock, and check the time service of that machine.",
+        [format!("{name} has compared its clock with the times in the heartbeats of the others.")],
+    ))
+}
+
+fn certificate(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let left = vitals.as_ref()?.certificate_left_s.filter(|left| *left < CERTIFICATE_WARNING_S)?;
+    let when = span(left.unsigned_abs());
+    let state = if left < 0 { format!("expired {when} ago") } else { format!("expires in {when}") };
+    Some(finding(
+        Problem::CertificateExpires,
+        format!("The certificate of {name} {state}."),
+        "Clients reject an expired certificate.",
+        "Replace the files of --tls-cert and --tls-key. No restart is needed.",
+        [format!("{name} has compared the end of its validity with its clock.")],
+    ))
+}
+
+fn stop(MemberReport { name, stopping, .. }: &MemberReport) -> Option<Finding> {
+    stopping.then(|| {
+        finding(
+            Problem::Stopping,
+            format!("{name} is stopping."),
+            "It hands its work over to the others.",
+            "Wait until it is back before you stop another member.",
+            [format!("{name} was asked to stop.")],
+        )
+    })
+}

@@ -1,0 +1,126 @@
+//! The reports of all members side by side: who is there, which links work, and who votes in each group.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{GroupReport, MemberReport, Presence, Topology, words};
+use crate::collections::{Map, Set};
+
+/// Members are positions in the topology.
+pub(super) struct Observations<'a> {
+    pub(super) topology: &'a Topology,
+    places: Map<&'a str, u16>,
+    reports: Map<u16, &'a MemberReport>,
+    /// The first member has no link to the second.
+    unlinked: Set<(u16, u16)>,
+    /// The members without a report that some other member still reaches.
+    unconfirmed: Set<u16>,
+    replicas: Map<(Option<u32>, u16), &'a GroupReport>,
+    /// The best informed report about each group.
+    groups: Map<Option<u32>, &'a GroupReport>,
+}
+
+impl<'a> Observations<'a> {
+    pub(super) fn new(topology: &'a Topology, reports: &'a [MemberReport]) -> Self {
+        let places: Map<_, _> =
+            topology.members.iter().map(|it| it.name.as_str()).zip(0..u16::MAX).collect();
+        let place = |name: &String| places.get(name.as_str()).copied();
+        let reports: Map<_, _> =
+            reports.iter().filter_map(|it| Some((place(&it.name)?, it))).collect();
+        let (mut unlinked, mut replicas, mut groups) =
+            (Set::new(), Map::new(), Map::<_, &GroupReport>::new());
+        for (&member, report) in &reports {
+            unlinked.extend(report.unlinked.iter().filter_map(place).map(|other| (member, other)));
+            for group in &report.groups {
+                replicas.insert((group.shard, member), group);
+                let leads = group.leader.as_ref() == Some(&report.name);
+                if groups
+                    .get(&group.shard)
+                    .is_none_or(|best| (best.term, false) < (group.term, leads))
+                {
+                    groups.insert(group.shard, group);
+                }
+            }
+        }
+        let is_unconfirmed = |(name, member): &(&&str, &u16)| {
+            !reports.contains_key(*member)
+                && reports.iter().any(|(other, report)| {
+                    !unlinked.contains(&(*other, **member))
+                        && !report.suspected.contains_key(**name)
+                })
+        };
+        let unconfirmed = places.iter().filter(is_unconfirmed).map(|(_, member)| *member).collect();
+        Self { topology, places, reports, unlinked, unconfirmed, replicas, groups }
+    }
+
+    pub(super) fn members(&self) -> core::ops::Range<u16> {
+        0..self.topology.members.len() as u16
+    }
+
+    /// A node that is no member gets a position that is always silent.
+    pub(super) fn place(&self, name: &str) -> u16 {
+        self.places.get(name).copied().unwrap_or(u16::MAX)
+    }
+
+    pub(super) fn name(&self, member: u16) -> &'a str {
+        self.topology.members.get(usize::from(member)).map_or("a removed member", |it| &it.name)
+    }
+
+    /// Lists members as in a sentence.
+    pub(super) fn names(&self, members: &[u16]) -> String {
+        words::listed(&members.iter().map(|member| self.name(*member).into()).collect::<Vec<_>>())
+    }
+
+    pub(super) fn report(&self, member: u16) -> Option<&'a MemberReport> {
+        self.reports.get(&member).copied()
+    }
+
+    pub(super) fn reports(&self) -> impl Iterator<Item = (u16, &'a MemberReport)> {
+        self.reports.iter().map(|(member, report)| (*member, *report))
+    }
+
+    pub(super) fn presence(&self, member: u16) -> Presence {
+        match self.report(member) {
+            Some(_) => Presence::Answers,
+            None if self.unconfirmed.contains(&member) => Presence::Unconfirmed,
+            None => Presence::Silent,
+        }
+    }
+
+    /// Whether a member takes requests, as far as anybody knows.
+    pub(super) fn works(&self, member: u16) -> bool {
+        self.report(member)
+            .map_or_else(|| self.unconfirmed.contains(&member), |it| !it.disk_hangs && !it.stopping)
+    }
+
+    /// Whether neither end misses the link.
+    pub(super) fn are_linked(&self, one: u16, other: u16) -> bool {
+        !self.unlinked.contains(&(one, other)) && !self.unlinked.contains(&(other, one))
+    }
+
+    /// The links that both ends miss. The smaller position comes first.
+    pub(super) fn cuts(&self) -> impl Iterator<Item = (u16, u16)> {
+        self.unlinked
+            .iter()
+            .copied()
+            .filter(|&(one, other)| one < other && self.unlinked.contains(&(other, one)))
+    }
+
+    /// What a member says about its replica in a group, if it votes there.
+    pub(super) fn replica(&self, shard: Option<u32>, member: u16) -> Option<&'a GroupReport> {
+        self.replicas.get(&(shard, member)).copied()
+    }
+
+    pub(super) fn group(&self, shard: Option<u32>) -> Option<&'a GroupReport> {
+        self.groups.get(&shard).copied()
+    }
+
+    /// The leader of a group, unless it is silent or has stepped down.
+    pub(super) fn leader(&self, shard: Option<u32>) -> Option<u16> {
+        let name = self.group(shard)?.leader.as_ref()?;
+        let leader = self.place(name);
+        let agrees =
+            self.replica(shard, leader).is_none_or(|own| own.leader.as_ref() == Some(name));
+        (self.presence(leader) != Presence::Silent && agrees).then_some(leader)
+    }
+}

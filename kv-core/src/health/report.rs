@@ -1,0 +1,107 @@
+//! What one member says about itself. While nothing is wrong, only its vitals change.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::collections::Map;
+use crate::model::ring::layout::Layout;
+#[cfg(feature = "openapi")]
+use crate::model::status::schema_prelude::*;
+
+/// One member's view of itself and of its links.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct MemberReport {
+    /// The name of the member.
+    pub name: String,
+    /// A hash that is equal on members that know the same changes of settings.
+    pub settings_digest: String,
+    /// Whether it is about to stop.
+    pub stopping: bool,
+    /// Whether its disk does not finish a sync.
+    pub disk_hangs: bool,
+    /// Whether it refuses writes because its disk is full.
+    pub disk_full: bool,
+    /// The number of key ranges that are damaged, and not repaired yet.
+    pub damaged_ranges: u64,
+    /// By how many milliseconds its wall clock is ahead of the others, if it is wrong.
+    pub clock_error_ms: Option<i64>,
+    /// The members to which it has no link.
+    pub unlinked: Vec<String>,
+    /// The members that it suspects, each with the milliseconds since its last heartbeat; 0 if there was none.
+    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
+    pub suspected: Map<String, u64>,
+    /// The Raft groups in which it votes.
+    pub groups: Vec<GroupReport>,
+    /// How many writes of `causal` it lacks, if it is catching up.
+    pub causal_lag: Option<u64>,
+    /// The number of writes of `eventual` that it keeps for owners that missed them.
+    pub missed_writes: u64,
+    /// What its server measures. A simulated node has none.
+    pub vitals: Option<Vitals>,
+}
+
+/// A Raft group, as one of its voters knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct GroupReport {
+    /// The shard of `strong` that it replicates, unless it is the metadata group.
+    pub shard: Option<u32>,
+    /// The current term of this replica.
+    pub term: u64,
+    /// The leader, if this replica knows it.
+    pub leader: Option<String>,
+    /// The names of the voters.
+    pub voters: Vec<String>,
+    /// The previous voters, while a membership change needs their majority too.
+    pub outgoing: Vec<String>,
+    /// How many committed entries this replica is known to lack, if it is catching up.
+    pub lag: Option<u64>,
+    /// If it leads: the followers that lack many committed entries, and how many.
+    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
+    pub follower_lags: Map<String, u64>,
+}
+
+/// Measurements of a server. Rates and times cover the last few seconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Vitals {
+    /// Requests of its clients per minute.
+    pub requests_per_minute: u64,
+    /// Those that the cluster could not serve, or whose outcome is unknown.
+    pub failures_per_minute: u64,
+    /// The 99th percentile of their durations in microseconds, if there were any.
+    pub request_p99_us: Option<u64>,
+    /// The same for the syncs of its log.
+    pub sync_p99_us: Option<u64>,
+    /// The size of the file system with its data folder; 0 if that is unknown.
+    pub disk_bytes: u64,
+    /// How much of that is free.
+    pub disk_free_bytes: u64,
+    /// Seconds until its certificate expires, if it has one. Negative if it has expired.
+    pub certificate_left_s: Option<i64>,
+}
+
+impl MemberReport {
+    /// Changes the report as if the shards of `strong` had reached their places in a layout, and had leaders.
+    pub fn assume_placement(&mut self, layout: &Layout) {
+        self.groups.retain(|group| group.shard.is_none());
+        for (shard, placed) in (0..).map(Some).zip(&layout.shards) {
+            let voters: Vec<String> =
+                placed.replicas.iter().map(|node| layout.name_of(*node)).collect();
+            if voters.contains(&self.name) {
+                self.groups.push(GroupReport {
+                    shard,
+                    leader: Some(self.name.clone()),
+                    voters,
+                    ..GroupReport::default()
+                });
+            }
+        }
+    }
+}

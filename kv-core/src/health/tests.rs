@@ -1,0 +1,118 @@
+//! Tests the diagnosis on handwritten reports. The drill "safe to stop" compares it with simulated clusters.
+
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::*;
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+/// Three members that each store everything. The first one leads.
+fn healthy() -> (Topology, Vec<MemberReport>) {
+    let members =
+        NAMES.map(|name| ListedMember { name: name.into(), ..ListedMember::default() }).into();
+    let topology = Topology {
+        members,
+        owners: vec![vec![0, 1, 2]; 8],
+        strong: vec![vec![0, 1, 2]],
+        ..Topology::default()
+    };
+    let voters: Vec<String> = NAMES.map(String::from).into();
+    let group = |shard| GroupReport {
+        shard,
+        leader: Some("a".into()),
+        voters: voters.clone(),
+        ..GroupReport::default()
+    };
+    let report = |name: &str| MemberReport {
+        name: name.into(),
+        groups: [None, Some(0)].map(group).into(),
+        ..MemberReport::default()
+    };
+    (topology, NAMES.map(report).into())
+}
+
+/// The headline after a change of the reports, and the names of the members that are safe to stop.
+fn after(change: impl FnOnce(&mut Vec<MemberReport>)) -> [String; 2] {
+    let (topology, mut reports) = healthy();
+    change(&mut reports);
+    let Diagnosis { headline, members, .. } = diagnose(&topology, &reports);
+    [headline, members.into_iter().filter(|it| it.safe_to_stop).map(|it| it.name).collect()]
+}
+
+#[test]
+fn any_one_member_of_a_healthy_cluster_may_stop() {
+    assert_eq!(after(|_| ()), ["All 3 members are healthy. Reads and writes work.", "abc"]);
+}
+
+#[test]
+fn a_member_is_silent_only_if_nobody_reaches_it() {
+    let suspected_by = |count| {
+        after(|reports| {
+            reports.pop();
+            reports
+                .iter_mut()
+                .take(count)
+                .for_each(|it| it.suspected = [("c".into(), 240_000)].into());
+        })
+    };
+    assert_eq!(suspected_by(1), ["There is no report from c. No quorum is known to be lost.", "c"]);
+    assert_eq!(suspected_by(2), ["c has been silent for 4 minutes. Reads and writes work.", "c"]);
+}
+
+#[test]
+fn a_minority_calls_nobody_safe_to_stop() {
+    let [headline, safe] = after(|reports| {
+        reports.truncate(1);
+        reports[0].unlinked = vec!["b".into(), "c".into()];
+    });
+    assert_eq!([headline, safe], ["b and c are silent. Some reads and writes fail.", ""]);
+}
+
+#[test]
+fn the_member_between_the_ends_of_a_cut_link_is_needed() {
+    let verdict = after(|reports| {
+        (reports[1].unlinked, reports[2].unlinked) = (vec!["c".into()], vec!["b".into()])
+    });
+    assert_eq!(verdict, ["The link between b and c is down. Every key still has a quorum.", "bc"]);
+}
+
+#[test]
+fn a_replica_that_lags_or_has_lost_its_disk_does_not_count() {
+    let lagging = after(|reports| {
+        (reports[2].groups[1].lag, reports[2].groups[1].leader) = (Some(900), None)
+    });
+    assert_eq!(lagging, ["c lags behind the other replicas. Reads and writes work.", "c"]);
+    assert_eq!(after(|reports| reports[2].groups.clear())[1], "c");
+}
+
+#[test]
+fn two_full_disks_stop_only_writes() {
+    let [headline, _] = after(|reports| reports[1..].iter_mut().for_each(|it| it.disk_full = true));
+    assert_eq!(headline, "The disk of b is full. Some writes fail.");
+}
+
+#[test]
+fn bad_vitals_are_reported_although_all_quorums_exist() {
+    let with = |vitals| after(|reports| reports[0].vitals = Some(vitals))[0].clone();
+    let disk = Vitals { disk_bytes: 1_000 << 20, disk_free_bytes: 99 << 20, ..Vitals::default() };
+    assert!(with(disk).starts_with("The disk of a is nearly full."));
+    let failing = Vitals { requests_per_minute: 200, failures_per_minute: 2, ..Vitals::default() };
+    assert_eq!(with(failing.clone()), "Requests fail at a. Every key still has a quorum.");
+    assert_eq!(
+        with(Vitals { sync_p99_us: Some(300_000), ..failing }),
+        "The disk of a is slow. Some requests fail."
+    );
+    let certificate = Vitals { certificate_left_s: Some(3 * 86_400), ..Vitals::default() };
+    assert!(with(certificate).starts_with("The certificate of a expires in 3 days."));
+}
+
+#[test]
+fn lists_that_name_unknown_members_cause_no_panic() {
+    let (mut topology, reports) = healthy();
+    (topology.owners[0], topology.owners[1], topology.causal) =
+        (vec![7, u16::MAX], vec![], vec![vec![9]]);
+    assert_eq!(diagnose(&topology, &reports).services[0].unreadable, 2);
+    assert!(diagnose(&Topology::default(), &reports).members.is_empty());
+}

@@ -1,0 +1,42 @@
+//! The parts of which findings are made: lists, counts, times and sizes.
+
+use alloc::format;
+use alloc::string::String;
+
+/// The most items that a list names.
+const LISTED_MAX: usize = 6;
+
+/// Such as "n1, n2 and n3".
+pub(super) fn listed(items: &[String]) -> String {
+    match items {
+        _ if items.len() > LISTED_MAX => {
+            format!("{} and {} others", items[..4].join(", "), items.len() - 4)
+        }
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+pub(super) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// The first word for one item, and the second for more.
+pub(super) fn by_number<'a, T>(items: &[T], one: &'a str, more: &'a str) -> &'a str {
+    if items.len() == 1 { one } else { more }
+}
+
+/// A time in the largest unit that suits it.
+pub(super) fn span(seconds: u64) -> String {
+    let (unit, name) = match seconds {
+        ..120 => (1, "second"),
+        120..7_200 => (60, "minute"),
+        7_200..172_800 => (3_600, "hour"),
+        _ => (86_400, "day"),
+    };
+    count(seconds.saturating_add(unit / 2) / unit, name)
+}
+
+pub(super) fn size(bytes: u64) -> String {
+    if bytes < 10 << 30 { format!("{} MiB", bytes >> 20) } else { format!("{} GiB", bytes >> 30) }
+}
