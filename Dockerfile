@@ -7,7 +7,7 @@
 #
 # For the page and three nodes in one container:
 #
-#   docker run --rm -p 127.0.0.1:7700:7700 -p 127.0.0.1:7101-7103:7101-7103 --entrypoint kv kv play
+#   docker run --rm -p 127.0.0.1:7700-7701:7700-7701 -p 127.0.0.1:7101-7103:7101-7103 --entrypoint kv kv play
 
 FROM rust:1.95-slim-bookworm AS build
 # Node.js and npm, which build the page.

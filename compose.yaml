@@ -54,7 +54,7 @@ services:
     image: kv
     profiles: ["page"]
     entrypoint: ["kv", "play"]
-    ports: ["127.0.0.1:7700:7700"]
+    ports: ["127.0.0.1:7700-7701:7700-7701"]
 
 volumes:
   secret:

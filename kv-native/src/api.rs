@@ -33,12 +33,13 @@ use http::guard::Guarded;
 use http::{guard, headers};
 
 /// Answers the requests to a node.
-pub(crate) fn handler(app: App) -> Handler {
+pub(crate) fn handler(app: App, page: &http::files::PageFiles) -> Handler {
     // The router clones its state several times per request, so that must be cheap.
     let shared = Arc::new(app);
     let router = document::router()
         .merge(dkv::grpc_services())
         .merge(compat::etcd::routes())
+        .merge(http::console::routes(page))
         .route(LINK, get(accept_link))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path);

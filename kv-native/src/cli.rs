@@ -56,7 +56,7 @@ enum Command {
     /// Start three nodes on this machine and serve the playground page
     Play(play::PlayArgs),
     /// Start a node
-    Node(NodeArgs),
+    Node(Box<NodeArgs>),
     /// Start a proxy: one address in front of several nodes, for requests with many keys
     Proxy(ProxyArgs),
     /// Print the value of a key
@@ -166,8 +166,17 @@ enum Command {
         /// File to write, for kv node --secret-file; an existing secret is not replaced
         file: Option<PathBuf>,
     },
-    /// Show the cluster's members and the state of the node
+    /// Show the state of the node, what is wrong in the cluster, and which members are safe to stop
     Status(AtArgs),
+    /// Save what the members have recorded in the last hour, without keys, values or secrets
+    ///
+    /// The console opens the file, also without a cluster.
+    Report {
+        #[command(flatten)]
+        at: AtArgs,
+        /// File to write; an existing one is not replaced
+        file: PathBuf,
+    },
     /// Free the disk space of deleted and replaced data on one node
     ///
     /// Nodes also do this by themselves, once enough data is dead or the disk is full.
@@ -266,7 +275,7 @@ pub(crate) enum StorageCommand {
     },
 }
 
-/// Runs the command line of this process. `page` holds the files that `kv play` serves, and may be empty.
+/// Runs the command line of this process. `page` holds the files that `kv play` and `kv node` serve, and may be empty.
 #[must_use]
 pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
     let result = parse(&arguments(std::env::args_os())).and_then(|command| run(command, page));
@@ -311,7 +320,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
             Err(Exit::misuse("--json is not supported by this command, which reports no result"))
         }
         Command::Play(args) => play::run(&args, page),
-        Command::Node(args) => serve::run(&args),
+        Command::Node(args) => serve::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale, revision } => client::get(&key, stale, revision),
         Command::Put { key, value, options } => client::put(&key, value.as_deref(), &options),
@@ -330,6 +339,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         }
         Command::Secret { file } => secret(file.as_deref()),
         Command::Status(at) => client::status(&at),
+        Command::Report { at, file } => client::save_report(&at, &file),
         Command::Mgmt(args) => mgmt::run(&args),
         Command::Members { at, command } => client::members(&at, command.as_ref()),
         Command::Upgrade { at, command } => client::upgrade(&at, command.as_ref()),

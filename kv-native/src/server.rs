@@ -13,4 +13,6 @@ pub(crate) mod echo;
 pub(crate) mod limits;
 pub(crate) mod link;
 pub(crate) mod log;
+pub(crate) mod meter;
+pub(crate) mod recorder;
 pub(crate) mod transport;

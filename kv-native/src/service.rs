@@ -8,6 +8,7 @@
 //! | [`cluster`] | settings, members, readiness |
 //! | [`backup`] | the pages of a backup |
 //! | [`users`] | users, roles and tokens |
+//! | [`monitor`] | the health of the whole cluster, its last hour, and traces of requests |
 //! | [`status`], [`metrics`] | the state of the node, for people and for monitoring |
 //!
 //! A call runs in the task of its caller, with the caller's rights. Dropping its future cancels it, but a write
@@ -23,6 +24,7 @@ pub(crate) mod decimal;
 mod error;
 pub(crate) mod eventual;
 pub(crate) mod metrics;
+pub(crate) mod monitor;
 pub(crate) mod status;
 pub(crate) mod strong;
 pub(crate) mod users;
@@ -64,6 +66,7 @@ pub(crate) struct Shared {
     pub(crate) stopping: Receiver<bool>,
     /// The numbers of keys that paged reads of `strong` have left.
     pub(crate) counts: strong::Counts,
+    pub(crate) monitor: monitor::MonitorState,
 }
 
 /// How far a change of the cluster has come when its call returns.
@@ -125,6 +128,11 @@ impl Service {
     /// The calls that inspect and change settings and members.
     pub(crate) fn cluster(&self) -> cluster::Cluster<'_> {
         cluster::Cluster(self)
+    }
+
+    /// The calls that ask all members about themselves.
+    pub(crate) fn monitor(&self) -> monitor::Monitor<'_> {
+        monitor::Monitor(self)
     }
 
     /// The calls for users, roles and tokens.

@@ -62,6 +62,17 @@ impl Play {
         call("GET", &format!("http://127.0.0.1:{}{path}", self.page), &[], None)
     }
 
+    /// Sends a request to the port of the console.
+    fn console(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+        let url =
+            format!("http://127.0.0.1:{}{path}", self.page("/play.json").json()["console_port"]);
+        call(method, &url, headers, Some(body.as_bytes()).filter(|body| !body.is_empty()))
+    }
+
+    fn make(&self, fault: &serde_json::Value) {
+        self.console("POST", "/play", &[], &fault.to_string()).is(200).unwrap();
+    }
+
     /// Waits until no node responds any more.
     fn wait_stopped(&self) {
         eventually("all nodes have stopped", || {
@@ -114,9 +125,89 @@ fn the_nodes_stop_when_play_is_killed() {
     let mut play = Play::spawn(&mut command(&["play", "--page", PAGE])).running();
     let put = json!({ "value": "kept" }).to_string();
     call("PUT", &play.node(1, "/items/foo"), &[], Some(put.as_bytes())).is(200).unwrap();
+    play.make(&json!({ "pause": "n2" }));
     play.child.kill().unwrap();
     play.child.wait().unwrap();
+    // A node that stayed paused would still accept connections.
+    eventually("the paused node has ended", || {
+        match std::net::TcpStream::connect(("127.0.0.1", play.nodes + 1)) {
+            Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
     play.wait_stopped();
+}
+
+#[test]
+fn only_the_console_of_play_can_break_nodes() {
+    let (play, kill) = (Play::spawn(&mut with_embedded_page()).running(), r#"{"kill": "n1"}"#);
+    let lab = format!("http://127.0.0.1:{}", play.page);
+    for header in
+        [("origin", lab.as_str()), ("sec-fetch-site", "same-site"), ("host", "rebound.example")]
+    {
+        play.console("POST", "/play", &[header], kill).is(403).unwrap();
+    }
+    call("POST", &play.node(0, "/play"), &[], Some(kill.as_bytes())).is(404).unwrap();
+    play.console("POST", "/play", &[], r#"{"kill": "n4"}"#).is(400).unwrap();
+    assert_eq!(play.console("GET", "/play", &[], "").json()["nodes"]["n1"], "running");
+}
+
+#[test]
+fn a_node_serves_the_embedded_console_and_nothing_else_of_the_page() {
+    let play = Play::spawn(&mut with_embedded_page()).running();
+    let get = |path| call("GET", &play.node(0, path), &[], None);
+    let console = get("/console/").is(200).unwrap();
+    assert_eq!(console.text(), include_str!("../page/console/index.html"));
+    assert!(console.header("content-security-policy").contains("script-src 'self';"));
+    for path in [
+        "/",
+        "/index.html",
+        "/assets/kv-1a2b.wasm",
+        "/console/%2e%2e/index.html",
+        "/console/..%2findex.html",
+    ] {
+        assert_eq!(get(path).status, 404, "{path}");
+    }
+}
+
+#[test]
+fn a_delayed_link_shows_in_its_hops_and_a_cut_one_in_the_findings() {
+    let play = Play::spawn(&mut with_embedded_page()).running();
+    for between in [["n1", "n3"], ["n2", "n3"]] {
+        play.make(&json!({ "link": { "between": between, "delay_ms": 200 } }));
+    }
+    for (method, keyspace, kind) in [
+        ("PUT", "eventual", "write"),
+        ("GET", "eventual", "read"),
+        ("PUT", "strong", "write"),
+        ("GET", "strong", "confirm"),
+    ] {
+        eventually(&format!("only the hops of n3 are slow for {method} in {keyspace}"), || {
+            let headers =
+                [("kv-trace", "1"), ("kv-through", if keyspace == "strong" { "n3" } else { "n1" })];
+            let answer =
+                play.console(method, &format!("/v1/{keyspace}/keys/k"), &headers, "").is(200)?;
+            let trace: serde_json::Value = serde_json::from_str(answer.header("kv-trace")).unwrap();
+            let hops = trace["hops"].as_array().unwrap();
+            let is_right = hops.iter().all(|hop| {
+                let is_delayed = (hop["from"] == "n3") != (hop["to"] == "n3");
+                hop["duration_us"].as_u64().is_some_and(|us| (200_000 <= us) == is_delayed)
+            });
+            let has = |kind| hops.iter().any(|hop| hop["kind"] == kind);
+            (is_right && has(kind) && has("sync") == (method == "PUT"))
+                .then_some(())
+                .ok_or_else(|| trace.to_string())
+        });
+    }
+    play.make(&json!({ "link": { "between": ["n1", "n2"], "cut": true } }));
+    for node in ["n1", "n2", "n3"] {
+        eventually("each member names the link", || {
+            let report = play
+                .console("GET", "/v1/cluster?timeout_ms=5000", &[("kv-through", node)], "")
+                .text();
+            report.contains("The link between n1 and n2 is down.").then_some(()).ok_or(report)
+        });
+    }
 }
 
 #[test]

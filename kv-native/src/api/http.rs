@@ -3,8 +3,10 @@
 pub(crate) mod app;
 pub(crate) mod body;
 pub(crate) mod caller;
+pub(crate) mod console;
 pub(crate) mod error;
 pub(crate) mod events;
+pub(crate) mod files;
 pub(crate) mod grpc;
 pub(crate) mod guard;
 pub(crate) mod headers;
@@ -13,3 +15,4 @@ pub(crate) mod names;
 pub(crate) mod openapi;
 pub(crate) mod query;
 pub(crate) mod settings;
+mod trace;

@@ -5,6 +5,7 @@ mod backup;
 mod batch;
 pub(crate) mod bodies;
 mod causal;
+mod cluster;
 mod compact;
 mod docs;
 mod eventual;
@@ -39,6 +40,7 @@ pub(crate) fn routes() -> Routes {
         .merge(causal::routes())
         .merge(strong::routes())
         .merge(status::routes())
+        .merge(cluster::routes())
         .merge(ready::routes())
         .merge(shards::routes())
         .merge(members::routes())
@@ -63,7 +65,8 @@ pub(crate) fn routes() -> Routes {
     bodies::causal::CausalReceipt,
     bodies::eventual::EventualReceipt,
     bodies::strong::StrongEvent,
-    bodies::strong::StrongReceipt
+    bodies::strong::StrongReceipt,
+    crate::service::monitor::Trace
 )))]
 struct EventsAndReceipts;
 

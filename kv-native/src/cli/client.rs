@@ -5,9 +5,9 @@
 
 pub(crate) mod args;
 mod auth;
-
 mod compact;
 mod failover;
+mod health;
 mod keys;
 mod members;
 mod node;
@@ -22,9 +22,9 @@ mod upgrade;
 mod watch;
 
 pub(crate) use auth::auth;
-
 pub(crate) use compact::compact;
 pub(crate) use failover::Client;
+pub(crate) use health::save_report;
 pub(crate) use keys::{delete, get, put};
 pub(crate) use members::members;
 pub(crate) use node::CONNECTIONS_MAX;

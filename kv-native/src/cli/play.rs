@@ -1,34 +1,40 @@
-//! `kv play`: runs three nodes as separate processes, and serves the playground page.
+//! `kv play`: runs three nodes as separate processes, and serves the page and a console that can break them.
 //!
 //! The nodes are plain `kv node` processes, so each can be killed and restarted by hand. They stop when
 //! this process ends, however it ends, because then the pipe to their standard input closes. Their data and
 //! logs stay in one folder, and the next start continues from there.
 
-mod embedded;
-mod page;
+mod gateway;
+mod playground;
+mod process;
+mod relay;
 
-use std::fs::File;
 use std::net::TcpListener as Probe;
-use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::routing::get;
+use axum::{Json, Router};
 use clap::builder::FalseyValueParser;
 use clap::{Args, value_parser};
 use include_dir::Dir;
-use tokio::process::{Child, ChildStdin, Command};
+use serde_json::json;
+use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
+use self::playground::Playground;
+use self::process::Ended;
 use super::{Exit, say};
+use crate::api::http::files::PageFiles;
+use crate::server::secure::Reach;
 
 const NODES: u16 = 3;
 /// How long the nodes may take to form a cluster.
 const START_WAIT: Duration = Duration::from_secs(15);
-/// How long they may take to stop before they are killed.
-const STOP_WAIT: Duration = Duration::from_secs(5);
-/// How many lines of a node's log are shown when it ends.
-const LOG_LINES: usize = 3;
+/// The port of the console, if it is free.
+const CONSOLE_PORT: u16 = 7701;
 
 /// Options of `kv play`.
 #[derive(Args, Clone, Debug)]
@@ -40,6 +46,9 @@ pub(crate) struct PlayArgs {
     #[arg(long, env = "KV_PLAY_PORT", value_name = "PORT", default_value_t = 7700)]
     #[arg(value_parser = value_parser!(u16).range(1..))]
     port: u16,
+    /// Port of the console that can break the nodes [default: 7701, or any port if that is in use]
+    #[arg(long, env = "KV_PLAY_CONSOLE", value_name = "PORT")]
+    console: Option<u16>,
     /// Port of the first node; the other two nodes use the next two ports
     #[arg(long, env = "KV_PLAY_NODES", value_name = "PORT", default_value_t = 7101)]
     #[arg(value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - NODES)))]
@@ -50,6 +59,9 @@ pub(crate) struct PlayArgs {
     /// Listen on all addresses, as a container must; KV_PLAIN_HTTP_FROM still decides whom the nodes serve
     #[arg(long, env = "KV_PLAY_ALL_ADDRESSES", value_parser = FalseyValueParser::new())]
     all_addresses: bool,
+    /// Clients that may use the console. The nodes read the same variable.
+    #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_enum, default_value = "loopback", hide = true)]
+    plain_http_from: Reach,
 }
 
 impl PlayArgs {
@@ -64,11 +76,15 @@ pub(crate) fn run(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<()
     super::serve::keep_files_private();
     let runtime = tokio::runtime::Runtime::new()
         .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))?;
-    runtime.block_on(play(args, embedded))
+    let result = runtime.block_on(play(args, embedded));
+    // Requests to the stopped nodes need not be waited for.
+    runtime.shutdown_background();
+    result
 }
 
 async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Exit> {
-    let page = page::choose(args.page.as_deref(), embedded)?;
+    let files = PageFiles::choose(args.page.as_deref(), embedded).map_err(Exit::misuse)?;
+    let page = files.serve("");
     let page_port = page.as_ref().map(|_| args.port);
     check_ports(
         args.host(),
@@ -79,12 +95,13 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
 
     let (report_end, mut ended) = mpsc::unbounded_channel();
-    let mut nodes = Vec::new();
-    for index in 1..=NODES {
-        nodes.push(PlayNode::start(args, index, &report_end)?);
-    }
+    let (listener, console) = listen_for_console(args).await?;
+    let playground = Playground::start(args, report_end).await?;
+    let _gateway = gateway::serve(Arc::clone(&playground), &files, listener)?;
     if let Some(page) = page {
-        page::serve(page, args.host(), args.port).await?;
+        // This is how "Real cluster" finds the console.
+        serve_page(page.route("/play.json", get(Json(json!({ "console_port": console })))), args)
+            .await?;
     }
     // A signal during the start ends the start, and then everything.
     let started = tokio::select! {
@@ -95,25 +112,52 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let mut running = match started {
         Ok(started) => started,
         Err(exit) => {
-            stop(nodes).await;
+            playground.stop().await;
             return Err(exit);
         }
     };
     if running {
-        say(&welcome(args, page_port.is_some()));
+        say(&welcome(args, page_port.map(|_| console)));
     }
     while running {
         tokio::select! {
-            Some(node) = ended.recv() => {
-                say(&format!("\n{}", node.message()));
-                nodes.retain(|other| other.name != node.name);
-            }
+            Some(node) = ended.recv() => say(&format!("\n{}", node.message())),
             _ = interrupt.recv() => running = false,
             _ = terminate.recv() => running = false,
         }
     }
     say("\nstopping the nodes");
-    stop(nodes).await;
+    playground.stop().await;
+    Ok(())
+}
+
+async fn listen_for_console(args: &PlayArgs) -> Result<(TcpListener, u16), Exit> {
+    let is_taken =
+        args.port == CONSOLE_PORT || (args.nodes..args.nodes + NODES).contains(&CONSOLE_PORT);
+    let port = args.console.unwrap_or(if is_taken { 0 } else { CONSOLE_PORT });
+    let listener = match TcpListener::bind((args.host(), port)).await {
+        Err(_) if args.console.is_none() => TcpListener::bind((args.host(), 0)).await,
+        other => other,
+    };
+    let failed = |error| {
+        Exit::failed(format!("cannot use port {port}: {error}; choose another with --console"))
+    };
+    listener
+        .and_then(|listener| listener.local_addr().map(|bound| (listener, bound.port())))
+        .map_err(failed)
+}
+
+/// Starts serving the page in the background.
+async fn serve_page(page: Router, args: &PlayArgs) -> Result<(), Exit> {
+    let (host, port) = (args.host(), args.port);
+    let listener = TcpListener::bind((host, port)).await.map_err(|error| {
+        Exit::failed(format!("cannot use port {port}: {error}; choose another with --port"))
+    })?;
+    tokio::spawn(async move {
+        if let Err(error) = axum::serve(listener, page).await {
+            say(&format!("kv: the server for the page failed: {error}"));
+        }
+    });
     Ok(())
 }
 
@@ -131,113 +175,6 @@ fn check_ports(host: &str, ports: impl Iterator<Item = u16>) -> Result<(), Exit>
 
 fn address(args: &PlayArgs, index: u16) -> String {
     format!("127.0.0.1:{}", args.nodes + index - 1)
-}
-
-/// A running node.
-struct PlayNode {
-    name: String,
-    /// The node's standard input. The node stops when it closes.
-    alive: Option<ChildStdin>,
-    kill: mpsc::Sender<()>,
-}
-
-/// A node that has ended.
-struct Ended {
-    name: String,
-    status: Option<ExitStatus>,
-    log: PathBuf,
-    restart: String,
-}
-
-impl PlayNode {
-    fn start(
-        args: &PlayArgs,
-        index: u16,
-        report_end: &mpsc::UnboundedSender<Ended>,
-    ) -> Result<Self, Exit> {
-        let name = format!("n{index}");
-        let failed = |action: &str, path: &Path, error: std::io::Error| {
-            let path = path.display();
-            Exit::failed(format!(
-                "cannot {action} {path}: {error}; choose another folder with --data DIR"
-            ))
-        };
-        std::fs::create_dir_all(&args.data).map_err(|error| failed("create", &args.data, error))?;
-        let log = args.data.join(format!("{name}.log"));
-        let log_file = File::create(&log).map_err(|error| failed("write", &log, error))?;
-        let program = std::env::current_exe().map_err(|error| {
-            Exit::failed(format!("cannot find the path of this program: {error}"))
-        })?;
-        let cluster: Vec<String> =
-            (1..=NODES).map(|other| format!("n{other}@{}", address(args, other))).collect();
-        let data = args.data.join(&name);
-        let mut options = format!("node --name {name} --cluster {}", cluster.join(","));
-        if args.all_addresses {
-            options.push_str(&format!(" --listen {}:{}", args.host(), args.nodes + index - 1));
-        }
-        let mut command = Command::new(&program);
-        command.args(options.split(' ')).arg("--data").arg(&data);
-        // These nodes must not inherit variables that configure another node.
-        for variable in ["KV_LISTEN", "KV_ADVERTISE", "KV_JOIN", "PORT"] {
-            command.env_remove(variable);
-        }
-        let restart = format!("{} {options} --data {}", program.display(), data.display());
-        // Ctrl-C reaches only this process, which then stops the nodes.
-        command.process_group(0);
-        command.arg("--with-parent").stdin(Stdio::piped()).stdout(Stdio::null());
-        let mut child = command
-            .stderr(log_file)
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(|error| Exit::failed(format!("cannot start {name}: {error}")))?;
-        let alive = child.stdin.take();
-        let (kill, killed) = mpsc::channel(1);
-        let ended = Ended { name: name.clone(), status: None, log, restart };
-        tokio::spawn(watch(child, killed, ended, report_end.clone()));
-        Ok(Self { name, alive, kill })
-    }
-}
-
-/// Reports when a node has ended, and kills it when asked.
-async fn watch(
-    mut child: Child,
-    mut killed: mpsc::Receiver<()>,
-    mut ended: Ended,
-    report_end: mpsc::UnboundedSender<Ended>,
-) {
-    let status = tokio::select! {
-        status = child.wait() => status,
-        Some(()) = killed.recv() => match child.kill().await {
-            Ok(()) => child.wait().await,
-            Err(error) => Err(error),
-        },
-    };
-    ended.status = status.ok();
-    // When the whole program ends, the receiver is closed.
-    let _ = report_end.send(ended);
-}
-
-impl Ended {
-    fn message(&self) -> String {
-        let status = match self.status {
-            Some(status) => status.to_string(),
-            None => "unknown exit status".into(),
-        };
-        format!(
-            "{} has exited ({status}); the other nodes are still running.{}\nStart it again with:\n\n  {}\n",
-            self.name,
-            self.last_lines(),
-            self.restart
-        )
-    }
-
-    fn last_lines(&self) -> String {
-        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
-        let lines: String = last.iter().map(|line| format!("\n  | {line}")).collect();
-        if lines.is_empty() { lines } else { format!(" The last lines of its log:{lines}") }
-    }
 }
 
 /// Waits until every node is a member.
@@ -272,27 +209,15 @@ async fn is_healthy(url: String) -> bool {
     request.await.unwrap_or(false)
 }
 
-/// Stops the nodes, and kills those that do not stop in time.
-async fn stop(mut nodes: Vec<PlayNode>) {
-    nodes.iter_mut().for_each(|node| node.alive = None);
-    let deadline = tokio::time::Instant::now() + STOP_WAIT;
-    for node in nodes {
-        // The node's `watch` task drops its end once the node has ended.
-        if tokio::time::timeout_at(deadline, node.kill.closed()).await.is_err() {
-            say(&format!("{} did not stop in time; killing it", node.name));
-            // The node may have ended just now.
-            let _ = node.kill.send(()).await;
-            node.kill.closed().await;
-        }
-    }
-}
-
-fn welcome(args: &PlayArgs, page: bool) -> String {
+fn welcome(args: &PlayArgs, console: Option<u16>) -> String {
     let mut text = String::from("\n  kv is running.\n\n");
-    if page {
+    if let Some(console) = console {
         let from = args.page.as_ref().map(|folder| format!("  (from {})", folder.display()));
         let from = from.unwrap_or_default();
         text.push_str(&format!("  The page    http://127.0.0.1:{}{from}\n", args.port));
+        text.push_str(&format!(
+            "  The console http://127.0.0.1:{console}  (break the real nodes here)\n"
+        ));
     } else {
         text.push_str("  The page    is missing from this build; cargo xtask install adds it, and needs Node.js\n");
     }

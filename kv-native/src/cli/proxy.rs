@@ -15,7 +15,7 @@ use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
 use crate::server::connections::Connections;
 use crate::server::limits::Program;
 use crate::server::log;
-use crate::server::log::AuditLog;
+use crate::server::log::{AuditLog, LogFormat};
 use crate::server::secure::{Reach, Security, SecurityFiles};
 
 /// Options of `kv proxy`.
@@ -37,6 +37,9 @@ pub(crate) struct ProxyArgs {
     /// Log level: error, warn, info, debug or trace
     #[arg(long, env = "KV_LOG", value_name = "LEVEL", default_value = "info")]
     log: String,
+    /// Format of log lines
+    #[arg(long, env = "KV_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t)]
+    log_format: LogFormat,
     #[command(flatten)]
     clients: ClientArgs,
     #[command(flatten)]
@@ -45,7 +48,7 @@ pub(crate) struct ProxyArgs {
 
 /// Runs a proxy until SIGINT or SIGTERM.
 pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
-    log::init(&args.log).map_err(Exit::misuse)?;
+    log::init(&args.log, args.log_format).map_err(Exit::misuse)?;
     let listen = match &args.listen {
         Some(address) => Address::parse(address).map_err(Exit::misuse)?,
         None => Address { host: "127.0.0.1".into(), port: args.port.unwrap_or(8080) },

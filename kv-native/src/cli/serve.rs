@@ -26,6 +26,7 @@ use tracing::{error, info, warn};
 use super::{Exit, backup};
 use crate::api;
 use crate::api::http::app::App;
+use crate::api::http::files::PageFiles;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
@@ -33,9 +34,11 @@ use crate::server::disk::{FileDisk, FolderError};
 use crate::server::driver::{Control, Ending, Handle};
 use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
+use crate::server::recorder::Recorder;
 use crate::server::secure::{Reach, Security, is_local_name};
 use crate::server::transport::{Transport, keep_dialling};
 use crate::server::{config, driver, log};
+use crate::service::monitor::MonitorState;
 use crate::service::strong::Counts;
 use crate::service::{Service, Shared};
 
@@ -43,17 +46,21 @@ use crate::service::{Service, Shared};
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs a node until it is asked to stop.
-pub(crate) fn run(args: &NodeArgs) -> Result<(), Exit> {
+pub(crate) fn run(
+    args: &NodeArgs,
+    embedded: &'static include_dir::Dir<'static>,
+) -> Result<(), Exit> {
     let variable = |name: &str| std::env::var(name).ok();
     let config =
         NodeConfig::of(args, variable).map_err(|misuse| Exit::misuse(misuse.to_string()))?;
-    log::init(&config.log).map_err(Exit::misuse)?;
+    log::init(&config.log, args.log_format).map_err(Exit::misuse)?;
     for warning in config.unused_options(args, variable) {
         warn!("{warning}");
     }
+    let page = PageFiles::choose(args.page.as_deref(), embedded).map_err(Exit::misuse)?;
     keep_files_private();
     let runtime = runtime()?;
-    let result = runtime.block_on(serve(config, args));
+    let result = runtime.block_on(serve(config, args, &page));
     // Only connections of clients and nodes are still open, and they can be cut safely.
     runtime.shutdown_background();
     result
@@ -111,7 +118,7 @@ fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit
     Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
 }
 
-async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
+async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<(), Exit> {
     // Before everything else, so that a signal during the start is not missed.
     let mut stop = Box::pin(stop_requested(args.with_parent)?);
     survive_reload_signals()?;
@@ -130,12 +137,14 @@ async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
     let opening = move || open(boot, &data, (backup.as_deref(), &peers), &clock);
     let (node, disk) = unless_stopped(opening, args.restore.as_ref().map(|_| &mut stop)).await?;
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
-    let (handle, mut ended) = driver::start(node, disk, clock, &limits).map_err(threads)?;
+    let recorder = Recorder::start(setup.data.clone()).map_err(threads)?;
+    let (handle, mut ended) =
+        driver::start(node, disk, clock, &limits, recorder.clone()).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle);
 
     let connections = Connections::new(limits);
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
-    let transport = Transport::new(handle.clone(), process, Arc::clone(&security));
+    let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
     tokio::spawn(keep_dialling(transport.clone(), config.seeds));
     setup.log_listening(&config.access);
     let (closing, close) = watch::channel(false);
@@ -146,39 +155,44 @@ async fn serve(config: NodeConfig, args: &NodeArgs) -> Result<(), Exit> {
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
         counts: Counts::default(),
+        monitor: MonitorState::new(recorder),
     };
-    let service = Service::new(handle.clone(), shared);
-    let node = service.as_node();
-    tokio::spawn(async move { node.causal().choose_first_shards().await });
+    let service = start_service(&handle, shared);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
     let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
-    let servers = Servers::start(
-        listeners,
-        &app.connections,
-        &app.security,
-        &api::handler(app.clone()),
-        &close,
-    );
+    let handler = api::handler(app.clone(), page);
+    let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
 
-    tokio::select! {
-            ending = &mut ended => {
-                // Open watches are sent the reason why they end.
-                closing.send_replace(true);
-                servers.wait().await;
-                finish(ending)
-            }
-            () = &mut stop => {
-                info!(node = setup.name, "stopping");
-                tokio::select! {
-    () = handle.hand_over() => {}
-    () = asked_again(args.with_parent) => warn!("asked again; stopping without a hand-over"),
+    let ending = tokio::select! {
+        ending = &mut ended => Some(ending),
+        () = &mut stop => None,
+    };
+    if ending.is_none() {
+        info!(node = setup.name, "stopping");
+        hand_over(&handle, args.with_parent).await;
     }
-                closing.send_replace(true);
-                servers.wait().await;
-                handle.control(Control::Stop);
-                finish(ended.await)
-            }
-        }
+    // Open watches are sent the reason why they end.
+    closing.send_replace(true);
+    servers.wait().await;
+    handle.control(Control::Stop);
+    finish(if let Some(ending) = ending { ending } else { ended.await })
+}
+
+/// Starts the tasks that use the service on behalf of the node itself.
+fn start_service(handle: &Handle, shared: Shared) -> Service {
+    let service = Service::new(handle.clone(), shared);
+    let node = service.as_node();
+    tokio::spawn(
+        async move { tokio::join!(node.monitor().run(), node.causal().choose_first_shards()) },
+    );
+    service
+}
+
+async fn hand_over(handle: &Handle, with_parent: bool) {
+    tokio::select! {
+        () = handle.hand_over() => {}
+        () = asked_again(with_parent) => warn!("asked again; stopping without a hand-over"),
+    }
 }
 
 /// Opens the node on another thread. A restore can take long, so it ends at `stop`; it can be repeated afterwards.
@@ -482,6 +496,10 @@ pub(crate) fn stop_requested(with_parent: bool) -> Result<impl Future<Output = (
     let signals = signals_to_stop().map_err(no_signals)?;
     let (parent_ended, mut parent) = watch::channel(false);
     if with_parent {
+        // A paused node must wake up to notice the end of its parent.
+        #[cfg(target_os = "linux")]
+        let _ =
+            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::CONT));
         let watching = thread::Builder::new().spawn(move || {
             let mut rest = Vec::new();
             // However reading ends, the parent process has ended.
@@ -497,9 +515,9 @@ pub(crate) fn stop_requested(with_parent: bool) -> Result<impl Future<Output = (
             }
         };
         tokio::select! {
-                    () = signals => {}
-        () = parent_gone => {}
-                }
+            () = signals => {}
+            () = parent_gone => {}
+        }
     })
 }
 

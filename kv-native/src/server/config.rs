@@ -16,6 +16,7 @@ pub use access::{Access, AccessArgs, ClientArgs};
 pub use causal::{CausalArgs, CausalConfig, ShardFormat};
 pub use limits::LimitArgs;
 
+use super::log::LogFormat;
 use super::secure::Reach;
 use kv_core::model::ring::layout::SHARDS;
 
@@ -133,6 +134,12 @@ pub struct NodeArgs {
     /// Log level: error, warn, info, debug or trace [default: info]
     #[arg(long, env = "KV_LOG", value_name = "LEVEL")]
     pub log: Option<String>,
+    /// Format of log lines
+    #[arg(long, env = "KV_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t)]
+    pub(crate) log_format: LogFormat,
+    /// Folder with a built page, whose console is served instead of the one in this program
+    #[arg(long, env = "KV_PAGE", value_name = "DIR")]
+    pub page: Option<PathBuf>,
     /// Who may use the node, and how it is protected.
     #[command(flatten)]
     pub access: AccessArgs,
@@ -142,6 +149,9 @@ pub struct NodeArgs {
     /// Stop when standard input closes, so that the node exits with the program that started it
     #[arg(long, hide = true)]
     pub with_parent: bool,
+    /// Dial other nodes through this relay of kv play
+    #[arg(long, hide = true)]
+    pub relay: Option<std::net::SocketAddr>,
 }
 
 /// The configuration of a node. Defaults that depend on the port are filled in once the node listens.

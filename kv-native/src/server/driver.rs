@@ -11,7 +11,7 @@
 //!
 //! | queue | carries | bounded by |
 //! | --- | --- | --- |
-//! | control | syncs, jobs, cancellations, lost links, views | what is open |
+//! | control | syncs, jobs, cancellations, lost links, views, inquiries | what is open |
 //! | urgent | new links and small messages | count: the peer waits |
 //! | bulk | messages with values | count and bytes: the peer waits |
 //! | clients | requests | the [windows](super::limits::Window) |
@@ -24,14 +24,18 @@ mod caller;
 mod events;
 mod first_dials;
 mod handle;
+mod inquiries;
 mod links;
 mod queues;
+mod tap;
 
 pub(crate) use admission::WATCH_BYTES;
 pub(crate) use caller::Caller;
 pub(crate) use handle::{Handle, PublishedState};
+pub(crate) use inquiries::Inquiry;
 pub(crate) use links::{Connection, ConnectionId, Verdict};
 pub(crate) use queues::{Arrival, Control};
+pub(crate) use tap::{HopKind, Tap, Target, Timings};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -52,6 +56,8 @@ use tracing::warn;
 use super::clock::Clock;
 use super::disk::FileDisk;
 use super::limits::Limits;
+use super::meter::Meter;
+use super::recorder::Recorder;
 use super::workers::Workers;
 use first_dials::FirstDials;
 use links::Links;
@@ -97,7 +103,11 @@ pub(crate) struct Driver {
     lost_links: VecDeque<Input>,
     clients: BTreeMap<RequestId, AnswerSender>,
     workers: Workers,
-    syncing: bool,
+    /// When the sync in progress was requested.
+    syncing: Option<Mono>,
+    meter: Arc<Meter>,
+    recorder: Recorder,
+    taps: Vec<Tap>,
     status: watch::Sender<Arc<PublishedState>>,
     status_stale: bool,
     /// Who waits for the node to hand over its work.
@@ -116,6 +126,7 @@ pub(crate) fn start(
     disk: FileDisk,
     clock: Clock,
     limits: &Arc<Limits>,
+    recorder: Recorder,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let (status, status_seen) =
         watch::channel(Arc::new(PublishedState::of(&node, &Links::default(), clock.now().mono)));
@@ -123,7 +134,7 @@ pub(crate) fn start(
     let workers = Workers::start(&disk, handle.reporter())?;
     let mut driver = Driver {
         links: Links::new(limits.budget.outgoing()),
-        handled_at: Mono(0),
+        handled_at: clock.now().mono,
         gathering_since: None,
         links_reviewed: Instant::now(),
         first_dials: FirstDials::to(node.addresses().into_iter().map(|(member, _)| member)),
@@ -135,7 +146,10 @@ pub(crate) fn start(
         lost_links: VecDeque::new(),
         clients: BTreeMap::new(),
         workers,
-        syncing: false,
+        syncing: None,
+        meter: Arc::clone(handle.meter()),
+        recorder,
+        taps: Vec::new(),
         status,
         status_stale: false,
         handed_over: None,
@@ -237,8 +251,9 @@ impl Driver {
     fn control(&mut self, control: Control) {
         match control {
             Control::Input(input) => {
-                if matches!(input, Input::Synced { .. }) {
-                    self.syncing = false;
+                if let Some(since) = self.syncing.take_if(|_| matches!(input, Input::Synced { .. }))
+                {
+                    self.meter.sync((self.clock.now().mono - since).0);
                 }
                 self.handle(input);
             }
@@ -256,6 +271,15 @@ impl Driver {
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
             }
+            Control::Report(to) => {
+                let report = self.node.report(self.clock.now().mono);
+                let _ = to.send(report.zip(self.node.layout().cloned()));
+            }
+            Control::Inquiry(peer, frame) => {
+                self.status_stale |= self.links.is_dormant(peer);
+                self.change_links(|links| links.send_inquiry(peer, frame));
+            }
+            Control::Tap(tap) => self.taps.push(*tap),
             Control::HandOver(waiting) => {
                 self.handed_over = Some(waiting);
                 self.handle(Input::Stopping);
@@ -380,6 +404,8 @@ impl Driver {
     fn step(&mut self, input: Input) {
         let now = self.clock.now();
         self.handled_at = now.mono;
+        self.taps.retain(Tap::is_read);
+        self.taps.iter_mut().for_each(|tap| tap.input(now.mono, &input));
         self.node.handle(now, input, &mut self.disk);
         self.deliver();
     }
@@ -387,6 +413,7 @@ impl Driver {
     fn deliver(&mut self) {
         let mut replies = Vec::new();
         while let Some(output) = self.node.poll() {
+            self.taps.iter_mut().for_each(|tap| tap.output(self.handled_at, &output));
             match output {
                 Output::Send { lane, envelope } => {
                     self.status_stale |= self.links.is_dormant(envelope.to);
@@ -397,13 +424,13 @@ impl Driver {
                 }
                 Output::Reply { id, result } => replies.push((id, result)),
                 Output::Sync { upto } => {
-                    self.syncing = true;
+                    self.syncing = Some(self.handled_at);
                     self.workers.sync(upto);
                 }
                 Output::Job { id, job } => self.workers.job(id, *job),
                 Output::Event(event) => {
                     self.status_stale |= changes_status(&event.kind);
-                    events::log(&event, &self.status.borrow());
+                    events::log(&event, &self.status.borrow(), &self.recorder);
                 }
             }
         }
@@ -444,12 +471,12 @@ impl Driver {
             return Some(Ending::Refused(reason));
         }
         let stop_at = self.stop_at?;
-        if self.clients.is_empty() && !self.syncing {
+        if self.clients.is_empty() && self.syncing.is_none() {
             if !std::mem::replace(&mut self.stop_recorded, true) {
                 self.node.prepare_stop(&mut self.disk);
                 self.deliver();
             }
-            if !self.syncing {
+            if self.syncing.is_none() {
                 return Some(Ending::Stopped);
             }
         }

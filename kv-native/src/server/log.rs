@@ -15,9 +15,17 @@ use tracing_subscriber::fmt::format::debug_fn;
 
 use super::echo;
 
+/// How log lines are written.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum LogFormat {
+    #[default]
+    Text,
+    Json,
+}
+
 /// Sends log lines that pass the filter to standard error. A filter is a level (`info`) or a list such as
 /// `info,kv_native::server::transport=debug`.
-pub(crate) fn init(filter: &str) -> Result<(), String> {
+pub(crate) fn init(filter: &str, format: LogFormat) -> Result<(), String> {
     // Any other word would be taken for the name of a module, and silence the log.
     let is_valid = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
     if !filter.split(',').all(is_valid) {
@@ -29,25 +37,27 @@ pub(crate) fn init(filter: &str) -> Result<(), String> {
     // At lower levels these crates print what goes over links, including users' keys.
     let quiet = ["tungstenite=info", "tokio_tungstenite=info"].map(|directive| directive.parse());
     let filter = quiet.into_iter().flatten().fold(filter, EnvFilter::add_directive);
-    let installed = tracing_subscriber::fmt()
+    let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
         // Reporting that standard error is closed would panic.
-        .log_internal_errors(false)
-        // Text that comes from others stays on one line, and cannot control the terminal.
-        .fmt_fields(
-            debug_fn(|writer, field, value| {
-                let value = text::line(&format!("{value:?}"));
-                match field.name() {
-                    "message" => write!(writer, "{value}"),
-                    name => write!(writer, "{name}={value}"),
-                }
-            })
-            .delimited(" "),
-        )
-        .try_init();
+        .log_internal_errors(false);
+    // Text that comes from others stays on one line, and cannot control the terminal.
+    let fields = debug_fn(|writer, field, value| {
+        let value = text::line(&format!("{value:?}"));
+        match field.name() {
+            "message" => write!(writer, "{value}"),
+            name => write!(writer, "{name}={value}"),
+        }
+    });
+    let installed = match format {
+        LogFormat::Text => log
+            .with_ansi(std::io::stderr().is_terminal())
+            .fmt_fields(fields.delimited(" "))
+            .try_init(),
+        LogFormat::Json => log.json().flatten_event(true).try_init(),
+    };
     installed.map_err(|error| format!("cannot set up logging: {error}"))
 }
 

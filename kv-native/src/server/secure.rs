@@ -46,7 +46,7 @@ pub(crate) struct Security {
     /// The keys of the cluster's secrets; `None` without a secret.
     key_ring: Option<watch::Receiver<Arc<KeyRing>>>,
     /// TLS for clients; `None` without a certificate.
-    certificate: Option<watch::Receiver<Arc<ServerConfig>>>,
+    certificate: Option<watch::Receiver<Arc<certificate::ServerCertificate>>>,
     audit_log: Arc<AuditLog>,
 }
 
@@ -94,8 +94,13 @@ impl Security {
         std::future::pending().await
     }
 
+    /// When the certificate for clients expires, in seconds since 1970.
+    pub(crate) fn certificate_expires(&self) -> Option<u64> {
+        self.certificate.as_ref()?.borrow().expires
+    }
+
     fn certificate(&self) -> Option<Arc<ServerConfig>> {
-        self.certificate.as_ref().map(|config| Arc::clone(&config.borrow()))
+        self.certificate.as_ref().map(|it| Arc::clone(&it.borrow().config))
     }
 }
 

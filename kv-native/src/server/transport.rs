@@ -22,6 +22,7 @@ use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -57,6 +58,8 @@ pub(crate) struct Transport {
     room: (Arc<Semaphore>, u32),
     counters: Arc<Counters>,
     security: Arc<Security>,
+    /// The relay of `kv play`, through which this node dials.
+    relay: Option<SocketAddr>,
     /// The peers on links with TLS, each with its name and the key that it has authenticated with.
     peer_keys: Arc<Mutex<BTreeMap<ConnectionId, (String, Key)>>>,
 }
@@ -117,7 +120,12 @@ enum ConnectionError {
 
 impl Transport {
     /// The transport of the node behind the handle.
-    pub(crate) fn new(handle: Handle, process: Process, security: Arc<Security>) -> Self {
+    pub(crate) fn new(
+        handle: Handle,
+        process: Process,
+        security: Arc<Security>,
+        relay: Option<SocketAddr>,
+    ) -> Self {
         let room =
             u32::try_from(handle.limits().budget.incoming().min(256 << 20)).unwrap_or(u32::MAX);
         Self {
@@ -127,6 +135,7 @@ impl Transport {
             room: (Arc::new(Semaphore::new(room as usize)), room),
             counters: Arc::default(),
             security,
+            relay,
             peer_keys: Arc::default(),
         }
     }
@@ -246,6 +255,7 @@ impl Transport {
         let mut joiner = Joiner::default();
         loop {
             let frame = match next_binary(&mut stream).await.and_then(|frame| joiner.add(frame)) {
+                Ok(Some(frame)) if self.handle.take_inquiry(peer, &frame) => continue,
                 Ok(Some(frame)) => frame,
                 Ok(None) => continue,
                 Err(error) => return error,

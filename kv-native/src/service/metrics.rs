@@ -1,7 +1,9 @@
 //! The status of a node as metrics for Prometheus. `docs/monitoring.md` lists them.
 //!
-//! The core does its own counting, so no metric is kept here: each scrape encodes one status. The encoder adds
+//! The core and the server do their own counting, so no metric is kept here: each scrape encodes one status. The encoder adds
 //! `_total` to the names of counters.
+
+mod measured;
 
 use std::fmt;
 
@@ -37,25 +39,45 @@ impl Collector for ConnectionUsage {
     }
 }
 
-impl Collector for Status {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let out = &mut Families(encoder);
-        let events = self.core.events.iter().chain(&self.server.refusals);
-        let events = events.map(|(kind, count)| (kind, *count));
-        out.counters("kv_events", "Events on this node since it started.", "kind", events)?;
-        node(&self.core, out)?;
-        server(&self.server, out)?;
-        repairs(&self.core.repairs, out)?;
-        groups(&self.core.groups, out)?;
-        storage_sizes(&self.core.storage, out)?;
-        storage_work(&self.core.storage, out)
-    }
+fn status(status: &Status, out: &mut Families<'_>) -> fmt::Result {
+    let events = status.core.events.iter().chain(&status.server.refusals);
+    let events = events.map(|(kind, count)| (kind, *count));
+    out.counters("kv_events", "Events on this node since it started.", "kind", events)?;
+    node(&status.core, out)?;
+    server(&status.server, out)?;
+    repairs(&status.core.repairs, out)?;
+    groups(&status.core.groups, out)?;
+    storage_sizes(&status.core.storage, out)?;
+    storage_work(&status.core.storage, out)
 }
 
 fn node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
     let members = node.cluster.as_ref().map_or(0, |cluster| cluster.members);
     let linked = node.peers.iter().filter(|peer| peer.linked).count();
     let alive = node.peers.iter().filter(|peer| peer.alive).count();
+    out.gauges(
+        "kv_build_info",
+        "The release that the node runs.",
+        "version",
+        [(&node.node.version, 1)],
+    )?;
+    out.gauge(
+        "kv_cluster_version",
+        "The cluster version.",
+        node.cluster.as_ref().map_or(0, |it| u64::from(it.version)),
+    )?;
+    out.gauge(
+        "kv_ready",
+        "1 while the node is ready for clients.",
+        u64::from(node.not_ready.is_none()),
+    )?;
+    let help = "How far the clock is ahead of those of the other members; 0 unless it is wrong.";
+    out.gauge("kv_clock_error_seconds", help, node.clock_error_ms.unwrap_or(0) as f64 / 1_000.0)?;
+    out.gauge(
+        "kv_causal_lag",
+        "Causal writes that this node lacks.",
+        node.causal.as_ref().map_or(0, |it| it.lag),
+    )?;
     out.gauge("kv_members", "Members of the cluster.", members)?;
     out.gauge("kv_peers_linked", "Other members with a link.", linked)?;
     out.gauge("kv_peers_alive", "Other members that are not suspected.", alive)?;
@@ -120,6 +142,10 @@ fn groups(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
     gauges("kv_raft_applied_index", help, |group| group.applied)?;
     let help = "Committed entries that this node has not applied yet.";
     gauges("kv_raft_apply_lag", help, |group| group.lag)?;
+    let help = "Entries that the slowest follower lacks; 0 unless this node leads.";
+    gauges("kv_raft_follower_lag", help, |group| {
+        group.replicas.iter().map(|it| it.lag).max().unwrap_or(0)
+    })?;
     gauges("kv_raft_voters", "Voters of the group.", |group| group.voters.len() as u64)?;
     gauges("kv_raft_log_entries", "Entries in the Raft log.", |group| {
         group.last.saturating_add(1).saturating_sub(group.first)

@@ -14,6 +14,7 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
+use futures_util::future::Either;
 use kv_core::model::auth::Auth;
 use kv_core::model::error::Code;
 
@@ -26,9 +27,11 @@ use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
 use crate::server::secure::Channel;
 
-/// The paths that everybody may use: health, documentation and how to get a token. Links prove their
+/// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links prove their
 /// identity by other means.
-const OPEN: [&str; 13] = [
+const OPEN: [&str; 15] = [
+    "/console",
+    "/console/",
     "/version",
     "/etcdserverpb.Auth/Authenticate",
     "/v3/auth/authenticate",
@@ -48,7 +51,10 @@ const OPEN: [&str; 13] = [
 const PROBES: [&str; 4] = ["/health", "/healthcheck", "/ready", "/grpc.health.v1.Health/Check"];
 
 /// The paths by which operators watch and change the cluster. They must work however busy clients keep it.
-const CONTROL: [&str; 10] = [
+const CONTROL: [&str; 13] = [
+    "/console",
+    "/console/",
+    "/v1/cluster",
     "/metrics",
     "/v1/status",
     "/v1/ring",
@@ -134,6 +140,10 @@ pub(crate) async fn authorize<F: Future<Output = Response>>(
             .refused(from, &format!("{} {}: {message}", request.method(), request.uri().path()));
         return no_token(message);
     }
+    let next = |request: Request| match request.headers().contains_key(super::names::TRACE) {
+        true => Either::Left(Box::pin(super::trace::serve(app, request, next))),
+        false => Either::Right(next(request)),
+    };
     let Some(Caller::User(user)) = request.extensions().get() else {
         return next(request).await;
     };
@@ -167,7 +177,7 @@ fn needs_cluster(method: &Method, path: &str) -> bool {
 
 /// Whether a path needs no token.
 pub(super) fn is_open(path: &str) -> bool {
-    is_in(&OPEN, path)
+    path == "/" || is_in(&OPEN, path)
 }
 
 /// Whether a list has a path, or its beginning up to a slash or a dot.

@@ -24,3 +24,5 @@ pub(crate) const LAYOUT: HeaderName = HeaderName::from_static("kv-layout");
 pub(crate) const GAP: HeaderName = HeaderName::from_static("kv-gap");
 /// The cursor of the next page of a backup, if there is one.
 pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");
+/// In a request, asks for the times of its hops. The answer has them in the same header.
+pub(crate) const TRACE: HeaderName = HeaderName::from_static("kv-trace");

@@ -33,7 +33,7 @@ pub(super) fn routes() -> Routes {
 /// Reads a value that is at least as new as the context.
 #[utoipa::path(
     get, path = "/v1/causal/keys/{*key}", operation_id = "causal_get", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
@@ -49,7 +49,7 @@ async fn get(app: App, request: Request) -> Result<Response, Failure> {
 /// Stores a value, ordered after everything in the context.
 #[utoipa::path(
     put, path = "/v1/causal/keys/{*key}", operation_id = "causal_put", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
         WriteErrors,
@@ -66,7 +66,7 @@ async fn put(app: App, request: Request) -> Result<Response, Failure> {
 /// Deletes a key, ordered after everything in the context.
 #[utoipa::path(
     delete, path = "/v1/causal/keys/{*key}", operation_id = "causal_delete", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
     responses(
         WriteErrors,
         (status = 200, body = CausalWritten, description = "One replica has it on disk",

@@ -47,7 +47,7 @@ pub(super) fn routes() -> Routes {
 /// Reads the value of a key, or all values if concurrent writes left several.
 #[utoipa::path(
     get, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_get", tag = "eventual",
-    params(params::Key, params::ReadQuorum, params::Timeout, params::Receipt),
+    params(params::Key, params::ReadQuorum, params::Timeout, params::Receipt, params::Trace),
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
@@ -76,7 +76,7 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     put, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_put", tag = "eventual",
     params(
         params::Key, params::EventualContext, params::Ttl, params::WriteQuorum, params::ReadQuorum,
-        params::Timeout, params::Receipt,
+        params::Timeout, params::Receipt, params::Trace,
         ("siblings_max" = Option<u32>, Query, minimum = 1,
             description = "Refuse the write if it would leave more siblings on its coordinator."),
     ),
@@ -103,7 +103,7 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     delete, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_delete", tag = "eventual",
     params(
         params::Key, params::EventualContext, params::WriteQuorum, params::ReadQuorum, params::Timeout,
-        params::Receipt,
+        params::Receipt, params::Trace,
     ),
     responses(
         WriteErrors,

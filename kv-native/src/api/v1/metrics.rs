@@ -1,4 +1,4 @@
-//! `/metrics`: counters and gauges for Prometheus.
+//! `/metrics`: counters, gauges and histograms for Prometheus.
 
 use axum::Json;
 use axum::http::{HeaderMap, header};
@@ -25,8 +25,8 @@ pub(super) fn routes() -> Routes {
         content((String = "text/plain"), (String = "application/openmetrics-text")))),
 )]
 async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
-    let Json(status) = status(app, NoOptions).await?;
-    let text = encode(status).map_err(|_| {
+    let Json(status) = status(app.clone(), NoOptions).await?;
+    let text = encode(app.service.metrics(status)).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
         Failure::new(Code::Internal, message)
     })?;

@@ -128,6 +128,16 @@ pub(crate) struct WatchArgs {
 /// The subcommands of `kv members`. Without one it lists the members.
 #[derive(Subcommand, Debug)]
 pub(crate) enum MembersCommand {
+    /// Succeed if this member can stop without costing any key its quorum
+    ///
+    /// Replicas that are catching up do not count. The answer holds for one member at a time.
+    SafeToStop {
+        /// Name of the member
+        name: String,
+        /// Wait up to this long for it to become safe
+        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+        wait: u32,
+    },
     /// Merge this cluster with the cluster of another node
     Add {
         /// Address of the other node

@@ -9,7 +9,7 @@ use ureq::http::{Method, StatusCode};
 
 use super::args::{AtArgs, MembersCommand};
 use super::status::members_text;
-use super::{Client, Request, Response, encoded, recovery};
+use super::{Client, Request, Response, encoded, health, recovery};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask, confirm, report, tell};
@@ -27,6 +27,9 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
         None => {
             let list = list(client)?;
             report(&list, &(members_text(&list) + &paragraph(list.moving.as_deref())))
+        }
+        Some(MembersCommand::SafeToStop { name, wait }) => {
+            health::safe_to_stop(client, name, *wait)
         }
         Some(MembersCommand::Add { address, dry_run: true, weight, zone }) => {
             let request = plan("add", address).option("weight", *weight);

@@ -1,5 +1,6 @@
 //! `kv status`, and the table of members that it shares with `kv members`.
 
+use kv_core::health::Diagnosis;
 use kv_core::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, NodeIdentity, Quotient, RepairStatus, SettingsStatus,
     StorageStatus,
@@ -7,27 +8,41 @@ use kv_core::model::status::{
 use serde::Serialize;
 
 use super::args::AtArgs;
+use super::health::{diagnosis_text, fresh_report};
 use super::{Client, Request};
 use crate::cli::table::{Table, format_bytes};
 use crate::cli::{Exit, report};
+use crate::service::monitor::ClusterReport;
 use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
 
 /// Runs `kv status`.
 pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
     #[derive(Serialize)]
-    struct Both<'a> {
+    struct All<'a> {
         #[serde(flatten)]
         status: &'a Status,
         #[serde(flatten)]
         members: &'a MemberList,
+        diagnosis: Option<&'a Diagnosis>,
     }
     Client::run(at, |client| {
-        // Both describe what one node sees.
-        let (status, members) = &client.try_nodes(|node| {
+        // All describe what one node sees.
+        let (status, members, cluster) = &client.try_nodes(|node| {
             let status = node.call(&Request::get("/v1/status"))?.parse()?;
-            Ok((status, node.call(&Request::get("/v1/members"))?.parse()?))
+            let members = node.call(&Request::get("/v1/members"))?.parse()?;
+            // A node that is no member, or runs an earlier release, has no report.
+            Ok((
+                status,
+                members,
+                node.call(&fresh_report()).and_then(|it| it.parse::<ClusterReport>()),
+            ))
         })?;
-        report(&Both { status, members }, &status_text(status, members))
+        let findings = match cluster {
+            Ok(cluster) => diagnosis_text(&cluster.diagnosis),
+            Err(exit) => format!("\nThe other members could not be asked: {}\n", exit.message()),
+        };
+        let diagnosis = cluster.as_ref().ok().map(|cluster| &cluster.diagnosis);
+        report(&All { status, members, diagnosis }, &(status_text(status, members) + &findings))
     })
 }
 

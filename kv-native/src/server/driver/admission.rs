@@ -99,6 +99,23 @@ impl Handle {
         }
     }
 
+    /// Counts a request for keys that has ended, with all its attempts.
+    pub(crate) fn measure(
+        &self,
+        request: &Request,
+        start: Instant,
+        result: &Result<Reply, RequestError>,
+    ) {
+        if let Some((keyspace @ ..3, kind, _)) = classify(request) {
+            let operation = match kind {
+                Kind::Read => 0,
+                Kind::Write | Kind::Transaction => 1,
+                Kind::Scan => 2,
+            };
+            self.meter().request(keyspace, operation, start.elapsed(), result.as_ref().err());
+        }
+    }
+
     /// Sends a watch. It waits in a separate queue, so it never takes the place of a read or write. If there is no
     /// memory for its changes, it waits for that, too, and then fails with [`Unavailable::NoRoom`].
     pub(crate) async fn watch(&self, request: &Request) -> Result<Reply, RequestError> {

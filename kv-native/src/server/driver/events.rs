@@ -1,11 +1,12 @@
-//! Writes the events of the core to the log.
+//! Writes the events of the core to the log and the recorder.
 
 use kv_core::model::event::{Cause, Event, Severity};
 
 use super::PublishedState;
+use crate::server::recorder::Recorder;
 
 /// Logs an event. Nodes are shown by name if it is known.
-pub(super) fn log(event: &Event, status: &PublishedState) {
+pub(super) fn log(event: &Event, status: &PublishedState, recorder: &Recorder) {
     // Most events are traces, which are rarely logged. Then nothing is formatted.
     let severity = event.kind.severity();
     if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
@@ -19,6 +20,9 @@ pub(super) fn log(event: &Event, status: &PublishedState) {
         Severity::Info => tracing::info!(node, cause, "{message}"),
         Severity::Warning => tracing::warn!(node, cause, "{message}"),
         Severity::Error => tracing::error!(node, cause, "{message}"),
+    }
+    if Severity::Info <= severity {
+        recorder.event(message, Severity::Warning <= severity);
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kv_core::health::MemberReport;
 use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, RequestId, ShardId, Term};
@@ -20,9 +21,11 @@ use tokio::time::{Instant, timeout};
 
 use super::admission::Admission;
 use super::caller::Caller;
+use super::inquiries::Inquiries;
 use super::links::Links;
 use super::queues::{Arrival, ClientRequest, Control, Queues};
 use crate::server::limits::{Limits, Reservation};
+use crate::server::meter::Meter;
 
 /// The capacity of a bounded queue. When it is full, the sender waits.
 const QUEUE: usize = 1024;
@@ -52,6 +55,8 @@ pub(super) struct Shared {
     next_request: AtomicU64,
     pub(super) status: watch::Receiver<Arc<PublishedState>>,
     pub(super) admission: Admission,
+    pub(super) inquiries: Inquiries,
+    meter: Arc<Meter>,
 }
 
 /// The state of the node that other tasks read without asking it, as of the last change.
@@ -126,8 +131,19 @@ impl Handle {
         // A watch must never wait for a place. While its client does not read, it would keep that place from others.
         let (watches, watches_out) = mpsc::channel(Semaphore::MAX_PERMITS);
         let (next_request, admission) = (AtomicU64::new(1), Admission::default());
-        let shared =
-            Shared { control, urgent, bulk, clients, watches, next_request, status, admission };
+        let inquiries = Inquiries::starting_at(status.borrow().hello.boot.0 << 40);
+        let shared = Shared {
+            control,
+            urgent,
+            bulk,
+            clients,
+            watches,
+            next_request,
+            status,
+            admission,
+            inquiries,
+            meter: Arc::default(),
+        };
         let reservation = Reservation::own(limits);
         let handle = Self { shared: Arc::new(shared), caller: Caller::Node, reservation };
         let queues = Queues {
@@ -158,6 +174,10 @@ impl Handle {
         self.reservation.limits()
     }
 
+    pub(crate) fn meter(&self) -> &Arc<Meter> {
+        &self.shared.meter
+    }
+
     /// A function by which worker threads report to the node.
     pub(super) fn reporter(&self) -> impl Fn(Input) -> bool + Clone + Send + 'static {
         let control = self.shared.control.clone();
@@ -172,6 +192,7 @@ impl Handle {
         let mut result = self.request_once(&request).await;
         let is_transient = |result: &Result<_, _>| matches!(result, Err(RequestError::Unavailable(cause)) if !matches!(cause, Unavailable::NoRoom { .. }));
         if !is_transient(&result) {
+            self.measure(&request, start, &result);
             return result;
         }
         let limit = request.timeout_mut().and_then(|limit| *limit);
@@ -191,6 +212,7 @@ impl Handle {
             }
             result = self.request_once(&request).await;
         }
+        self.measure(&request, start, &result);
         result
     }
 
@@ -242,6 +264,13 @@ impl Handle {
         // The node may have joined a cluster with users meanwhile.
         self.check_view()?;
         Ok(view)
+    }
+
+    /// The report of the node with its layout. No rights are checked.
+    pub(crate) async fn report(&self) -> Result<(MemberReport, Layout), RequestError> {
+        let (to, report) = oneshot::channel();
+        self.control(Control::Report(to));
+        Ok(report.await.map_err(|_| stopped())?.ok_or(Unavailable::NotMember)?)
     }
 
     /// Lets the other members take over before a stop. The node serves its clients meanwhile.

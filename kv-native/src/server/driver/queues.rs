@@ -1,14 +1,18 @@
 //! The queues of the driver, and what they carry.
 
+use bytes::Bytes;
+use kv_core::health::MemberReport;
 use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Envelope;
 use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use super::Tap;
 use super::links::{Connection, ConnectionId, Verdict};
 
 /// Events that bypass the bounded queues.
@@ -25,6 +29,12 @@ pub(crate) enum Control {
     Unlink(NodeId),
     /// Requests the state of the node.
     View(oneshot::Sender<NodeView>),
+    /// Requests the report of the node with its layout, if it is a member.
+    Report(oneshot::Sender<Option<(MemberReport, Layout)>>),
+    /// Send this frame to the server of a member.
+    Inquiry(NodeId, Bytes),
+    /// Time a request.
+    Tap(Box<Tap>),
     /// Hand over to the other members before a stop, and report when that is done.
     HandOver(oneshot::Sender<()>),
     /// Stop once everything open is done.

@@ -38,12 +38,20 @@ impl ClientCertificate {
     }
 }
 
+/// The certificate of this node.
+#[derive(Debug)]
+pub(super) struct ServerCertificate {
+    pub(super) config: Arc<ServerConfig>,
+    /// When the first certificate of the chain to expire does so, in seconds since 1970.
+    pub(super) expires: Option<u64>,
+}
+
 /// Reads a certificate chain, its private key, and the authorities that sign the certificates of clients, all in PEM.
 pub(super) fn read(
     chain: &Path,
     key: &Path,
     authorities: Option<&Path>,
-) -> Result<Loaded<ServerConfig>, String> {
+) -> Result<Loaded<ServerCertificate>, String> {
     let bytes = |path: &Path| {
         std::fs::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
     };
@@ -59,6 +67,10 @@ pub(super) fn read(
     let warning = validity_problem(first).map(|problem| {
         format!("the certificate {} {problem}; clients will reject it", chain.display())
     });
+    let parsed = certificates.iter().filter_map(|it| Certificate::from_der(it).ok());
+    let expires = parsed
+        .map(|it| it.tbs_certificate().validity().not_after.to_unix_duration().as_secs())
+        .min();
     let private = PrivateKeyDer::from_pem_slice(&key_text)
         .map_err(|error| no_pem(key, "private key", &error))?;
     let authorities_text = authorities.map(bytes).transpose()?.unwrap_or_default();
@@ -81,7 +93,7 @@ pub(super) fn read(
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Loaded {
         bytes: [chain_text, key_text, authorities_text].concat(),
-        value: Arc::new(config),
+        value: Arc::new(ServerCertificate { config: Arc::new(config), expires }),
         change: format!("clients now get the new certificate {}", chain.display()),
         warning,
     })

@@ -17,6 +17,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{self, JoinSet};
 use tokio::time::{Instant, timeout};
@@ -143,7 +144,15 @@ impl Transport {
         }
         let unreachable =
             |error| DialError::Unreachable(format!("{address} cannot be reached: {error}"));
-        let stream = TcpStream::connect(address).await.map_err(unreachable)?;
+        let stream = match self.relay {
+            None => TcpStream::connect(address).await.map_err(unreachable)?,
+            Some(relay) => {
+                let mut stream = TcpStream::connect(relay).await.map_err(unreachable)?;
+                stream.write_all(format!("{address}\n").as_bytes()).await.map_err(unreachable)?;
+                stream.read_u8().await.map_err(unreachable)?;
+                stream
+            }
+        };
         tune(&stream);
         let (stream, key): (Box<dyn Wire>, _) = match self.security.key_ring() {
             None => (Box::new(stream), None),

@@ -68,17 +68,19 @@ impl Bulk {
         length: usize,
     ) -> Result<Reply, RequestError> {
         let (request, start) = (Request::Eventual(request), Instant::now());
-        loop {
+        let result = loop {
             let turn = if length > SHORT { Some(KEYS_AT_ONCE.acquire().await) } else { None };
             let result = self.handle.request_once(&request).await;
             drop(turn);
             match result {
-                Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => return result,
+                Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => break result,
                 Err(RequestError::Unavailable(_)) if Instant::now() < self.deadline => {}
                 Err(RequestError::Busy) if length > SHORT && start.elapsed() < BUSY_MAX => {}
-                result => return result,
+                result => break result,
             }
             sleep(PAUSE).await;
-        }
+        };
+        self.handle.measure(&request, start, &result);
+        result
     }
 }

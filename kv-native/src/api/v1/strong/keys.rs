@@ -33,7 +33,7 @@ pub(super) fn routes() -> Routes {
     get, path = "/v1/strong/keys/{*key}", operation_id = "strong_get", tag = "strong",
     params(
         params::Key, params::AtRevision, params::Freshness, params::IfMatch, params::IfChanged, params::Timeout,
-        params::Receipt,
+        params::Receipt, params::Trace,
     ),
     responses(
         ReadErrors,
@@ -74,7 +74,7 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     put, path = "/v1/strong/keys/{*key}", operation_id = "strong_put", tag = "strong",
     params(
         params::Key, params::Ttl, params::Lease, params::IfMatch, params::IfAbsent, params::Session,
-        params::Timeout, params::Receipt,
+        params::Timeout, params::Receipt, params::Trace,
     ),
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
@@ -115,7 +115,7 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
 /// Deletes a key. An absent key is an error only with `If-Match`.
 #[utoipa::path(
     delete, path = "/v1/strong/keys/{*key}", operation_id = "strong_delete", tag = "strong",
-    params(params::Key, params::IfMatch, params::Session, params::Timeout, params::Receipt),
+    params(params::Key, params::IfMatch, params::Session, params::Timeout, params::Receipt, params::Trace),
     responses(
         WriteErrors,
         (status = 200, body = StrongDeleted, description = "A majority has it on disk", headers(("KV-Receipt"))),

@@ -11,6 +11,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use kv_core::codec;
 use kv_core::io::Input;
 use kv_core::model::id::NodeId;
@@ -33,12 +34,25 @@ pub(super) struct Dormant {
     needed: Option<Instant>,
     waiting: Vec<(Lane, Envelope)>,
     waiting_bytes: u64,
+    inquiries: Vec<Bytes>,
 }
 
 impl Dormant {
     fn of(link: &Connection) -> Self {
         let (peer, process) = (link.peer.clone(), link.process);
-        Self { peer, process, needed: None, waiting: Vec::new(), waiting_bytes: 0 }
+        Self {
+            peer,
+            process,
+            needed: None,
+            waiting: Vec::new(),
+            waiting_bytes: 0,
+            inquiries: Vec::new(),
+        }
+    }
+
+    pub(super) fn hold_inquiry(&mut self, frame: Bytes) {
+        self.needed.get_or_insert_with(Instant::now);
+        self.inquiries.push(frame);
     }
 }
 
@@ -136,7 +150,11 @@ impl Links {
         if new.process == link.process && new.dialled_by_peer == (node < own) {
             self.links.insert(node, new);
             let sent = link.waiting.iter().map(|(lane, envelope)| self.send(*lane, envelope));
-            return (Verdict::Kept, sent.flatten().collect());
+            let mut inputs: Vec<Input> = sent.flatten().collect();
+            inputs.extend(
+                link.inquiries.into_iter().filter_map(|frame| self.send_inquiry(node, frame)),
+            );
+            return (Verdict::Kept, inputs);
         }
         // A new process may run on a copy of the data folder. Only a dial shows whether the old one has ended.
         if new.process != link.process && !new.dialled_by_peer {

@@ -5,6 +5,7 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
 use kv_core::codec;
 use kv_core::io::Input;
 use kv_core::model::id::NodeId;
@@ -51,6 +52,17 @@ impl Links {
                 })
             }
         }
+    }
+
+    /// Queues the frame of an inquiry. A small one overtakes values, so that a busy node can be watched.
+    pub(crate) fn send_inquiry(&mut self, peer: NodeId, frame: Bytes) -> Option<Input> {
+        if let Some(link) = self.dormant.get_mut(&peer) {
+            link.hold_inquiry(frame);
+            return None;
+        }
+        let queue_of: QueueOf =
+            if frame.len() <= PART_BYTES { |link| &link.urgent } else { |link| &link.large };
+        self.queue(peer, queue_of, Outgoing::single(frame, false))
     }
 
     /// Queues all gathered messages. If a link goes down, it stops early, and the returned input notifies the node.

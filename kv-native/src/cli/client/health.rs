@@ -1,0 +1,112 @@
+//! The commands that ask about the whole cluster: the findings of `kv status`, `kv members safe-to-stop` and `kv report`.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kv_core::health::{Diagnosis, Finding, Presence};
+use serde_json::json;
+
+use super::args::AtArgs;
+use super::{Client, Request};
+use crate::cli::{Exit, Kind, confirm, tell, warn};
+use crate::service::monitor::{ClusterReport, Recording};
+
+/// How long the members may take to report.
+const WAIT_MS: u64 = 1_500;
+/// The pause between two checks of a member.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The request for a report that is not older than the request itself.
+pub(super) fn fresh_report() -> Request {
+    Request::get("/v1/cluster").timeout_ms(Some(WAIT_MS))
+}
+
+/// The headline, the findings, and the members that are safe to stop.
+pub(super) fn diagnosis_text(Diagnosis { headline, findings, members, .. }: &Diagnosis) -> String {
+    let mut text = format!("\n{headline}\n");
+    for Finding { summary, consequence, advice, .. } in findings {
+        text += &format!("- {summary} {consequence}\n  {advice}\n");
+    }
+    let safe = members.iter().filter(|it| it.safe_to_stop && it.presence != Presence::Silent);
+    text + &match safe.map(|it| it.name.as_str()).collect::<Vec<_>>() {
+        safe if safe.is_empty() => "No running member is safe to stop.\n".into(),
+        safe if safe.len() == members.len() => "Any one member is safe to stop.\n".into(),
+        safe => format!("Safe to stop, one at a time: {}.\n", safe.join(", ")),
+    }
+}
+
+/// Runs `kv members safe-to-stop`.
+pub(super) fn safe_to_stop(client: &Client, name: &str, wait_s: u32) -> Result<(), Exit> {
+    let (deadline, mut told) = (Instant::now() + Duration::from_secs(wait_s.into()), false);
+    loop {
+        match check(client, name) {
+            Ok(()) => {
+                return confirm(
+                    &json!({ "safe_to_stop": name }),
+                    &format!("{name} is safe to stop"),
+                );
+            }
+            // The node that is asked may be the one that has just been restarted.
+            Err(exit)
+                if Instant::now() < deadline
+                    && matches!(exit.kind(), Kind::Conflict | Kind::Unavailable) =>
+            {
+                if !std::mem::replace(&mut told, true) {
+                    tell(&format!("waiting: {}", exit.message()));
+                }
+                thread::sleep(POLL_INTERVAL);
+            }
+            Err(exit) => return Err(exit),
+        }
+    }
+}
+
+fn check(client: &Client, name: &str) -> Result<(), Exit> {
+    let Diagnosis { members, findings, .. } =
+        client.fetch::<ClusterReport>(&fresh_report())?.diagnosis;
+    match members.iter().find(|member| member.name == name) {
+        None => Err(Exit::new(Kind::NotFound, format!("{name} is not a member. See kv members"))),
+        Some(member) if member.safe_to_stop => Ok(()),
+        Some(member) => {
+            let cause = findings.first().map(|it| format!(" {}", it.summary)).unwrap_or_default();
+            Err(Exit::new(
+                Kind::Conflict,
+                format!("{name} is needed by {}.{cause} See kv status", member.needed_by),
+            ))
+        }
+    }
+}
+
+/// Runs `kv report`.
+pub(crate) fn save_report(at: &AtArgs, path: &Path) -> Result<(), Exit> {
+    Client::run(at, |client| {
+        let response =
+            client.call(&Request::get("/v1/cluster/recording").wait(Duration::from_secs(60)))?;
+        let (Recording { latest, missing, moments, .. }, name) =
+            (response.parse()?, path.to_string_lossy());
+        let failed = |error| {
+            Exit::misuse(format!(
+                "{name} cannot be written: {error}; nothing was saved. Choose another file"
+            ))
+        };
+        let written = File::create_new(path).map_err(failed)?.write_all(&response.body);
+        written.inspect_err(|_| drop(fs::remove_file(path))).map_err(failed)?;
+        if !missing.is_empty() {
+            warn(&format!(
+                "the records of {} are missing; save another report when all members answer",
+                missing.join(", ")
+            ));
+        }
+        let seconds =
+            moments.first().map_or(0, |first| latest.at_ms.saturating_sub(first.at_ms) / 1_000);
+        let message = format!(
+            "saved the last {} min {} s in {name}; open it in any console",
+            seconds / 60,
+            seconds % 60
+        );
+        confirm(&json!({ "file": name, "seconds": seconds, "missing": missing }), &message)
+    })
+}

@@ -1,0 +1,169 @@
+//! The console's port under `kv play`. It takes the faults at `/play`, and passes `/v1` on to a node that runs, so
+//! any node can be killed. It refuses the same clients and origins as a node does.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::header::{
+    AUTHORIZATION, CONNECTION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, TRANSFER_ENCODING,
+};
+use axum::http::{HeaderMap, HeaderName};
+use axum::middleware::map_response;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, get};
+use axum::{Json, Router};
+use kv_core::model::error::{Code, RequestError, Unknown};
+use serde_json::Value;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use super::playground::Playground;
+use crate::api;
+use crate::api::http::error::Failure;
+use crate::api::http::files::PageFiles;
+use crate::api::http::guard::Guarded;
+use crate::api::http::names::{CONTEXT, TRACE};
+use crate::api::http::{body, console};
+use crate::cli::{Exit, serve};
+use crate::server::config::LimitArgs;
+use crate::server::connections::{Connections, Peer};
+use crate::server::limits::{Claim, Class, Client, Program};
+use crate::server::log::AuditLog;
+use crate::server::secure::{Reach, Security, SecurityFiles};
+
+/// Names the node that must get a request.
+const THROUGH: &str = "kv-through";
+/// The headers of requests that the console uses.
+const PASSED_ON: [HeaderName; 6] =
+    [AUTHORIZATION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, CONTEXT, TRACE];
+/// The largest body in either direction.
+const BODY_BYTES_MAX: u64 = 64 << 20;
+
+struct Gateway {
+    security: Arc<Security>,
+    audit_log: Arc<AuditLog>,
+}
+
+/// Serves the console until the result is dropped.
+pub(super) fn serve(
+    playground: Arc<Playground>,
+    page: &PageFiles,
+    listener: TcpListener,
+) -> Result<watch::Sender<bool>, Exit> {
+    let limits = LimitArgs::default().of_process(Program::Proxy, serve::allow_many_files());
+    let connections = Connections::new(limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?);
+    let (audit_log, plain_from) = (Arc::default(), playground.args.plain_http_from);
+    let security = Security::open(
+        &SecurityFiles::default(),
+        plain_from,
+        Reach::Loopback,
+        Arc::clone(&audit_log),
+    );
+    let security = Arc::new(security.map_err(Exit::misuse)?);
+    let router = Router::new()
+        .route("/play", get(describe).post(make_move))
+        .route("/v1/{*path}", any(pass_on).layer(map_response(mark)));
+    let router = router.merge(console::routes(page)).with_state(playground);
+    let handler =
+        api::guarded(router, Arc::new(Gateway { security: Arc::clone(&security), audit_log }));
+    let (closing, close) = watch::channel(false);
+    serve::Servers::start(vec![listener], &connections, &security, &handler, &close);
+    Ok(closing)
+}
+
+/// Tells the console that it may ask for `/play`.
+async fn mark(response: Response) -> impl IntoResponse {
+    ([("kv-play", "1")], response)
+}
+
+async fn describe(State(playground): State<Arc<Playground>>) -> Json<Value> {
+    Json(playground.describe().await)
+}
+
+async fn make_move(
+    playground: State<Arc<Playground>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Value>, Failure> {
+    let next = serde_json::from_slice(&body::small(&headers, body).await?);
+    let next = next.map_err(|error| {
+        Failure::new(Code::InvalidBody, format!("{error}; nothing was changed"))
+    })?;
+    playground.make(next).await.map_err(|message| Failure::new(Code::InvalidRequest, message))?;
+    Ok(describe(playground).await)
+}
+
+async fn pass_on(
+    State(playground): State<Arc<Playground>>,
+    request: Request,
+) -> Result<Response, Failure> {
+    let (head, body) = request.into_parts();
+    let wanted = head.headers.get(THROUGH);
+    let node =
+        playground.running().await.into_iter().find(|(name, _)| wanted.is_none_or(|it| it == name));
+    let stopped = || {
+        let who = if wanted.is_some() { "that node is not running" } else { "no node is running" };
+        Failure::new(Code::NodeStopped, format!("{who}; nothing was changed"))
+    };
+    let (_, address) = node.ok_or_else(stopped)?;
+    let invalid =
+        || Failure::new(Code::InvalidRequest, "the request cannot be passed on; send it to a node");
+    let body = body::up_to(BODY_BYTES_MAX, &head.headers, body).await.map_err(|_| invalid())?;
+    let mut request =
+        Request::builder().method(&head.method).uri(format!("http://{address}{}", head.uri));
+    for (name, value) in head.headers.iter().filter(|(name, _)| PASSED_ON.contains(name)) {
+        request = request.header(name, value);
+    }
+    let request = request.body(Vec::from(body)).map_err(|_| invalid())?;
+    let exchange = tokio::task::spawn_blocking(move || {
+        let (mut head, mut body) = playground.agent.run(request)?.into_parts();
+        drop([CONNECTION, TRANSFER_ENCODING].map(|name| head.headers.remove(name)));
+        Ok(Response::from_parts(
+            head,
+            body.with_config().limit(BODY_BYTES_MAX).read_to_vec()?.into(),
+        ))
+    });
+    match exchange.await {
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(ureq::Error::Io(error)))
+            if error.kind() == std::io::ErrorKind::ConnectionRefused =>
+        {
+            Err(stopped())
+        }
+        _ => Err(RequestError::from(Unknown::Stopped).into()),
+    }
+}
+
+impl Guarded for Gateway {
+    fn security(&self) -> &Security {
+        &self.security
+    }
+
+    fn audit_log(&self) -> &AuditLog {
+        &self.audit_log
+    }
+
+    fn needs_secret(&self) -> bool {
+        false
+    }
+
+    /// It can be reached only as `localhost`, or by an IP address.
+    fn is_known_host(&self, _: &str) -> bool {
+        false
+    }
+
+    fn identify(&self, peer: &Peer, _: &mut Request) -> Claim {
+        Claim { client: Client::at(peer.address.ip()), class: Class::Data, is_known: true }
+    }
+
+    /// The nodes check tokens.
+    fn authorize<F: Future<Output = Response> + Send>(
+        &self,
+        _: &Peer,
+        request: Request,
+        next: impl FnOnce(Request) -> F + Send,
+    ) -> impl Future<Output = Response> + Send {
+        next(request)
+    }
+}

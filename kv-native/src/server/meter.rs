@@ -1,0 +1,185 @@
+//! What a server measures: how long requests and syncs take, and how requests end.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kv_core::model::error::{Code, RequestError};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The upper bounds of the buckets of a histogram, in microseconds.
+pub(crate) const BOUNDS_US: [u64; 16] = [
+    250,
+    500,
+    1_000,
+    2_000,
+    4_000,
+    8_000,
+    16_000,
+    32_000,
+    64_000,
+    125_000,
+    250_000,
+    500_000,
+    1_000_000,
+    2_500_000,
+    10_000_000,
+    u64::MAX,
+];
+
+pub(crate) const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
+pub(crate) const OPERATIONS: [&str; 3] = ["read", "write", "scan"];
+
+/// A request is `rejected` if it is itself at fault, and has `failed` if the cluster could not serve it.
+pub(crate) const OUTCOMES: [&str; 4] = ["ok", "rejected", "failed", "unknown"];
+
+/// The measurements of one process.
+#[derive(Debug, Default)]
+pub(crate) struct Meter(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    totals: Totals,
+    /// The slowest success, and the slowest request with each error, since they were last taken.
+    notable: Vec<NotableRequest>,
+}
+
+/// The measurements since the process started, in the order of the names above.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Totals {
+    /// By keyspace and operation.
+    pub(crate) requests: [[Histogram; 3]; 3],
+    /// By keyspace and outcome.
+    pub(crate) outcomes: [[u64; 4]; 3],
+    pub(crate) syncs: Histogram,
+}
+
+/// Durations, counted in the buckets of [`BOUNDS_US`]. Those of the Prometheus library cannot be read back.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Histogram {
+    pub(crate) counts: [u64; BOUNDS_US.len()],
+    pub(crate) sum_us: u64,
+}
+
+/// The slowest of the requests that ended in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct NotableRequest {
+    pub(crate) keyspace: String,
+    /// `read`, `write` or `scan`.
+    pub(crate) operation: String,
+    pub(crate) duration_us: u64,
+    /// The code of its error, if it had one.
+    #[schema(value_type = Option<String>)]
+    pub(crate) error: Option<Code>,
+    /// How many requests ended in this way.
+    pub(crate) count: u64,
+}
+
+impl Meter {
+    /// Counts a request. The first two numbers are positions in [`KEYSPACES`] and [`OPERATIONS`].
+    pub(crate) fn request(
+        &self,
+        keyspace: usize,
+        operation: usize,
+        took: Duration,
+        error: Option<&RequestError>,
+    ) {
+        let outcome = match error {
+            None => 0,
+            Some(
+                RequestError::Invalid(_) | RequestError::Conflict(_) | RequestError::Denied(_),
+            ) => 1,
+            Some(RequestError::Unavailable(_) | RequestError::Busy | RequestError::Full) => 2,
+            Some(RequestError::Unknown(_)) => 3,
+        };
+        let (duration_us, error, mut state) =
+            (took.as_micros() as u64, error.map(RequestError::code), self.state());
+        state.totals.requests[keyspace][operation].add(duration_us);
+        state.totals.outcomes[keyspace][outcome] += 1;
+        let notable = |count| {
+            let (keyspace, operation) = (KEYSPACES[keyspace].into(), OPERATIONS[operation].into());
+            NotableRequest { keyspace, operation, duration_us, error, count }
+        };
+        match state.notable.iter_mut().find(|it| it.error == error) {
+            Some(slowest) if duration_us <= slowest.duration_us => slowest.count += 1,
+            Some(slowest) => *slowest = notable(slowest.count + 1),
+            None => state.notable.push(notable(1)),
+        }
+    }
+
+    pub(crate) fn sync(&self, duration_us: u64) {
+        self.state().totals.syncs.add(duration_us);
+    }
+
+    pub(crate) fn totals(&self) -> Totals {
+        self.state().totals.clone()
+    }
+
+    pub(crate) fn take_notable(&self) -> Vec<NotableRequest> {
+        std::mem::take(&mut self.state().notable)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Totals {
+    /// The durations of all requests.
+    pub(crate) fn all_requests(&self) -> Histogram {
+        let all = || self.requests.iter().flatten();
+        let counts = std::array::from_fn(|bucket| all().map(|it| it.counts[bucket]).sum());
+        Histogram { counts, sum_us: all().map(|it| it.sum_us).sum() }
+    }
+
+    /// The number of requests that have failed, or whose outcome is unknown.
+    pub(crate) fn failures(&self) -> u64 {
+        self.outcomes.iter().map(|[_, _, failed, unknown]| failed + unknown).sum()
+    }
+}
+
+impl Histogram {
+    pub(crate) fn count(&self) -> u64 {
+        self.counts.iter().sum()
+    }
+
+    /// What was added after an earlier state.
+    pub(crate) fn since(&self, earlier: &Self) -> Self {
+        let counts = std::array::from_fn(|bucket| self.counts[bucket] - earlier.counts[bucket]);
+        Self { counts, sum_us: self.sum_us - earlier.sum_us }
+    }
+
+    /// The 99th percentile, interpolated within its bucket as Prometheus does.
+    pub(crate) fn p99_us(&self) -> Option<u64> {
+        let (mut rank, mut low) = (self.count() as f64 * 0.99, 0);
+        for (&count, high) in self.counts.iter().zip(BOUNDS_US) {
+            if count > 0 && rank <= count as f64 {
+                let width = if high == u64::MAX { 0 } else { high - low };
+                return Some(self.sum_us.min(low + (width as f64 * rank / count as f64) as u64));
+            }
+            (rank, low) = (rank - count as f64, high);
+        }
+        None
+    }
+
+    fn add(&mut self, duration_us: u64) {
+        self.counts[BOUNDS_US.partition_point(|bound| *bound < duration_us)] += 1;
+        self.sum_us += duration_us;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_percentile_ignores_one_slow_request_in_two_hundred() {
+        let mut histogram = Histogram::default();
+        assert_eq!(histogram.p99_us(), None);
+        (0..199).for_each(|_| histogram.add(1_500));
+        let before = histogram.clone();
+        histogram.add(60_000_000);
+        assert_eq!(histogram.p99_us(), Some(1_994));
+        assert_eq!(histogram.since(&before).p99_us(), Some(10_000_000));
+    }
+}

@@ -1,0 +1,144 @@
+//! The metrics that are not in the status: durations, outcomes, and the resources of the process.
+
+use std::time::UNIX_EPOCH;
+use std::{fmt, fs};
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use rustix::process::{Resource, getrlimit};
+
+use super::Families;
+use crate::server::meter::{BOUNDS_US, Histogram, KEYSPACES, OPERATIONS, OUTCOMES, Totals};
+use crate::service::Service;
+use crate::service::status::Status;
+
+/// Everything that a node exports.
+#[derive(Debug)]
+pub(crate) struct NodeMetrics {
+    status: Status,
+    totals: Totals,
+    space: (u64, u64),
+    certificate_expires: Option<u64>,
+    started_s: u64,
+}
+
+impl Service {
+    /// Adds the measurements of the server to a status.
+    pub(crate) fn metrics(&self, status: Status) -> NodeMetrics {
+        let monitor = &self.shared.monitor;
+        NodeMetrics {
+            status,
+            totals: self.handle.meter().totals(),
+            space: monitor.recorder.space(),
+            certificate_expires: self.shared.security.certificate_expires(),
+            started_s: monitor.started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+        }
+    }
+}
+
+impl Collector for NodeMetrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let out = &mut Families(encoder);
+        super::status(&self.status, out)?;
+        requests(&self.totals, out)?;
+        let help = "Time from the request for a sync of the log to its end.";
+        histogram(
+            &self.totals.syncs,
+            out.0.encode_descriptor(
+                "kv_sync_duration_seconds",
+                help,
+                None,
+                MetricType::Histogram,
+            )?,
+        )?;
+        out.gauge("kv_disk_free_bytes", "Free space for the data folder.", self.space.0)?;
+        out.gauge(
+            "kv_disk_size_bytes",
+            "Size of the file system with the data folder.",
+            self.space.1,
+        )?;
+        let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
+        out.gauge(
+            "kv_certificate_expiry_timestamp_seconds",
+            "When the certificate for clients expires.",
+            expires,
+        )?;
+        out.gauge("process_start_time_seconds", "When the process started.", self.started_s)?;
+        process(out)
+    }
+}
+
+fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
+    let help = "Time of requests for keys, including waits and retries inside the node.";
+    let mut family = out.0.encode_descriptor(
+        "kv_request_duration_seconds",
+        help,
+        None,
+        MetricType::Histogram,
+    )?;
+    for (keyspace, histograms) in KEYSPACES.into_iter().zip(&totals.requests) {
+        for (operation, durations) in OPERATIONS.into_iter().zip(histograms) {
+            histogram(
+                durations,
+                family.encode_family(&[("keyspace", keyspace), ("operation", operation)])?,
+            )?;
+        }
+    }
+    let mut family = out.0.encode_descriptor(
+        "kv_requests",
+        "Requests for keys by outcome.",
+        None,
+        MetricType::Counter,
+    )?;
+    for (keyspace, counts) in KEYSPACES.into_iter().zip(totals.outcomes) {
+        for (outcome, count) in OUTCOMES.into_iter().zip(counts) {
+            ConstCounter::new(count)
+                .encode(family.encode_family(&[("keyspace", keyspace), ("outcome", outcome)])?)?;
+        }
+    }
+    Ok(())
+}
+
+fn histogram(histogram: &Histogram, mut out: MetricEncoder<'_>) -> fmt::Result {
+    let seconds = |us: u64| if us == u64::MAX { f64::INFINITY } else { us as f64 / 1e6 };
+    let buckets: Vec<(f64, u64)> =
+        BOUNDS_US.map(seconds).into_iter().zip(histogram.counts).collect();
+    out.encode_histogram::<NoLabelSet>(seconds(histogram.sum_us), histogram.count(), &buckets, None)
+}
+
+/// The usual metrics of a process. Those that come from `/proc` are 0 on systems without it.
+fn process(out: &mut Families<'_>) -> fmt::Result {
+    let read = |name| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
+    let number = |text: &str, after, place| {
+        let word = text
+            .rsplit_once::<&str>(after)
+            .and_then(|(_, rest)| rest.split_whitespace().nth(place));
+        word.and_then(|word| word.parse::<u64>().ok()).unwrap_or(0)
+    };
+    // The times in user and kernel mode, in hundredths of a second.
+    let stat = read("stat");
+    let seconds = (number(&stat, ")", 11) + number(&stat, ")", 12)) as f64 / 100.0;
+    ConstCounter::new(seconds).encode(out.0.encode_descriptor(
+        "process_cpu_seconds",
+        "Processor time.",
+        None,
+        MetricType::Counter,
+    )?)?;
+    out.gauge(
+        "process_resident_memory_bytes",
+        "Resident memory.",
+        number(&read("status"), "VmRSS:", 0) << 10,
+    )?;
+    out.gauge(
+        "process_open_fds",
+        "Open files and sockets.",
+        fs::read_dir("/proc/self/fd").map_or(0, Iterator::count),
+    )?;
+    out.gauge(
+        "process_max_fds",
+        "The limit of open files and sockets.",
+        getrlimit(Resource::Nofile).current.unwrap_or(1 << 32),
+    )
+}
