@@ -3,13 +3,14 @@ import { fileURLToPath } from 'node:url';
 import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { defineConfig } from 'vitest/config';
 import { firstScene } from './first-scene.ts';
+import { consolePage } from './build/console.ts';
 import { delivery } from './build/delivery.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 export default defineConfig({
   base: './',
-  plugins: [svelte(), firstScene(), delivery()],
+  plugins: [svelte(), firstScene(), consolePage(), delivery()],
   resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },

@@ -1,6 +1,7 @@
 <script lang="ts">
   // The controls of the Lab: requests, the next thing to try, and panels of which one is open at a time.
   import type { Panel, Scene } from 'kv-wasm';
+  import Verdict from '../health/Verdict.svelte';
   import type { Page } from '../state/page.svelte';
   import Checks from './Checks.svelte';
   import Machine from './Machine.svelte';
@@ -11,7 +12,7 @@
   const { page, scene }: { page: Page; scene: Scene } = $props();
   const run = $derived(page.run);
 
-  const PANELS = ['Settings', 'Node', 'Network', 'Checks', 'Events', 'New run'] as const;
+  const PANELS = ['Settings', 'Node', 'Network', 'Health', 'Checks', 'Events', 'New run'] as const;
   type Name = (typeof PANELS)[number];
 
   let open = $state<Name | null>(null);
@@ -27,6 +28,7 @@
     const panels: Partial<Record<Name, Panel>> = {
       Node: { node },
       Network: 'messages',
+      Health: 'health',
       Checks: 'checks',
       Events: 'events',
     };
@@ -64,6 +66,9 @@
             <Machine {page} {names} server={scene.picture.servers[node]} bind:node />
           {:else if name === 'Network'}
             <Network {page} {names} />
+          {:else if name === 'Health'}
+            {#if run.details?.kind === 'health' && run.details.data}<Verdict diagnosis={run.details.data} />
+            {:else}<p class="hint">Only a running member can be asked.</p>{/if}
           {:else if name === 'Checks'}
             <Checks {page} nodes={names.length} />
           {:else if name === 'Events'}

@@ -1,23 +1,13 @@
 <script lang="ts">
-  // The name of the page, the list of lessons, and the ways out: Present, Share and the Lab.
+  // The name of the page, the list of lessons, and the ways out: Present, Share, the Lab and the console.
   import { urlOf } from '../state/address';
   import { LESSONS } from '../state/catalog';
   import type { Page } from '../state/page.svelte';
+  import { switchTheme } from '../state/theme';
 
   let { page, isSharing = $bindable() }: { page: Page; isSharing: boolean } = $props();
   let list: HTMLElement | undefined = $state();
   const index = $derived(page.isFree ? -1 : page.index);
-
-  function switchTheme() {
-    const { dataset } = document.documentElement;
-    const isDark = dataset['theme'] ? dataset['theme'] === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
-    dataset['theme'] = isDark ? 'light' : 'dark';
-    try {
-      localStorage.setItem('kv-theme', dataset['theme']);
-    } catch {
-      // Without storage, the choice is lost when the page is closed.
-    }
-  }
 </script>
 
 <header>
@@ -51,6 +41,11 @@
     <button onclick={switchTheme}>Theme</button>
   {:else}
     <a href="#lab" title="The whole cluster, with all instruments">Lab</a>
+  {/if}
+  {#if location.protocol !== 'file:'}
+    <a href="console/" aria-label="Real cluster" title="The console of running nodes">
+      Real<span class="wide">&nbsp;cluster</span>
+    </a>
   {/if}
 </header>
 
@@ -129,6 +124,10 @@
     }
   }
   @media (max-width: 760px) {
+    header {
+      gap: 12px;
+    }
+    .wide,
     .dots,
     .projector {
       display: none;

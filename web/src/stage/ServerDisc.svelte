@@ -10,16 +10,18 @@
     note: string;
     radius: number;
     isTarget: boolean;
+    selects?: boolean | undefined;
     press: (() => void) | undefined;
   }
-  const { server, note, radius, isTarget, press }: Props = $props();
+  const { server, note, radius, isTarget, selects, press }: Props = $props();
 
   const chips = $derived(
     server.chips.length > 2
       ? [server.chips[0]!, { text: `${server.chips.length - 1} more`, tone: 'plain' }]
       : server.chips,
   );
-  const { label, action } = $derived(describe(server, note));
+  const { label, action } = $derived(describe(server, note, selects));
+  const name = $derived(server.name.length > 14 ? `…${server.name.slice(-13)}` : server.name);
   const badge = $derived(server.badges.length > 1 ? `${server.badges.length} faults` : server.badges[0]);
   const caption = $derived(
     note || STATES[server.state] || (chips.some(({ tone }) => tone === 'old') ? 'old copy' : ''),
@@ -36,7 +38,12 @@
   {#if server.timer !== undefined}
     <circle class="timer" r={radius + 9} pathLength="1000" stroke-dasharray="{server.timer} 1000" />
   {/if}
-  <text class="name" y={chips.length > 0 || server.state === 'down' ? top - 21 : 0}>{server.name}</text>
+  <text
+    class="name"
+    y={chips.length > 0 || server.state === 'down' ? top - 21 : 0}
+    font-size={Math.min(25, (radius * 3) / name.length)}>
+    {name}
+  </text>
   {#if server.state === 'down'}
     <path class="plug" d="M-34 14h12m14-12v24h-3a11 12 0 0 1 0-24zm0 6h10m-10 12h10M16 2v24h6V2zm6 12h12" />
   {/if}
@@ -64,6 +71,9 @@
     stroke-width: 8;
   }
   .zone {
+    stroke: var(--ground);
+    stroke-width: 6;
+    paint-order: stroke;
     fill: var(--muted);
     font-size: var(--stage-small);
   }
@@ -78,9 +88,13 @@
     stroke: var(--muted);
     stroke-dasharray: 3 8;
   }
+  .silent .disc {
+    fill: var(--old-soft);
+    stroke: var(--old);
+    stroke-dasharray: 3 8;
+  }
   .name {
     fill: var(--ink);
-    font-size: 25px;
   }
   .down .name {
     fill: var(--muted);

@@ -5,9 +5,11 @@
   export interface Gestures {
     server(node: number): void;
     cable(a: number, b: number): void;
-    client(name: string): void;
+    client?(name: string): void;
     /** A line was drawn between these servers and all others. */
-    split(side: number[]): void;
+    split?(side: number[]): void;
+    /** Whether a click only selects a server or a cable. */
+    selects?: boolean;
   }
 </script>
 
@@ -29,9 +31,19 @@
     /** The server that invites a click. */
     target?: number | undefined;
     zoom?: number;
+    /** Whether the cables with messages are highlighted. */
+    showsRoute?: boolean;
     gestures?: Gestures;
   }
-  const { picture, label = 'The cluster', lit = null, target, zoom = 1, gestures }: Props = $props();
+  const {
+    picture,
+    label = 'The cluster',
+    lit = null,
+    target,
+    zoom = 1,
+    showsRoute = false,
+    gestures,
+  }: Props = $props();
 
   const SIGNS = { plain: '', new: ' ✓', old: ' ✕', failed: '' };
   /** A drag that is shorter than this is not a line. */
@@ -107,13 +119,13 @@
 
   function drag(event: PointerEvent & { currentTarget: SVGSVGElement }) {
     const { type, currentTarget: svg, clientX, clientY } = event;
-    if (type === 'pointerdown' ? !gestures || (event.target as Element).closest('[role=button]') : !line) return;
+    if (type === 'pointerdown' ? !gestures?.split || (event.target as Element).closest('[role=button]') : !line) return;
     const point = new DOMPoint(clientX, clientY).matrixTransform(svg.getScreenCTM()?.inverse());
     if (type === 'pointerdown') svg.setPointerCapture(event.pointerId);
     const from = line?.[0] ?? point;
     line = type === 'pointerdown' || type === 'pointermove' ? [from, point] : null;
     const side = type === 'pointerup' && distance(from, point) > LINE_MIN && sideOf(layout.servers, from, point);
-    if (side) gestures?.split(side);
+    if (side) gestures?.split?.(side);
   }
 </script>
 
@@ -121,6 +133,7 @@
   <svg
     viewBox="{-margin} {-margin} {layout.width + 2 * margin} {layout.height + 2 * margin}"
     role="group"
+    class:splits={gestures?.split}
     aria-label={label}
     onpointerdown={drag}
     onpointermove={drag}
@@ -145,7 +158,8 @@
       <g
         class:cut
         class:broken={cut || [a, b].some((node) => picture.servers[node]?.state !== 'up')}
-        class:lit={isLit}
+        class:lit={isLit || (showsRoute && picture.messages.some(({ from, to }) => joins(a, b)([from, to])))}
+        class:unknown={[a, b].some((node) => picture.servers[node]?.state === 'silent')}
         class:dim={lit && !isLit}
         {transform}>
         <path class="wire" d={cut ? `M-14 0H${-half}M14 0H${half}` : `M${-half} 0H${half}`} />
@@ -166,8 +180,8 @@
         <circle
           class="halo"
           r={CLIENT_RADIUS + 7}
-          {...pressable(words, 'Read now', gestures && (() => gestures.client(client.name)))}>
-          {#if gestures}<title>Read now</title>{/if}
+          {...pressable(words, 'Read now', gestures?.client && (() => gestures.client?.(client.name)))}>
+          {#if gestures?.client}<title>Read now</title>{/if}
         </circle>
         <g pointer-events="none" aria-hidden="true">
           <circle r={CLIENT_RADIUS} fill="var(--ink)" />
@@ -190,13 +204,14 @@
           {radius}
           note={server.note || quorums(node)}
           isTarget={node === target}
+          selects={gestures?.selects}
           press={gestures && (() => gestures.server(node))} />
       </g>
     {/each}
 
     <!-- Cables are drawn below the servers, but the keyboard reaches them afterwards. -->
     {#each cables as { a, b, half, middle, transform } (`${a}-${b}`)}
-      {@const action = `${isCut(a, b) ? 'Repair' : 'Cut'} the cable between ${name(a)} and ${name(b)}`}
+      {@const action = `${gestures?.selects ? 'Select' : isCut(a, b) ? 'Repair' : 'Cut'} the cable between ${name(a)} and ${name(b)}`}
       {@const text = remark(a, b)}
       {#if text}<Pill kind="badge" at={{ x: middle.x, y: middle.y + 34 }} word={{ text, tone: 'failed' }} />{/if}
       {#if gestures}
@@ -217,7 +232,7 @@
     {#each crowd as node (node)}
       {@const server = picture.servers[node]!}
       {@const { x, y, radius } = place(node)}
-      {@const { label, action } = describe(server, server.note)}
+      {@const { label, action } = describe(server, server.note, gestures?.selects)}
       <g
         class="extra {server.state}"
         class:faulty={server.badges.length > 0}
@@ -226,7 +241,7 @@
         <circle r={radius} {...pressable(label, action, gestures && (() => gestures.server(node)))}>
           <title>{label}</title>
         </circle>
-        <text font-size={radius * 0.95} aria-hidden="true">{server.name.replace(/^n/, '')}</text>
+        <text font-size={radius * 0.95} aria-hidden="true">{server.name.match(/\d{1,3}$/)?.[0] ?? node + 1}</text>
       </g>
     {/each}
 
@@ -266,6 +281,8 @@
     stroke-linecap: round;
     stroke-linejoin: round;
     user-select: none;
+  }
+  .splits {
     touch-action: pinch-zoom;
   }
   svg :global(text) {
@@ -302,6 +319,7 @@
     stroke: var(--old);
     stroke-dasharray: 3 9;
   }
+  .unknown .wire,
   .cut .wire {
     stroke-dasharray: 3 9;
   }

@@ -7,9 +7,10 @@ export const STATES: Readonly<Record<State, string>> = {
   frozen: 'frozen',
   halted: 'halted',
   removed: 'removed',
+  silent: 'silent',
 };
 
-const ACTIONS: Readonly<Record<State, string>> = {
+const ACTIONS: Readonly<Record<Exclude<State, 'silent'>, string>> = {
   up: 'Pull the plug',
   down: 'Plug it in',
   frozen: 'Wake it',
@@ -21,10 +22,11 @@ const ACTIONS: Readonly<Record<State, string>> = {
 export function describe(
   { name, zone, state, chips, badges }: Server,
   note: string,
+  selects = false,
 ): { label: string; action: string } {
   const values = chips.map(({ text, tone }) => `has ${text}${tone === 'old' ? ' (old)' : ''}`);
   return {
     label: [name, zone, STATES[state], ...values, note, ...badges].filter(Boolean).join(', '),
-    action: ACTIONS[state],
+    action: selects || state === 'silent' ? 'Select it' : ACTIONS[state],
   };
 }

@@ -29,6 +29,6 @@ export function messageOf(error: unknown): string {
   return message
     .trim()
     .slice(0, 400)
-    .replace(/^[a-z](?!\d)/, (first) => first.toUpperCase())
+    .replace(/^[a-z](?![\w.-]*\d)/, (first) => first.toUpperCase())
     .replace(/\.?$/, '.');
 }

@@ -1,0 +1,20 @@
+<script lang="ts">
+  // The command that does the same as a button. One click selects all of it.
+  import { shellWord } from './format';
+
+  const { words }: { words: (string | Uint8Array)[] } = $props();
+</script>
+
+<code>kv {words.map(shellWord).join(' ')}</code>
+
+<style>
+  code {
+    padding: 5px 10px;
+    border-radius: 8px;
+    background: var(--ground);
+    color: var(--soft);
+    font-size: 12px;
+    white-space: pre-wrap;
+    user-select: all;
+  }
+</style>

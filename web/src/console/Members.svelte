@@ -1,0 +1,109 @@
+<script lang="ts">
+  // The table of members. In a long one, those with a finding come first.
+  import { duration, perSecond } from './format';
+  import { badgesOf } from './picture';
+  import type { Moment } from './recording';
+
+  const { moment, select, add }: { moment: Moment; select: (member: number) => void; add: (() => void) | undefined } =
+    $props();
+
+  const rows = $derived.by(() => {
+    const all = moment.diagnosis.members.map((health, index) => ({
+      ...health,
+      index,
+      zone: moment.topology.members[index]!.zone,
+      faults: health.presence === 'silent' ? ['silent'] : badgesOf(moment, index),
+      vitals: moment.members.find(({ name }) => name === health.name)?.vitals,
+    }));
+    return all.length > 12
+      ? all.sort((a, b) => b.faults.length - a.faults.length || +a.safe_to_stop - +b.safe_to_stop)
+      : all;
+  });
+</script>
+
+<section aria-label="Members">
+  <div class="row">
+    <h2>Members</h2>
+    <span class="hint grow">{moment.members.length} of {rows.length} have reported</span>
+    {#if add}<button class="plain-button" onclick={add}>Add…</button>{/if}
+  </div>
+  <div class="rows">
+    <table>
+      <thead>
+        <tr>
+          <th>Name</th><th class="number">Requests/s</th><th class="number">Sync p99</th><th class="number">
+            Disk used
+          </th><th>Safe to stop?</th>
+        </tr>
+      </thead>
+      <tbody>
+        {#each rows as { index, name, zone, faults, vitals, presence, safe_to_stop, needed_by, leads } (index)}
+          <tr class:faulty={faults.length > 0}>
+            <th scope="row">
+              <button onclick={() => select(index)}><b>{name}</b></button>
+              <p class:bad={faults.length > 0}>{faults.join(', ') || zone}</p>
+            </th>
+            <td class="number">{vitals ? perSecond(vitals.requests_per_minute) : '–'}</td>
+            <td class="number">{duration(vitals?.sync_p99_us)}</td>
+            <td class="number">
+              {vitals?.disk_bytes ? `${Math.round(100 - (100 * vitals.disk_free_bytes) / vitals.disk_bytes)} %` : '–'}
+            </td>
+            <td>
+              {#if presence === 'silent'}–
+              {:else}
+                <b class={safe_to_stop ? 'good' : 'bad'}>{safe_to_stop ? 'Yes' : 'No'}</b>
+                <p title={needed_by}>{needed_by ? `needed by ${needed_by}` : leads > 0 ? 'hands over its lead' : ''}</p>
+              {/if}
+            </td>
+          </tr>
+        {/each}
+      </tbody>
+    </table>
+  </div>
+</section>
+
+<style>
+  section {
+    display: flex;
+    flex-direction: column;
+    max-height: 75vh;
+  }
+  .rows {
+    overflow-y: auto;
+  }
+  thead {
+    position: sticky;
+    top: 0;
+    background: var(--ground);
+  }
+  tbody tr {
+    height: 52px;
+  }
+  tbody th {
+    min-width: 64px;
+  }
+  button b {
+    display: block;
+    min-width: 24px;
+    line-height: 24px;
+  }
+  tr > :last-child {
+    width: 36%;
+    padding-left: 12px;
+  }
+  p {
+    display: -webkit-box;
+    overflow: hidden;
+    font-size: 12px;
+    line-height: 1.25;
+    -webkit-box-orient: vertical;
+    -webkit-line-clamp: 2;
+    line-clamp: 2;
+  }
+  p:not(.bad) {
+    color: var(--soft);
+  }
+  .faulty {
+    background: var(--old-soft);
+  }
+</style>

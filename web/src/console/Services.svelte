@@ -1,0 +1,54 @@
+<script lang="ts">
+  // One line on whether each keyspace works.
+  import type { Availability, Diagnosis } from 'kv-wasm';
+  import { count } from '../state/format';
+
+  const { diagnosis }: { diagnosis: Diagnosis } = $props();
+
+  function stateOf({ name, parts, unreadable, unwritable, leaderless }: Availability): string {
+    const share =
+      unwritable === parts ? '' : ` in ${unwritable} of ${count(parts, name === 'eventual' ? 'partition' : 'shard')}`;
+    if (unwritable > 0) return (unreadable > 0 ? 'has no quorum' : 'refuses writes') + share;
+    if (leaderless > 0) return 'is electing a leader';
+    if (name === 'causal') return parts === 0 ? 'is not in use' : 'is served';
+    return name === 'eventual' ? 'has its quorums' : parts > 1 ? 'has its leaders' : 'has a leader';
+  }
+</script>
+
+<ul class="row" aria-label="Keyspaces">
+  {#each diagnosis.services as service, index (index)}
+    {@const bad = service.unwritable + service.leaderless > 0}
+    <li class:bad><i aria-hidden="true">{bad ? '!' : '✓'}</i> <b>{service.name}</b> {stateOf(service)}</li>
+  {/each}
+</ul>
+
+<style>
+  ul {
+    gap: 4px 24px;
+    padding: 10px 0;
+    border-block: 1px solid var(--line);
+  }
+  i {
+    display: inline-block;
+    width: 16px;
+    margin-right: 3px;
+    border-radius: 50%;
+    background: var(--new);
+    color: var(--ground);
+    font:
+      700 11px/16px Inter,
+      sans-serif;
+    text-align: center;
+    vertical-align: 1px;
+  }
+  .bad i {
+    border-radius: 3px;
+    background: var(--old);
+  }
+  @media (max-width: 760px) {
+    ul {
+      column-gap: 12px;
+      font-size: 12px;
+    }
+  }
+</style>

@@ -1,0 +1,73 @@
+<script lang="ts">
+  // What the console shows while it has no report: a login, an error, or how to get a cluster.
+  import { call } from './api';
+  import { Attempt } from './attempt.svelte';
+  import type { Cluster } from './cluster.svelte';
+  import Faults from './Faults.svelte';
+  import Outcome from './Outcome.svelte';
+
+  const { cluster }: { cluster: Cluster } = $props();
+  const attempt = new Attempt();
+  let user = $state('');
+  let password = $state('');
+
+  // Under `kv play`, the console of the nodes has an origin of its own.
+  $effect(() => {
+    if (cluster.source !== 'none') return;
+    call<{ console_port: number }>('play.json').then(
+      ({ console_port }) => location.replace(`http://${location.hostname}:${Number(console_port)}/console/`),
+      () => {},
+    );
+  });
+
+  function logIn(event: SubmitEvent) {
+    event.preventDefault();
+    void attempt.run(async () => {
+      const { token } = user
+        ? await call<{ token: string }>('v1/auth/login', 'POST', { user, password })
+        : { token: password.trim() };
+      await cluster.connect(token);
+    });
+  }
+</script>
+
+<main class="stack">
+  {#if cluster.source === 'none'}
+    <h1>See a real cluster</h1>
+    <p>Every node of kv serves this console. Open the address of any node in your browser.</p>
+    <p><code>kv play</code> starts three nodes on your machine, which you can kill, pause and cut off.</p>
+    <p><b>Open report</b> shows a file from <code>kv report</code>. It stays in your browser.</p>
+  {:else if cluster.source === 'login'}
+    <h1>Log in</h1>
+    <form class="stack" onsubmit={logIn}>
+      <label class="stack">User <input autocomplete="username" bind:value={user} /></label>
+      <label class="stack">
+        Password <input type="password" autocomplete="current-password" required bind:value={password} />
+      </label>
+      <p class="hint">
+        You need the role view or root. To use a token, leave the user empty, and enter it as the password.
+      </p>
+      <button class="main" disabled={attempt.isBusy}>Log in</button>
+    </form>
+    <Outcome {attempt} />
+  {:else}
+    <h1>Waiting for the cluster</h1>
+  {/if}
+  {#if cluster.failure && cluster.source !== 'none' && !attempt.error}<p class="problem" role="alert">
+      {cluster.failure}
+    </p>{/if}
+  {#if cluster.playground && cluster.failure && cluster.source !== 'login'}<Faults {cluster} />{/if}
+</main>
+
+<style>
+  main {
+    width: min(460px, 100%);
+    margin: 10vh auto 0;
+    padding: var(--edge);
+    overflow-y: auto;
+    font-size: 16px;
+  }
+  label {
+    gap: 2px;
+  }
+</style>

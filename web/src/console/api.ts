@@ -1,0 +1,62 @@
+/** Requests to the node that has served the console. The token stays in this tab. */
+
+/** An error that a node has sent, or status 0 if none has answered. */
+export class Refusal extends Error {
+  constructor(
+    message: string,
+    readonly status: number,
+    readonly code = '',
+  ) {
+    super(message);
+  }
+}
+
+export interface Options {
+  method?: string;
+  headers?: Record<string, string>;
+  body?: BodyInit;
+  timeoutMs?: number;
+}
+
+/** Several clusters may share an origin behind a reverse proxy. */
+const TOKEN = `kv-token ${location.pathname}`;
+
+export const session = {
+  get token(): string | null {
+    return sessionStorage.getItem(TOKEN);
+  },
+  set token(token: string | null) {
+    if (token) sessionStorage.setItem(TOKEN, token);
+    else sessionStorage.removeItem(TOKEN);
+  },
+};
+
+/** Any answer is a result. The path has no slash in front. */
+export async function send(path: string, { timeoutMs = 35_000, ...options }: Options = {}): Promise<Response> {
+  const headers = { ...options.headers, ...(session.token && { authorization: `Bearer ${session.token}` }) };
+  try {
+    return await fetch(`../${path}`, {
+      ...options,
+      headers,
+      cache: 'no-store',
+      signal: AbortSignal.timeout(timeoutMs),
+    });
+  } catch {
+    const doubt = (options.method ?? 'GET') === 'GET' ? '' : ', so it is unknown whether anything was changed';
+    throw new Refusal(`the node does not answer${doubt}`, 0);
+  }
+}
+
+/** The response, unless it is an error. */
+export async function accepted(response: Response): Promise<Response> {
+  if (response.ok) return response;
+  const { error = `the answer has status ${response.status}`, code } = await response.json().catch(() => ({}));
+  throw new Refusal(String(error), response.status, code);
+}
+
+/** Sends and receives JSON. */
+export async function call<T>(path: string, method = 'GET', body?: unknown): Promise<T> {
+  const content =
+    body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
+  return (await accepted(await send(path, { method, ...content }))).json();
+}

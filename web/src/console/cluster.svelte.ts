@@ -1,0 +1,123 @@
+/** What the console knows of a cluster: polled from a node, or read from a file. */
+import { messageOf } from '../state/format';
+import { accepted, call, Refusal, send, session } from './api';
+import type { Trace } from './keys';
+import { momentOf, parseRecording, type Moment, type Report } from './recording';
+
+/** What `kv play` has done to its nodes. */
+export interface Playground {
+  nodes: Record<string, 'running' | 'paused' | 'stopped'>;
+  links: { between: string[]; fault: { cut: boolean; delay_ms: number } }[];
+  traffic: boolean;
+  lab_port: number;
+}
+
+/** The pauses between two reports, and between two parts of the recording. */
+const [REPORT_MS, RECORDING_MS] = [1_000, 10_000];
+/** After this time without a report, the last one counts as old. */
+const OLD_MS = 2_700;
+const HOUR_MS = 3_600_000;
+
+export class Cluster {
+  /** `none` means that a plain web server has served the console. */
+  source = $state<'unknown' | 'none' | 'login' | 'node'>('unknown');
+  /** The name of the file that is open. */
+  file = $state('');
+  latest = $state.raw<Report | null>(null);
+  moments = $state.raw<Moment[]>([]);
+  /** The members whose records are not all among the moments. */
+  missing = $state.raw<string[]>([]);
+  /** The earlier moment that the user has chosen. */
+  past = $state.raw<Moment | null>(null);
+  /** Why the last request for a report has failed. */
+  failure = $state('');
+  playground = $state.raw<Playground | null>(null);
+  /** The user's last request for a key, and its outcome in a word. */
+  request = $state.raw<{ trace: Trace; told: string; failed: boolean } | null>(null);
+
+  #now = $state(0);
+  #received = $state(0);
+  #ageOnArrival = $state(0);
+  #recordedAt = -Infinity;
+  /** Changes with the source, so that late answers of the previous one are dropped. */
+  #epoch = 0;
+
+  readonly shown = $derived(this.past ?? (this.latest && momentOf(this.latest)));
+  readonly ageS = $derived(this.#ageOnArrival + Math.floor(Math.max(0, this.#now - this.#received) / 1_000));
+  readonly isOld = $derived(!this.file && (this.failure !== '' || this.#now - this.#received > OLD_MS));
+  /** Whether the picture is of the present, so that the user may act on it. */
+  readonly isLive = $derived(!this.file && !this.past);
+
+  /** Polls for as long as the page is open and visible. */
+  async follow(): Promise<void> {
+    // The wall clock also runs while the machine sleeps.
+    setInterval(() => (this.#now = Date.now()), 250);
+    while (this.source !== 'none') {
+      const pause = new Promise((resolve) => setTimeout(resolve, REPORT_MS));
+      if (!this.file && this.source !== 'login' && !document.hidden) await this.#refresh();
+      await pause;
+    }
+  }
+
+  async open(file: File): Promise<void> {
+    const { latest, moments, missing } = parseRecording(await file.text());
+    this.#forget();
+    [this.file, this.latest, this.moments, this.missing] = [file.name, latest, moments, missing];
+  }
+
+  /** Returns to the node, as the user with this token. */
+  async connect(token = session.token): Promise<void> {
+    this.#forget();
+    session.token = token;
+    if (this.source !== 'none') await this.#refresh();
+  }
+
+  async play(move: object): Promise<void> {
+    this.playground = await call<Playground>('play', 'POST', move);
+  }
+
+  #forget(): void {
+    this.#epoch += 1;
+    [this.latest, this.past, this.request, this.moments, this.missing] = [null, null, null, [], []];
+    [this.file, this.failure, this.#recordedAt] = ['', '', -Infinity];
+  }
+
+  async #refresh(): Promise<void> {
+    const epoch = this.#epoch;
+    try {
+      const response = await send('v1/cluster', { timeoutMs: 5_000 });
+      if (response.headers.has('kv-play')) this.playground = await call<Playground>('play');
+      const report: Report = await (await accepted(response)).json();
+      if (epoch !== this.#epoch) return;
+      if (this.latest && this.latest.topology.cluster !== report.topology.cluster) this.#forget();
+      [this.source, this.latest, this.failure] = ['node', report, ''];
+      [this.#received, this.#ageOnArrival] = [Date.now(), Number(response.headers.get('age'))];
+      // If this fails, the charts end early until the next attempt.
+      if (performance.now() - this.#recordedAt > RECORDING_MS) this.#extendRecording(report).catch(() => {});
+    } catch (error) {
+      if (epoch === this.#epoch) this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    const { status, code } = error instanceof Refusal ? error : { status: 0, code: '' };
+    if (code && (status === 401 || status === 403)) {
+      this.#forget();
+      this.source = 'login';
+    } else if (this.source === 'unknown') {
+      this.source = code || status >= 500 ? 'node' : 'none';
+    }
+    this.failure = status === 401 && !session.token ? '' : messageOf(error);
+  }
+
+  async #extendRecording({ reports, at_ms }: Report): Promise<void> {
+    this.#recordedAt = performance.now();
+    // A member that has returned knows more about the past.
+    const kept = reports.some(({ name }) => this.missing.includes(name)) ? [] : this.moments;
+    const epoch = this.#epoch;
+    const response = await accepted(await send(`v1/cluster/recording?after_ms=${kept.at(-1)?.at_ms ?? 0}`));
+    const { moments, missing } = parseRecording(await response.text());
+    if (epoch !== this.#epoch) return;
+    [this.moments, this.missing] = [[...kept, ...moments].filter((it) => at_ms - it.at_ms < HOUR_MS), missing];
+  }
+}

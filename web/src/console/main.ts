@@ -1,0 +1,12 @@
+/** The entry point of the console. It uses only types of the WebAssembly package. */
+import { mount } from 'svelte';
+import '../page.css';
+import './console.css';
+import Console from './Console.svelte';
+
+try {
+  document.documentElement.dataset['theme'] = localStorage.getItem('kv-theme') ?? '';
+} catch {
+  // Without storage, the system decides.
+}
+mount(Console, { target: document.body });

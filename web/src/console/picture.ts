@@ -1,0 +1,82 @@
+/** Puts a real cluster on the stage. The only traffic that is drawn is the user's own request. */
+import type { Flight, Picture, Problem, Server } from 'kv-wasm';
+import type { Cluster } from './cluster.svelte';
+import { duration } from './format';
+import type { Moment } from './recording';
+
+const BADGES: Partial<Record<Problem, string>> = {
+  disk_hangs: 'disk hangs',
+  disk_full: 'disk full',
+  disk_nearly_full: 'disk nearly full',
+  slow_disk: 'slow disk',
+  damaged: 'damaged',
+  lagging: 'lags',
+  clock_wrong: 'wrong clock',
+  certificate_expires: 'certificate',
+  stopping: 'stopping',
+  unconfirmed: 'no report',
+};
+
+/** What is wrong with a member, in a word or two each. */
+export function badgesOf({ diagnosis }: Moment, member: number): string[] {
+  return diagnosis.findings.flatMap(({ problem, members }) =>
+    members.includes(member) && Object.hasOwn(BADGES, problem) ? [BADGES[problem]!] : [],
+  );
+}
+
+export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playground'> | null): Picture {
+  const { topology, diagnosis } = moment;
+  const place = (name: string) => topology.members.findIndex((member) => member.name === name);
+  const request = live?.request && place(live.request.trace.node) >= 0 ? live.request : null;
+  // In a large cluster, these stand in the middle.
+  const starring =
+    request?.trace.replicas.map(place)
+    ?? [...diagnosis.findings.flatMap(({ members }) => members), ...(topology.strong[0] ?? [])].slice(0, 5);
+  const servers = topology.members.map(({ name, zone, leaving }, index): Server => {
+    const { presence, leads } = diagnosis.members[index]!;
+    const role = leads === 0 ? '' : topology.strong.length === 1 ? 'leader' : `leads ${leads}`;
+    return {
+      name,
+      zone: zone.length > 16 ? `${zone.slice(0, 15)}…` : zone,
+      state: presence === 'silent' ? 'silent' : 'up',
+      owns: starring.includes(index),
+      chips: [],
+      note: leaving ? 'leaving' : role,
+      badges: badgesOf(moment, index),
+      leads: leads > 0,
+      timer: undefined,
+    };
+  });
+  const messages = (request?.trace.hops ?? []).map((hop, index): Flight => ({
+    number: index,
+    from: place(hop.from),
+    to: place(hop.to),
+    word: { text: String(index + 1), tone: hop.duration_us === null || hop.refusal ? 'failed' : 'new' },
+    progress: 500,
+    lost: false,
+  }));
+  const delayed = live?.playground?.links.filter(({ fault }) => fault.delay_ms > 0) ?? [];
+  return {
+    servers,
+    clients: request
+      ? [
+          {
+            name: 'you',
+            node: place(request.trace.node),
+            told: { text: request.told, tone: request.failed ? 'failed' : 'plain' },
+            note: duration(request.trace.total_us),
+            message: undefined,
+          },
+        ]
+      : [],
+    messages: messages.filter(({ from, to }) => from !== to && from >= 0 && to >= 0),
+    cuts: diagnosis.cuts.flatMap(([a = 0, b = 0]): Picture['cuts'] => [
+      [a, b],
+      [b, a],
+    ]),
+    tuned: delayed.map(({ between: [a = '', b = ''], fault }) => [place(a), place(b), `+${fault.delay_ms} ms`]),
+    traffic: [],
+    written: [],
+    read: [],
+  };
+}

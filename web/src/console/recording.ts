@@ -1,0 +1,114 @@
+/** The reports and recordings of `/v1/cluster`, as a list of moments. A recording may come from any file. */
+import type { Diagnosis, MemberReport, Topology, Vitals } from 'kv-wasm';
+
+export interface Report {
+  at_ms: number;
+  seen_by: string;
+  topology: Topology;
+  diagnosis: Diagnosis;
+  reports: MemberReport[];
+}
+
+export interface Activity {
+  name: string;
+  vitals: Vitals;
+  events: { text: string; warns: boolean; count: number }[];
+  requests: { keyspace: string; operation: string; duration_us: number; error: string | null; count: number }[];
+}
+
+/** The cluster at one time. */
+export interface Moment extends Pick<Report, 'at_ms' | 'topology' | 'diagnosis'> {
+  members: Activity[];
+}
+
+export interface Recording {
+  latest: Report;
+  missing: string[];
+  moments: Moment[];
+}
+
+export const INTERVAL_MS = 5_000;
+
+// Examples of the parts that the console uses. An array stands for any number of its item, and NaN for an optional number.
+const VITALS = {
+  requests_per_minute: 0,
+  failures_per_minute: 0,
+  request_p99_us: NaN,
+  sync_p99_us: NaN,
+  disk_bytes: 0,
+  disk_free_bytes: 0,
+};
+const STATE = {
+  at_ms: 0,
+  topology: {
+    members: [{ name: '', address: '', zone: '', weight: 0, release: '' }],
+    owners: [[0]],
+    strong: [[0]],
+    causal: [[0]],
+    settings: {},
+  },
+  diagnosis: {
+    headline: '',
+    services: [{ name: '', parts: 0, unreadable: 0, unwritable: 0, leaderless: 0 }],
+    findings: [{ problem: '', members: [0], summary: '', consequence: '', advice: '', evidence: [''] }],
+    members: [{ name: '', presence: '', safe_to_stop: true, needed_by: '', leads: 0 }],
+    cuts: [[0]],
+  },
+};
+const ACTIVITY = {
+  name: '',
+  vitals: VITALS,
+  events: [{ text: '', count: 0 }],
+  requests: [{ keyspace: '', operation: '', duration_us: 0, count: 0 }],
+};
+const RECORDING = {
+  latest: { ...STATE, seen_by: '', reports: [{ name: '', vitals: VITALS }] },
+  missing: [''],
+  moments: [{ ...STATE, members: [ACTIVITY] }],
+};
+
+/** Reads a recording, and fills in what each moment shares with the previous one. */
+export function parseRecording(text: string): Recording {
+  const format = /^\s*\{\s*"kv_report":\s*(\d+)/.exec(text)?.[1];
+  if (format === undefined) throw new Error('this file is not a report of kv; save one with kv report');
+  if (format !== '1')
+    throw new Error('another release of kv has saved this report; open it in the console of that release');
+  try {
+    const recording: Recording = JSON.parse(text);
+    recording.moments.forEach((moment, index, all) => {
+      moment.topology ??= all[index - 1]!.topology;
+      moment.diagnosis ??= all[index - 1]!.diagnosis;
+    });
+    if (fits(recording, RECORDING, new Set()) && [...recording.moments, recording.latest].every(isConsistent))
+      return recording;
+  } catch {
+    // The advice is the same, whatever is wrong with it.
+  }
+  throw new Error('this report is damaged or incomplete; copy all of it again, or save a new one');
+}
+
+export function momentOf({ at_ms, topology, diagnosis, reports }: Report): Moment {
+  const members = reports.flatMap(({ name, vitals }) => (vitals ? [{ name, vitals, events: [], requests: [] }] : []));
+  return { at_ms, topology, diagnosis, members };
+}
+
+/** Whether something has failed. Choices of the operator and missing records do not count. */
+export function isTroubled({ findings }: Diagnosis): boolean {
+  return findings.some(
+    ({ problem }) =>
+      !['unconfirmed', 'missed_writes', 'settings_differ', 'moving', 'stale_reads', 'shared_zone'].includes(problem),
+  );
+}
+
+function fits(value: unknown, example: unknown, checked: Set<unknown>): boolean {
+  if (typeof example !== 'object') return typeof value === typeof example || (Number.isNaN(example) && value == null);
+  if (typeof value !== 'object' || value === null) return false;
+  if (checked.has(value)) return true;
+  checked.add(value);
+  if (Array.isArray(example)) return Array.isArray(value) && value.every((item) => fits(item, example[0], checked));
+  return Object.entries(example!).every(([name, part]) => fits(Reflect.get(value, name), part, checked));
+}
+
+function isConsistent({ topology: { members }, diagnosis }: Moment | Report): boolean {
+  return members.length > 0 && members.length === diagnosis.members.length;
+}

@@ -1,0 +1,17 @@
+<script lang="ts">
+  // A whole diagnosis in a few lines, as `kv status` prints it.
+  import type { Diagnosis } from 'kv-wasm';
+  import Findings from './Findings.svelte';
+
+  const { diagnosis }: { diagnosis: Diagnosis } = $props();
+  const { headline, findings, members } = $derived(diagnosis);
+  const safe = $derived(members.filter((it) => it.safe_to_stop && it.presence !== 'silent').map(({ name }) => name));
+</script>
+
+<p><b>{headline}</b></p>
+<Findings {findings} isHeaded={findings.some(({ summary }) => headline.startsWith(summary))} />
+<p>
+  {#if safe.length === 0}No running member is safe to stop.
+  {:else if safe.length === members.length}Any one member is safe to stop.
+  {:else}Safe to stop, one at a time: {safe.join(', ')}.{/if}
+</p>
