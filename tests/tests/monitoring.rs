@@ -1,10 +1,16 @@
-//! The status of a node, and the names of its metrics.
+//! The status, the metrics and the logs of a node, and the reports on a whole cluster.
 
-use std::collections::BTreeSet;
+mod findings;
+mod model;
+mod prometheus;
+mod recording;
+
+use std::collections::BTreeMap;
 
 use kv_core::model::status::{NodeStatus, RaftRole};
 use kv_tests::cluster::Cluster;
 use kv_tests::http::call;
+use kv_tests::process::{NodeProcess, command, eventually};
 
 /// Dashboards depend on these names, so the manual pins them.
 #[test]
@@ -43,25 +49,57 @@ fn the_status_of_a_server_is_that_of_the_core_plus_its_connections() {
     assert_eq!(status.storage.space_amplification, None, "there is no table yet");
 }
 
+#[test]
+fn logs_can_be_json() {
+    let cluster = Cluster::start_with(&[0], &["--log-format", "json"]);
+    let log = cluster.nodes[0].log();
+    let lines: Vec<serde_json::Value> =
+        log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let founded = lines
+        .iter()
+        .find(|line| line["message"].as_str().unwrap().starts_with("founded cluster"))
+        .unwrap();
+    assert!(
+        founded["level"] == "INFO" && founded["node"] == "n1" && founded["timestamp"].is_string(),
+        "{founded}"
+    );
+}
+
+/// Waits until a node's report on the cluster contains a text in its diagnosis, and returns the report.
+pub(crate) fn report_with(node: &NodeProcess, text: &str) -> serde_json::Value {
+    eventually(&format!("{} reports: {text}", node.name), || {
+        let report = node.get("/v1/cluster?timeout_ms=2000").is(200)?.json();
+        let diagnosis = report["diagnosis"].to_string();
+        if diagnosis.contains(text) { Ok(report) } else { Err(diagnosis) }
+    })
+}
+
+/// Runs a command against a node. Returns its exit code and all that it prints.
+fn kv(node: &NodeProcess, arguments: &[&str]) -> (Option<i32>, String) {
+    let output = command(arguments).env("KV_ADDR", &node.address).output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
 /// The row of a metric family in the manual, without its meaning.
 fn row_of(family: &str) -> String {
     let mut lines = family.lines().skip(1);
-    let (_, kind) = lines.next().unwrap().rsplit_once(' ').unwrap();
-    let (mut series, mut values) = (BTreeSet::new(), Vec::new());
-    for sample in lines {
-        let (id, _) = sample.split_once(' ').unwrap();
-        let (name, labels) = id.split_once('{').unwrap_or((id, "="));
-        let (label, value) = labels.rsplit_once('=').unwrap();
-        series.insert((name, label));
-        values.push(value.trim_end_matches('}').replace('"', "`"));
+    let (name, kind) = lines.next().unwrap().trim_start_matches("# TYPE ").split_once(' ').unwrap();
+    let mut labels: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for pair in
+        lines.filter_map(|sample| sample.split(['{', '}']).nth(1)).flat_map(|all| all.split(','))
+    {
+        let (label, value) = pair.split_once('=').unwrap();
+        let (values, value) = (labels.entry(label).or_default(), value.replace('"', "`"));
+        if !values.contains(&value) {
+            values.push(value);
+        }
     }
-    assert_eq!(series.len(), 1, "{family}");
-    let (name, label) = series.pop_first().unwrap();
-    let label = match label {
-        "" => String::new(),
+    labels.remove("le");
+    let labels = labels.into_iter().map(|(label, values)| match label {
         // The values of these labels depend on the node.
-        "group" | "kind" | "level" => format!("`{label}`"),
+        "group" | "kind" | "level" | "version" => format!("`{label}`"),
         _ => format!("`{label}`: {}", values.join(", ")),
-    };
-    format!("| `{name}` | {kind} | {label}")
+    });
+    let suffix = if kind == "counter" { "_total" } else { "" };
+    format!("| `{name}{suffix}` | {kind} | {}", labels.collect::<Vec<_>>().join("; "))
 }

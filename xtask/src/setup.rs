@@ -8,6 +8,7 @@
 //! | cargo-fuzz | runs the fuzz targets, only for `soak` | crates.io |
 //! | Chromium and its driver | run the tests that need a browser | Debian |
 //! | ip, ps | let tests simulate several machines and measure memory | Debian |
+//! | Prometheus | tests the metrics, the alerts and the dashboard | Debian |
 //! | Python packages | test the APIs with independent clients | PyPI |
 //! | libclang, a C++ compiler | build RocksDB, only for the benchmark against it | Debian |
 //!
@@ -23,6 +24,7 @@ mod clang;
 #[cfg(target_os = "linux")]
 mod debian_rust;
 mod node;
+mod prometheus;
 mod python;
 mod target;
 mod tools;
@@ -35,6 +37,7 @@ use anyhow::Result;
 pub(crate) use browser::Browser;
 pub(crate) use clang::ensure as ensure_clang;
 pub(crate) use node::{check as check_node, install as install_packages};
+pub(crate) use prometheus::ensure as ensure_prometheus;
 pub(crate) use python::ensure as ensure_python;
 pub(crate) use tools::{ensure_cargo_fuzz, ensure_wasm_pack};
 
@@ -93,6 +96,7 @@ pub(crate) fn run() -> Result<()> {
     let wasm = Wasm::ensure()?;
     let browser = Browser::ensure()?;
     ensure_python()?;
+    ensure_prometheus()?;
     ensure_system_tools()?;
     let folders: Vec<_> = wasm.folders.iter().map(|folder| folder.display().to_string()).collect();
     println!("\nAll tools are installed. To use them directly in this shell:\n");

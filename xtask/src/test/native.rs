@@ -74,10 +74,12 @@ pub(super) fn stage(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Res
 pub(super) fn nodes(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
     let python = setup::ensure_python()?;
     setup::ensure_system_tools()?;
+    let prometheus = setup::ensure_prometheus()?;
     artifacts.programs()?;
     shell::step("test real nodes", "processes, files and the command line", || {
         let mut cargo = cargo_test(selection, &["--test=nodes"])?;
         cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_PYTHON", python);
+        cargo.env("KV_PROMETHEUS", prometheus);
         shell::run(cargo.args(["--test-threads", CLUSTERS_AT_ONCE]))
     })
 }

@@ -1,0 +1,96 @@
+//! The alert rules and the dashboard in `deploy/monitoring`, with a real Prometheus.
+
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::{env, fs};
+
+use kv_tests::cluster::Cluster;
+use kv_tests::http::call;
+use kv_tests::process::{eventually, free_port};
+use serde_json::{Value, json};
+
+const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yml");
+
+/// `cargo xtask test` names the folder with the programs. Otherwise, they must be on the PATH.
+fn program(name: &str) -> Command {
+    Command::new(PathBuf::from(env::var_os("KV_PROMETHEUS").unwrap_or_default()).join(name))
+}
+
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn each_alert_fires_when_it_should_and_names_a_section_of_the_runbook() {
+    let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring/alerts.test.yml");
+    let output = program("promtool").args(["test", "rules", tests]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let (runbook, tests) = (
+        include_str!("../../../docs/runbook.md").to_lowercase(),
+        fs::read_to_string(tests).unwrap(),
+    );
+    for rule in ALERTS.split("- alert: ").skip(1) {
+        let (name, section) =
+            (rule.lines().next().unwrap(), rule.split_once("runbook.md#").unwrap().1.trim());
+        assert!(
+            tests.contains(name)
+                && runbook.contains(&format!("## {}\n", section.replace('-', " "))),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn every_query_of_the_dashboard_returns_data_from_a_real_cluster() {
+    let files = concat!(env!("CARGO_MANIFEST_DIR"), "/certificates/node");
+    let cluster = Cluster::start_with(
+        &[0, 1, 2],
+        &["--tls-cert", &format!("{files}.pem"), "--tls-key", &format!("{files}.key")],
+    );
+    let targets: Vec<&String> = cluster.nodes.iter().map(|node| &node.address).collect();
+    let job = json!({ "job_name": "kv", "scrape_interval": "1s", "static_configs": [{ "targets": targets }] });
+    fs::write(cluster.folder.path().join("config"), json!({ "scrape_configs": [job] }).to_string())
+        .unwrap();
+    let (address, mut prometheus) = (format!("127.0.0.1:{}", free_port()), program("prometheus"));
+    prometheus.args([
+        "--config.file=config",
+        "--storage.tsdb.path=series",
+        "--web.listen-address",
+        &address,
+    ]);
+    let _server =
+        Server(prometheus.current_dir(&cluster.folder).stderr(Stdio::null()).spawn().unwrap());
+
+    let dashboard: Value =
+        serde_json::from_str(include_str!("../../../deploy/monitoring/dashboard.json")).unwrap();
+    let targets = dashboard["panels"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|panel| panel["targets"].as_array().unwrap());
+    let in_alerts = ALERTS
+        .split(|it: char| !it.is_alphanumeric() && it != '_')
+        .filter(|word| word.starts_with("kv_"));
+    for query in targets.map(|target| target["expr"].as_str().unwrap()).chain(in_alerts) {
+        let query = query.replace("$job", "kv").replace("$__rate_interval", "1m");
+        let escaped: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        eventually(&query, || {
+            cluster.nodes[0].put("/v1/strong/keys/k", b"v").is(200)?;
+            let answer =
+                call("GET", &format!("http://{address}/api/v1/query?query={escaped}"), &[], None)
+                    .is(200)?
+                    .json();
+            let has_number = answer["data"]["result"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|it| it["value"][1] != "NaN");
+            has_number.then_some(()).ok_or_else(|| answer.to_string())
+        });
+    }
+}
