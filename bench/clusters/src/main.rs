@@ -33,6 +33,7 @@
 //! | `backup.rs` | measures backup, restore and recovery |
 //! | `capacity.rs` | fills one node far beyond its memory |
 //! | `causal.rs` | compares kv's causal keyspace with its other two |
+//! | `console.rs` | counts the instructions for viewers and for the recorder |
 //! | `overload.rs` | overloads each keyspace, the proxy and etcd |
 //! | `proxy.rs` | measures the cost of a proxy, and lists of keys |
 //! | `repair.rs` | measures anti-entropy with a million keys |
@@ -48,6 +49,7 @@ mod backup;
 mod capacity;
 mod causal;
 mod client;
+mod console;
 mod delay;
 mod fixed_rate;
 mod floor;
@@ -169,6 +171,9 @@ struct Options {
     /// Measure only backup, restore and recovery, with 1 GiB in the strong keyspace
     #[arg(long)]
     backup: bool,
+    /// Measure only what ten viewers of the console and the recorder cost; needs Valgrind
+    #[arg(long)]
+    console: bool,
     /// Measure YCSB's mixes A, B, C and E, with more data than the smallest memory budget
     #[arg(long, conflicts_with_all = ["plots", "tail"])]
     mixes: bool,
@@ -236,6 +241,7 @@ impl Options {
     /// What the clusters are filled with. Over a long distance, the usual data would take minutes.
     fn data(&self) -> Data {
         match (self.mixes, self.round_trip) {
+            _ if self.console => console::DATA,
             _ if self.backup => backup::DATA,
             (true, _) => mixes::DATA,
             (false, Some(_)) => Data { keys: 10_000, ..Data::USUAL },
@@ -277,6 +283,7 @@ impl Options {
             || self.overload
             || self.is_scaling()
             || self.repair
+            || self.console
             || self.gigabytes.is_some()
         {
             Some(System::Kv)
@@ -357,6 +364,9 @@ fn run(options: &Options) -> Result<()> {
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     if let Some(gigabytes) = options.gigabytes {
         return capacity::run(gigabytes, options).await;
+    }
+    if options.console {
+        return console::run(options).await;
     }
     if options.backup {
         return backup::run(options).await;

@@ -167,6 +167,18 @@ impl Cluster {
         self.launch(System::Kv, Protection::None, program)
     }
 
+    /// Kills kv's nodes, and starts each again as the arguments of another command.
+    pub(crate) fn restart_under(&mut self, wrapper: &Command, program: &Path) -> Result<()> {
+        self.stop()?;
+        for (number, node) in (1..).zip(self.kv(program, Protection::None)?) {
+            let mut command = Command::new(wrapper.get_program());
+            command.args(wrapper.get_args()).arg(program).args(node.get_args());
+            let log = File::create(self.folder.join(format!("{number}.log")))?;
+            self.children.push(spawn(&command, log)?);
+        }
+        Ok(())
+    }
+
     /// Kills the nodes, and keeps their data.
     pub(crate) fn stop(&mut self) -> Result<()> {
         for mut child in std::mem::take(&mut self.children) {
