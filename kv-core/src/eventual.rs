@@ -252,6 +252,7 @@ impl Eventual {
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
     pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         self.hints.interrupt();
+        self.feed.on_link_down(env, peer);
         self.give_up_copies(env, peer);
         self.hedge_without(env, peer);
         let forwarded = self

@@ -15,7 +15,7 @@ use super::{Env, Eventual};
 use crate::collections::Map;
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
-use crate::model::id::{BootCount, Incarnation, LogPosition, RequestId};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
 use crate::model::memory;
 use crate::model::message::CorrelationId;
@@ -194,6 +194,15 @@ impl Feed {
             && let Some(watch) = self.watches.remove(&correlation)
         {
             deliver(env, watch.origin, None, LogPosition::START, result);
+        }
+    }
+
+    /// Ends the waits for a member whose link is lost. If it has restarted, watches must find its gap before the next
+    /// owner restarts or is replaced.
+    pub(super) fn on_link_down<D>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+        let mut waits = |it: &mut Watch| it.request.member == peer && Micros(0) < it.request.wait;
+        for watch in self.watches.extract(&mut waits) {
+            deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
         }
     }
 

@@ -172,8 +172,10 @@ impl Cursor {
         self.feeds.values().all(|(_, coverage)| *coverage == Coverage::Whole)
     }
 
+    /// An owner that has never answered does not count yet, unless none has.
     fn has_no_gaps(&self, owners: &[NodeId]) -> bool {
-        owners.iter().all(|&owner| self.coverage(owner).is_some_and(|it| it != Coverage::Gap))
+        owners.iter().any(|owner| self.feeds.contains_key(owner))
+            && !owners.iter().any(|&owner| self.has_gap(owner))
     }
 
     fn has_whole_feed(&self, owners: &[NodeId], counts: impl Fn(&NodeId) -> bool) -> bool {
