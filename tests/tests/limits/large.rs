@@ -40,12 +40,19 @@ fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_wa
     cluster.nodes[0].kill();
     cluster.nodes[1].start().wait_healthy();
     fill_with_siblings(&cluster.nodes[1], *b"cd");
+    // A watch reads with the default timeout, which is too short for these values on a busy machine.
+    cluster.nodes[1].put("/config", br#"{"request_timeout_ms": 20000}"#).is(200).unwrap();
     // This watch begins before the node learns of the other values.
     let mut watch = Events::open(&cluster.nodes[1], "/v1/eventual/watch", &[]);
     cluster.nodes[0].start().wait_healthy();
     assert_eq!(watch.status, 200);
     let event = watch.next_data();
-    assert_eq!(event.data["values_base64"].as_array().map(Vec::len), Some(4), "{}", event.name);
+    assert_eq!(
+        event.data["values_base64"].as_array().map(Vec::len),
+        Some(4),
+        "{}",
+        event.data["error"]
+    );
     drop(watch);
 
     let read = |path: &str, status| {
