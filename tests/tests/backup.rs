@@ -104,6 +104,63 @@ fn every_key_is_restored_in_the_same_and_in_a_new_cluster() {
     assert!((1..=600_000).contains(&ttl), "{ttl}");
 }
 
+/// All records of `strong`.
+fn records(node: &NodeProcess) -> Vec<Value> {
+    let page =
+        eventually("all shards answer", || node.get("/v1/strong/keys?limit=10000").is(200)).json();
+    assert!(page["next"].is_null());
+    page["records"].as_array().unwrap().clone()
+}
+
+#[test]
+fn an_etag_of_another_cluster_matches_no_key_that_was_here_before() {
+    let clusters = [(); 2].map(|()| Cluster::start_with(&[0], &["--shards", "4"]));
+    let [old, node] = clusters.each_ref().map(|cluster| &cluster.nodes[0]);
+    assert!(records(old).is_empty() && records(node).is_empty());
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(kv(old, "backup", folder.path()).0, Some(0));
+    let etag = old.put(STRONG, b"there").is(200).unwrap().header("etag").to_owned();
+    assert_eq!(node.put(STRONG, b"here").header("etag"), etag);
+
+    let lease = node.post("/v1/strong/leases", br#"{"ttl_ms":600000,"key":"lease"}"#).json();
+    node.put(&format!("{LEASE}?lease={}", lease["id"].as_str().unwrap()), b"mine").is(200).unwrap();
+    for number in 0..16 {
+        node.put(&format!("/v1/strong/keys/t{number}?ttl_ms=600000"), b"\xfe").is(200).unwrap();
+    }
+    // More than one page.
+    let put = |number: u32| json!({ "put": { "key": format!("{{a}}%FF{number}"), "value": "v" } });
+    let body = json!({ "then": (0..1_001).map(put).collect::<Vec<_>>() }).to_string();
+    node.post("/v1/strong/transaction", body.as_bytes()).is(200).unwrap();
+
+    let before = records(node);
+    for _ in 0..2 {
+        let (code, message) = kv(node, "restore", folder.path());
+        assert_eq!(code, Some(0), "{message}");
+        call("PUT", &node.url(STRONG), &[("if-match", &etag)], Some(b"wrong")).is(412).unwrap();
+        let after = records(node);
+        assert_eq!(after.len(), before.len());
+        for (before, after) in before.iter().zip(&after) {
+            assert!(after["revision"].as_u64() > Some(1 << 40), "{after}");
+            for field in ["key", "value_base64", "lease", "created"] {
+                assert_eq!(after[field], before[field]);
+            }
+            let (had, has) = (before["ttl_ms"].as_u64(), after["ttl_ms"].as_u64());
+            assert!(has.is_some() == had.is_some() && has <= had, "{after}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_of_a_proxy_says_to_use_its_servers() {
+    let (cluster, folder) = (Cluster::start_separately(1), tempfile::tempdir().unwrap());
+    let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&cluster.nodes[0].address]);
+    let (code, message) = kv(proxy.start().wait_healthy(), "backup", folder.path());
+    assert_eq!(code, Some(2), "{message}");
+    for part in ["this is a proxy", "each of its servers directly", "nothing was saved"] {
+        assert!(message.contains(part), "{part:?} is not in {message}");
+    }
+}
+
 #[test]
 fn a_restored_key_ends_when_its_lease_would_have() {
     let (cluster, folder) = (Cluster::start(&[0]), tempfile::tempdir().unwrap());

@@ -13,6 +13,7 @@ mod json_lines;
 mod manifest;
 mod pages;
 mod restore;
+mod revisions;
 
 pub(super) use create::create;
 pub(super) use import::import;

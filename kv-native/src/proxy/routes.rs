@@ -48,6 +48,7 @@ pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
         .route("/locate", get(locate))
         .route("/health", get(health))
         .route("/metrics", get(metrics))
+        .route("/v1/backup", get(backup))
         .method_not_allowed_fallback(api::wrong_method)
         .fallback(unknown_path);
     api::guarded(router.with_state(Arc::clone(&proxy)), proxy)
@@ -90,6 +91,12 @@ async fn metrics(State(proxy): State<Arc<Proxy>>) -> Result<Response, Failure> {
     let text =
         text.map_err(|_| Failure::new(Code::Internal, "the metrics could not be encoded"))?;
     Ok(([(CONTENT_TYPE, metrics::MEDIA_TYPE)], text).into_response())
+}
+
+/// Tells `kv backup` where the keys are.
+async fn backup() -> Response {
+    let message = "this is a proxy, which stores no keys. Back up each of its servers directly with kv backup --addr SERVER DIR, or only one if they form a cluster";
+    Failure::new(Code::InvalidRequest, message).into()
 }
 
 async fn unknown_path() -> Response {

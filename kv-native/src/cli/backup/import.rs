@@ -1,7 +1,7 @@
 //! `kv restore`: writes all keys of a backup to a running cluster, each as a new write.
 //!
-//! Keys that were deleted since the backup therefore exist again, and keys that it does not contain stay as
-//! they are. A first pass checks the backup, so nothing is written if any of it cannot be.
+//! Keys that were deleted since the backup therefore exist again, and keys that it does not contain keep
+//! their values. A first pass checks the backup, so nothing is written if any of it cannot be.
 //!
 //! A write with an unknown outcome is not repeated. The import continues with the other keys, and names that key
 //! at the end.
@@ -23,14 +23,12 @@ use serde_json::{Value, json};
 use ureq::http::Method;
 
 use super::manifest::{self, Counts, Manifest};
-use super::{json_lines, pages, styled};
+use super::{json_lines, pages, revisions, styled};
 use crate::api::http::names::CONTEXT;
 use crate::api::http::query::encoded;
-use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
 use crate::cli::client::args::AtArgs;
 use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
 use crate::cli::{Exit, Kind, confirm};
-use crate::server::clock::Clock;
 use crate::service::status::Status;
 
 /// The import stops after this many writes with an unknown outcome. A node that fails causes at most one for each
@@ -152,8 +150,7 @@ fn check_limit(
     }
 }
 
-/// If the backup is of another cluster, makes sure that its revisions mean nothing here: no new value gets one of
-/// them, and no watch continues from one.
+/// Skips the revisions of the backup, unless it is known to be of this cluster.
 fn skip_revisions(client: &Client, summary: &Summary) -> Result<(), Exit> {
     let status: Status = client.call_with_retries(&Request::get("/v1/status"))?.parse()?;
     let Some(cluster) =
@@ -161,21 +158,7 @@ fn skip_revisions(client: &Client, summary: &Summary) -> Result<(), Exit> {
     else {
         return Ok(());
     };
-    let change = |name: &str, shard, revision| {
-        let body = HistoryChange { revision, shard: Some(shard) };
-        client.call_with_retries(
-            &Request::new(Method::POST, format!("/v1/strong/history/{name}")).json(&body),
-        )
-    };
-    let least = summary.revision.after_loss(Clock::new().now().wall).0;
-    for shard in 0..cluster.shards as u32 {
-        let ShardRevision { revision, .. } = change("advance", shard, least)?.parse()?;
-        match change("compact", shard, revision) {
-            Err(exit) if exit.kind() != Kind::Missed => return Err(exit),
-            _ => {}
-        }
-    }
-    Ok(())
+    revisions::skip(client, cluster.shards as u32, summary.revision)
 }
 
 /// What the writing threads share.

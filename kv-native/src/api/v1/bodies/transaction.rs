@@ -53,6 +53,7 @@ pub(crate) enum StrongRelation {
 pub(crate) struct StrongStep {
     pub(crate) get: Option<StrongGetStep>,
     pub(crate) put: Option<StrongPutStep>,
+    pub(crate) touch: Option<StrongTouchStep>,
     pub(crate) delete: Option<StrongDeleteStep>,
     #[schema(no_recursion)]
     pub(crate) transaction: Option<StrongTransaction>,
@@ -86,6 +87,13 @@ pub(crate) struct StrongPutStep {
     /// Whether to return the record that it replaces.
     #[serde(default)]
     pub(crate) previous: bool,
+}
+
+/// Writes a key again with the value, lease and expiry that it has, so that it gets a new revision. It must exist.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StrongTouchStep {
+    pub(crate) key: EncodedKey,
 }
 
 /// Deletes a `key`, the keys with a `prefix`, or those from `start` up to but not including `end`.

@@ -59,7 +59,7 @@ pub(super) fn routes() -> Routes {
         WriteErrors,
         (status = 200, body = StrongOutcome, description = "One branch was carried out, and a majority has its changes on disk"),
         (status = 400, description = "The body is malformed, writes a key twice, or uses several shards; nothing was changed"),
-        (status = 404, description = "A lease does not exist; nothing was changed"),
+        (status = 404, description = "A lease, or a key to touch, does not exist; nothing was changed"),
         (status = 409, description = "It touches too much data, reads a future revision, or its session refuses it; this request changed nothing"),
         (status = 410, description = "It reads a revision that has been compacted; nothing was changed"),
         (status = 413, description = "A value is larger than `value_bytes_max`"),
@@ -123,16 +123,27 @@ fn transaction_of(body: StrongTransaction) -> Result<Transaction, String> {
 
 fn steps_of(steps: Vec<StrongStep>) -> Result<Transaction, String> {
     let mut all = Vec::new();
-    for StrongStep { get, put, delete, transaction } in steps {
-        match (get, put, delete, transaction) {
-            (Some(get), None, None, None) => all.push(get_of(get)?),
-            (None, Some(put), None, None) => all.push(put_of(put)?),
-            (None, None, Some(StrongDeleteStep { key, prefix, start, end, previous }), None) => {
+    for StrongStep { get, put, touch, delete, transaction } in steps {
+        match (get, put, touch, delete, transaction) {
+            (Some(get), None, None, None, None) => all.push(get_of(get)?),
+            (None, Some(put), None, None, None) => all.push(put_of(put)?),
+            (None, None, Some(touch), None, None) => all.push(Step::Put {
+                key: touch.key.0,
+                value: None,
+                lifetime: Lifetime::Unchanged,
+                previous: Detail::Count,
+            }),
+            (None, None, None, Some(delete), None) => {
+                let StrongDeleteStep { key, prefix, start, end, previous } = delete;
                 let keys = keys_of(key, prefix, start, end)?;
                 all.push(Step::Delete { keys, previous: detail(previous) });
             }
-            (None, None, None, Some(nested)) => all.extend(transaction_of(nested)?.0),
-            _ => return Err("a step needs exactly one of get, put, delete and transaction".into()),
+            (None, None, None, None, Some(nested)) => all.extend(transaction_of(nested)?.0),
+            _ => {
+                return Err(
+                    "a step needs exactly one of get, put, touch, delete and transaction".into()
+                );
+            }
         }
     }
     Ok(Transaction(all))

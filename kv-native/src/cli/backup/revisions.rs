@@ -1,0 +1,81 @@
+//! Makes sure that the revisions of another cluster mean nothing here: no value has or gets one of them, and no watch
+//! continues from one.
+
+use std::{panic, thread};
+
+use indicatif::ProgressBar;
+use kv_core::model::id::Revision;
+use serde_json::json;
+use ureq::http::Method;
+
+use super::styled;
+use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision, StrongPage, StrongRecord};
+use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
+use crate::cli::{Exit, Kind};
+use crate::server::clock::Clock;
+
+const KEYS: &str = "/v1/strong/keys";
+
+/// Skips the revisions of a cluster whose backup ends at `last`, including those that it has used since.
+pub(super) fn skip(client: &Client, shards: u32, last: Revision) -> Result<(), Exit> {
+    // A user who may not list the keys is refused before anything changes.
+    client.call_with_retries(&Request::get(KEYS).option("limit", Some(1)))?;
+    let least = last.after_loss(Clock::new().now().wall).0;
+    (0..shards).try_for_each(|shard| advance(client, shard, least))?;
+    // From here on, every write gets a later revision. So the scan need not be a snapshot.
+    touch_up_to(client, least).map_err(|exit| {
+        exit.during("giving the existing keys new revisions").into_kind(Kind::Partial).advise(
+            "Revisions were skipped, but no keys were restored. You can safely run the command again",
+        )
+    })
+}
+
+/// Raises the revision of a shard, and discards its history.
+fn advance(client: &Client, shard: u32, least: u64) -> Result<(), Exit> {
+    let change = |name: &str, revision| {
+        let body = HistoryChange { revision, shard: Some(shard) };
+        client.call_with_retries(
+            &Request::new(Method::POST, format!("/v1/strong/history/{name}")).json(&body),
+        )
+    };
+    let ShardRevision { revision, .. } = change("advance", least)?.parse()?;
+    match change("compact", revision) {
+        Err(exit) if exit.kind() != Kind::Missed => Err(exit),
+        _ => Ok(()),
+    }
+}
+
+/// Touches all keys that have at most this revision, many at a time.
+fn touch_up_to(client: &Client, revision: u64) -> Result<(), Exit> {
+    let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys got a new revision");
+    let mut after = None;
+    loop {
+        let request = Request::get(KEYS).option("after", after);
+        let StrongPage { mut records, next } = client.call_with_retries(&request)?.parse()?;
+        records.retain(|record| record.revision <= revision);
+        thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for share in records.chunks(records.len().div_ceil(CONNECTIONS_MAX).max(1)) {
+                threads.push(scope.spawn(|| share.iter().try_for_each(|it| touch(client, it))));
+            }
+            threads
+                .into_iter()
+                .try_for_each(|it| it.join().unwrap_or_else(|cause| panic::resume_unwind(cause)))
+        })?;
+        bar.inc(records.len() as u64);
+        if next.is_none() {
+            return Ok(());
+        }
+        after = next;
+    }
+}
+
+/// Gives a key a new revision, unless it was written or deleted since the scan.
+fn touch(client: &Client, StrongRecord { key, revision, .. }: &StrongRecord) -> Result<(), Exit> {
+    let body = json!({
+        "if": [{ "key": key, "revision": revision }],
+        "then": [{ "touch": { "key": key } }],
+    });
+    let request = Request::new(Method::POST, "/v1/strong/transaction").json(&body);
+    client.call_with_retries(&request).map(drop)
+}
