@@ -13,6 +13,7 @@ mod probe;
 mod proxy;
 mod recover;
 mod replay;
+mod sandbox;
 mod serve;
 mod simulate;
 mod storage;
@@ -45,7 +46,7 @@ use simulate::SimArgs;
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// Print results, messages and errors as JSON, one object per line (not for play, node, proxy and
+    /// Print results, messages and errors as JSON, one object per line (not for play, sandbox, node, proxy and
     /// completions)
     #[arg(long, global = true, display_order = 100)]
     json: bool,
@@ -55,6 +56,8 @@ struct Cli {
 enum Command {
     /// Start three nodes on this machine and serve the playground page
     Play(play::PlayArgs),
+    /// Run a throwaway cluster in the background, and break it
+    Sandbox(sandbox::Sandbox),
     /// Start a node
     Node(Box<NodeArgs>),
     /// Start a proxy: one address in front of several nodes, for requests with many keys
@@ -303,7 +306,7 @@ fn parse(arguments: &[OsString]) -> Result<Command, Exit> {
 fn definition() -> clap::Command {
     fn with_exit_codes(command: clap::Command) -> clap::Command {
         match command.get_name() {
-            "play" | "node" | "proxy" | "mgmt" | "secret" | "completions" => {
+            "play" | "sandbox" | "node" | "proxy" | "mgmt" | "secret" | "completions" => {
                 command.after_help("Exit codes: 0 done, 1 failed, 2 bad usage")
             }
             _ => command.after_long_help(exit::help()).mut_subcommands(with_exit_codes),
@@ -314,12 +317,17 @@ fn definition() -> clap::Command {
 
 fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(), Exit> {
     match command {
-        Command::Play(_) | Command::Node(_) | Command::Proxy(_) | Command::Completions { .. }
+        Command::Play(_)
+        | Command::Sandbox(_)
+        | Command::Node(_)
+        | Command::Proxy(_)
+        | Command::Completions { .. }
             if is_json() =>
         {
             Err(Exit::misuse("--json is not supported by this command, which reports no result"))
         }
         Command::Play(args) => play::run(&args, page),
+        Command::Sandbox(sandbox) => sandbox.run(),
         Command::Node(args) => serve::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale, revision } => client::get(&key, stale, revision),

@@ -149,6 +149,7 @@ fn only_the_console_of_play_can_break_nodes() {
     }
     call("POST", &play.node(0, "/play"), &[], Some(kill.as_bytes())).is(404).unwrap();
     play.console("POST", "/play", &[], r#"{"kill": "n4"}"#).is(400).unwrap();
+    play.console("POST", "/play", &[], r#""stop""#).is(400).unwrap();
     assert_eq!(play.console("GET", "/play", &[], "").json()["nodes"]["n1"], "running");
 }
 

@@ -62,9 +62,16 @@ pub(crate) struct PlayArgs {
     /// Clients that may use the console. The nodes read the same variable.
     #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_enum, default_value = "loopback", hide = true)]
     plain_http_from: Reach,
+    /// The number of nodes, if this process runs them for `kv sandbox`.
+    #[arg(long, hide = true, value_parser = value_parser!(u16).range(1..=5))]
+    sandbox: Option<u16>,
 }
 
 impl PlayArgs {
+    fn count(&self) -> u16 {
+        self.sandbox.unwrap_or(NODES)
+    }
+
     /// Where the page and the nodes listen.
     fn host(&self) -> &'static str {
         if self.all_addresses { "0.0.0.0" } else { "127.0.0.1" }
@@ -88,7 +95,7 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let page_port = page.as_ref().map(|_| args.port);
     check_ports(
         args.host(),
-        page_port.into_iter().chain((0..NODES).map(|index| args.nodes + index)),
+        page_port.into_iter().chain((0..args.count()).map(|index| args.nodes + index)),
     )?;
     let no_signals = |error| Exit::failed(format!("cannot handle signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
@@ -132,8 +139,8 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
 }
 
 async fn listen_for_console(args: &PlayArgs) -> Result<(TcpListener, u16), Exit> {
-    let is_taken =
-        args.port == CONSOLE_PORT || (args.nodes..args.nodes + NODES).contains(&CONSOLE_PORT);
+    let is_taken = args.port == CONSOLE_PORT
+        || (args.nodes..args.nodes + args.count()).contains(&CONSOLE_PORT);
     let port = args.console.unwrap_or(if is_taken { 0 } else { CONSOLE_PORT });
     let listener = match TcpListener::bind((args.host(), port)).await {
         Err(_) if args.console.is_none() => TcpListener::bind((args.host(), 0)).await,
@@ -183,7 +190,7 @@ async fn all_healthy(
     ended: &mut mpsc::UnboundedReceiver<Ended>,
 ) -> Result<(), Exit> {
     let urls: Vec<String> =
-        (1..=NODES).map(|index| format!("http://{}/health", address(args, index))).collect();
+        (1..=args.count()).map(|index| format!("http://{}/health", address(args, index))).collect();
     let healthy = async {
         for url in urls {
             while !is_healthy(url.clone()).await {
@@ -221,7 +228,7 @@ fn welcome(args: &PlayArgs, console: Option<u16>) -> String {
     } else {
         text.push_str("  The page    is missing from this build; cargo xtask install adds it, and needs Node.js\n");
     }
-    for index in 1..=NODES {
+    for index in 1..=args.count() {
         let label = if index == 1 { "The nodes" } else { "" };
         text.push_str(&format!("  {label:<10}  http://{}  (n{index})\n", address(args, index)));
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use rustix::process::{Signal, getpid, kill_process};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, mpsc, watch};
@@ -13,7 +14,7 @@ use tokio::time::sleep;
 
 use super::process::{self, Ended, PlayNode, State};
 use super::relay::{self, LinkFault, LinkFaults};
-use super::{NODES, PlayArgs, address};
+use super::{PlayArgs, address};
 use crate::cli::Exit;
 use crate::server::meter::KEYSPACES;
 
@@ -46,6 +47,7 @@ pub(super) enum Move {
         fault: LinkFault,
     },
     Traffic(bool),
+    Stop,
 }
 
 impl Playground {
@@ -54,9 +56,9 @@ impl Playground {
         args: &PlayArgs,
         report_end: mpsc::UnboundedSender<Ended>,
     ) -> Result<Arc<Self>, Exit> {
-        let addresses: Vec<String> = (1..=NODES).map(|index| address(args, index)).collect();
+        let addresses: Vec<String> = (1..=args.count()).map(|index| address(args, index)).collect();
         let (links, mut relays, mut nodes) = (watch::Sender::default(), Vec::new(), Vec::new());
-        for index in 1..=NODES {
+        for index in 1..=args.count() {
             let relay = relay::start(relays.len(), addresses.clone(), links.subscribe()).await;
             let relay =
                 relay.map_err(|error| Exit::failed(format!("cannot open a port: {error}")))?;
@@ -100,7 +102,7 @@ impl Playground {
         let place = |name: &String| {
             (0..count)
                 .find(|place| name_at(*place) == *name)
-                .ok_or("kv play runs only n1, n2 and n3; nothing was changed")
+                .ok_or("there is no such node; nothing was changed")
         };
         match &next {
             Move::Kill(name) => nodes[place(name)?].kill().await,
@@ -127,6 +129,10 @@ impl Playground {
                 });
             }
             Move::Traffic(is_on) => self.has_traffic.store(*is_on, Relaxed),
+            Move::Stop if self.args.sandbox.is_some() => {
+                kill_process(getpid(), Signal::TERM).map_err(|error| error.to_string())?;
+            }
+            Move::Stop => return Err("only a sandbox can be stopped in this way".into()),
         }
         Ok(())
     }
@@ -134,7 +140,8 @@ impl Playground {
     /// The names and the addresses of the nodes that run.
     pub(super) async fn running(&self) -> Vec<(String, String)> {
         let nodes = self.nodes.lock().await;
-        let running = (0..NODES).zip(&*nodes).filter(|(_, node)| node.state() == State::Running);
+        let running =
+            (0..self.args.count()).zip(&*nodes).filter(|(_, node)| node.state() == State::Running);
         running.map(|(place, _)| (name_at(place.into()), address(&self.args, place + 1))).collect()
     }
 

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 
-use super::{NODES, PlayArgs, address};
+use super::{PlayArgs, address};
 use crate::cli::{Exit, say};
 
 /// How long the nodes may take to stop before they are killed.
@@ -71,7 +71,7 @@ impl PlayNode {
             Exit::failed(format!("cannot find the path of this program: {error}"))
         })?;
         let cluster: Vec<String> =
-            (1..=NODES).map(|other| format!("n{other}@{}", address(args, other))).collect();
+            (1..=args.count()).map(|other| format!("n{other}@{}", address(args, other))).collect();
         let data = args.data.join(&name);
         let mut options = format!("node --name {name} --cluster {}", cluster.join(","));
         if args.all_addresses {
