@@ -221,6 +221,15 @@ pub enum Action {
     Add,
     /// Restarts a new cluster with the layout of a real one.
     Arrange(Box<Arrangement>),
+    /// Gives one message that is under way another time of arrival, which may also be earlier.
+    Reschedule {
+        /// The number of the message ([`crate::InFlight::number`]).
+        message: u64,
+        /// How long it takes from now.
+        after: Micros,
+    },
+    /// From now on, a crash loses all writes that were not synced, and not only a random part of them.
+    WorstCrashes,
 }
 
 /// What a client asks for in a simulated run.
@@ -345,11 +354,13 @@ impl Action {
             | Self::Link { .. }
             | Self::Lose { .. }
             | Self::Delay { .. }
+            | Self::Reschedule { .. }
             | Self::CausalShare(_)
             | Self::Vary
             | Self::Add
             | Self::Arrange(_)
             | Self::MixedClients(_)
+            | Self::WorstCrashes
             | Self::Bandwidth { .. }
             | Self::Workload(_) => None,
         }

@@ -74,7 +74,8 @@ impl Fault {
             | Action::Link { own: Some(_), .. }
             | Action::Bandwidth { per_second: 1.., .. }
             | Action::Lose { .. }
-            | Action::Delay { .. } => Some(Self::Loss),
+            | Action::Delay { .. }
+            | Action::Reschedule { .. } => Some(Self::Loss),
             Action::Fill { .. }
             | Action::Exhaust { .. }
             | Action::Slow { .. }
@@ -98,6 +99,7 @@ impl Fault {
             | Action::Add
             | Action::Arrange(_)
             | Action::MixedClients(_)
+            | Action::WorstCrashes
             | Action::Bandwidth { per_second: 0, .. }
             | Action::Client { .. } => None,
         }

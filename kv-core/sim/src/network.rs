@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 use kv_core::codec;
 use kv_core::collections::{Map, Set};
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
-use kv_core::model::time::{Micros, Mono};
+use kv_core::model::time::Mono;
 
 use crate::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
 use connection::{Abandoned, Bandwidth};
@@ -196,10 +196,14 @@ impl Network {
         }
     }
 
-    /// Delays a message, so that later ones may overtake it. Returns its new time of arrival.
-    pub(crate) fn delay(&mut self, number: u64, by: Micros) -> Option<Mono> {
+    /// Changes when a message arrives, regardless of the others on its lane. Returns the new time.
+    pub(crate) fn reschedule(
+        &mut self,
+        number: u64,
+        change: impl FnOnce(Mono) -> Mono,
+    ) -> Option<Mono> {
         let flight = self.flights.get_mut(number)?;
-        flight.info.arrives = flight.info.arrives + by;
+        flight.info.arrives = change(flight.info.arrives);
         Some(flight.info.arrives)
     }
 
@@ -362,6 +366,7 @@ mod tests {
     use kv_core::model::message::Message;
     use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::ring::Placement;
+    use kv_core::model::time::Micros;
     use kv_core::rng::{Ratio, Rng};
 
     use super::direction::Delivery;
@@ -552,7 +557,7 @@ mod tests {
         let [(lost, _), (late, at), (other, _)] =
             [1, 2, 3].map(|id| send(&mut network, Mono(0), (0, 1), id));
         network.lose(lost);
-        assert_eq!(network.delay(late, Micros(50)), Some(at + Micros(50)));
+        assert_eq!(network.reschedule(late, |at| at + Micros(50)), Some(at + Micros(50)));
         let error = |network: &Network, now, number| network.find(now, number).unwrap_err().0;
         assert!(error(&network, Mono(0), lost).contains("already lost"));
         assert!(error(&network, Mono(0), 99).contains("message 99 is not in flight"));

@@ -9,6 +9,7 @@ use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 
@@ -51,9 +52,11 @@ impl World {
                 self.check_link(*from, *to, matches!(action, Action::Cut { .. }))
             }
             Action::Partition { groups } => self.check_groups(groups),
-            Action::Heal | Action::Vary | Action::MixedClients(_) | Action::Bandwidth { .. } => {
-                Ok(())
-            }
+            Action::Heal
+            | Action::Vary
+            | Action::MixedClients(_)
+            | Action::WorstCrashes
+            | Action::Bandwidth { .. } => Ok(()),
             Action::Arrange(arrangement) => self.check_arrangement(arrangement),
             Action::Add => SimConfig { nodes: self.nodes() + 1, ..SimConfig::default() }.check(),
             Action::Stop { node } if self.is_paused(*node) => {
@@ -63,7 +66,7 @@ impl World {
             Action::Network(network) => network.check(),
             Action::Link { from, to, own } => self.check_own(*from, *to, *own),
             Action::Lose { message } => self.network.find(self.now(), *message).map(drop),
-            Action::Delay { message, by } => {
+            Action::Delay { message, by } | Action::Reschedule { message, after: by } => {
                 self.network.find(self.now(), *message)?;
                 check_delay(*by)
             }
@@ -241,7 +244,11 @@ impl World {
             Action::Network(network) => self.network.config = network,
             Action::Link { from, to, own } => self.network.set_own(from, to, own),
             Action::Lose { message } => self.network.lose(message),
-            Action::Delay { message, by } => self.delay(message, by),
+            Action::Delay { message, by } => self.reschedule(message, |arrives| arrives + by),
+            Action::Reschedule { message, after } => {
+                let at = self.now() + after.max(Micros(1));
+                self.reschedule(message, |_| at);
+            }
             Action::Set { node, changes } => {
                 self.ask(node, Purpose::Settings, Request::Admin(AdminRequest::Set { changes }));
             }
@@ -273,6 +280,7 @@ impl World {
                 self.arrange(arrangement).expect("it has worked on a copy")
             }
             Action::Add => self.add_machine(),
+            Action::WorstCrashes => self.has_worst_crashes = true,
             Action::MixedClients(on) => self.switch_mixed_clients(on),
             Action::Bandwidth { per_second, queue } => self.network.limit(per_second, queue),
             Action::Stop { node } => self.deliver(node, Input::Stopping),

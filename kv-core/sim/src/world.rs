@@ -84,6 +84,8 @@ pub struct World {
     pub(crate) removed: Set<u16>,
     /// Whether [`Action::Vary`] was carried out.
     pub(crate) is_varied: bool,
+    /// Whether [`Action::WorstCrashes`] was carried out.
+    pub(crate) has_worst_crashes: bool,
     pub(crate) disk_losses: Vec<Arc<DiskLoss>>,
     /// Checks what the nodes send, if [`Self::check_durability`] was called.
     durability: Option<DurabilityChecker>,
@@ -158,6 +160,7 @@ impl World {
             first_settings,
             removed: Set::new(),
             is_varied: false,
+            has_worst_crashes: false,
             disk_losses: Vec::new(),
             durability: None,
             misunderstood: None,
@@ -606,6 +609,10 @@ impl World {
         let mut jobs: Vec<Job> = self.queue.entries().filter_map(job).collect();
         jobs.extend(self.abandon(node).iter().filter_map(job));
         if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            if self.has_worst_crashes {
+                machine.disk = machine.disk.durable();
+                jobs.clear();
+            }
             machine.crash(jobs.iter());
         }
         self.queue.withdraw_all(|event| event.is_lost_in_crash(node));

@@ -388,6 +388,7 @@ fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
         (network(1, Ratio::ZERO, wrong), "reordering must be a share"),
         (Action::Lose { message: 1 }, "message 1 is not in flight"),
         (Action::Delay { message: u64::MAX, by: Micros(1) }, "is not in flight"),
+        (Action::Reschedule { message: under_way, after: late }, "delayed by at most 60000 ms"),
         (Action::Delay { message: under_way, by: late }, "delayed by at most 60000 ms"),
         (Action::FailSync { node: 2 }, "n3 is down, so no sync can fail"),
         (Action::Misread { node: 0 }, "n1 has no tables yet"),

@@ -48,6 +48,7 @@ impl fmt::Display for Action {
             Self::Link { from, to, own: None } => format!("unlink {} {}", name(*from), name(*to)),
             Self::Lose { message } => format!("lose {message}"),
             Self::Delay { message, by } => format!("delay {message} by={}", by),
+            Self::Reschedule { message, after } => format!("reschedule {message} after={after}"),
             Self::Set { node, changes } => {
                 format!("set {} {}", name(*node), setting_pairs(changes).join(" "))
             }
@@ -76,6 +77,7 @@ impl fmt::Display for Action {
             Self::Vary => String::from("vary"),
             Self::Arrange(arrangement) => format!("arrange {arrangement}"),
             Self::Add => String::from("add"),
+            Self::WorstCrashes => String::from("worst_crashes"),
             Self::MixedClients(on) => format!("mixed {}", if *on { "on" } else { "off" }),
             Self::Bandwidth { per_second, queue } => {
                 format!("bandwidth {per_second} queue={queue}")
@@ -167,6 +169,9 @@ impl Action {
             ("delay", [message], [("by", by)]) => {
                 Self::Delay { message: number(message)?, by: duration(by)? }
             }
+            ("reschedule", [message], [("after", after)]) => {
+                Self::Reschedule { message: number(message)?, after: duration(after)? }
+            }
             ("set", [node], pairs) => {
                 Self::Set { node: node_of(node)?, changes: settings_of(pairs)? }
             }
@@ -200,6 +205,7 @@ fn other_command(
         ("vary", [], []) => Action::Vary,
         ("arrange", [], pairs) => Action::Arrange(Arrangement::parse(pairs)?.into()),
         ("add", [], []) => Action::Add,
+        ("worst_crashes", [], []) => Action::WorstCrashes,
         ("mixed", [state @ ("on" | "off")], []) => Action::MixedClients(*state == "on"),
         ("bandwidth", [per_second], [("queue", queue)]) => {
             Action::Bandwidth { per_second: number(per_second)?, queue: number(queue)? }

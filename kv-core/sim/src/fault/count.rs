@@ -213,7 +213,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         Action::Wipe { .. } => Kind::Wipe,
         Action::Partition { .. } => Kind::Partition,
         Action::Lose { .. } => Kind::LostMessage,
-        Action::Delay { .. } => Kind::DelayedMessage,
+        Action::Delay { .. } | Action::Reschedule { .. } => Kind::DelayedMessage,
         Action::Slow { wait: SimConfig::DELAY_MAX, .. } => Kind::HungDisk,
         Action::Slow { .. } => Kind::SlowDisk,
         Action::Stop { .. } => Kind::PlannedStop,
@@ -241,6 +241,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::Add
         | Action::Arrange(_)
         | Action::MixedClients(_)
+        | Action::WorstCrashes
         | Action::Bandwidth { per_second: 0, .. }
         | Action::Client { .. } => return,
     };

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use kv_core::model::id::{Index, NodeId, Revision, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
-use kv_core::model::time::Micros;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::node::NodeView;
 use kv_core::rng::Rng;
 
@@ -174,13 +174,14 @@ impl World {
         self.set_timer(node);
     }
 
-    pub(crate) fn delay(&mut self, message: u64, by: Micros) {
+    /// Changes when a message arrives.
+    pub(crate) fn reschedule(&mut self, message: u64, change: impl FnOnce(Mono) -> Mono) {
         self.queue.withdraw_all(
             |event| matches!(event, Scheduled::Arrival { number, .. } if *number == message),
         );
         let flight = self.network.find(self.now(), message);
         let Ok(to) = flight.map(|flight| flight.to) else { return };
-        if let Some(at) = self.network.delay(message, by) {
+        if let Some(at) = self.network.reschedule(message, change) {
             self.queue.enter(at, Scheduled::Arrival { to, number: message });
         }
     }
