@@ -4,17 +4,30 @@ import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { defineConfig } from 'vitest/config';
 import { firstScene } from './first-scene.ts';
 import { consolePage } from './build/console.ts';
+import { course } from './build/course.ts';
 import { delivery } from './build/delivery.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 export default defineConfig({
   base: './',
-  plugins: [svelte(), firstScene(), consolePage(), delivery()],
-  resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
+  plugins: [svelte(), firstScene(), course(), consolePage(), delivery()],
+  resolve: {
+    alias: {
+      'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js'),
+      'kv-wasm-weakened': at('../kv-wasm/pkg-weakened/weakened.js'),
+    },
+  },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },
   // One script and one style sheet, which a page that is saved as one file contains.
-  build: { target: 'es2022', cssCodeSplit: false, assetsInlineLimit: 0, reportCompressedSize: false },
+  build: {
+    rolldownOptions: { checks: { pluginTimings: false } },
+    modulePreload: false,
+    target: 'es2022',
+    cssCodeSplit: false,
+    assetsInlineLimit: 0,
+    reportCompressedSize: false,
+  },
   test: { include: ['src/**/*.test.ts'], environment: 'node' },
 });

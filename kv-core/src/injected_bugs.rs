@@ -1,7 +1,7 @@
 //! Known bugs that tests can inject, to prove that the checkers find them.
 //!
-//! A checker that has never found anything proves nothing. With the cargo feature `bugs`, which only tests
-//! enable, a test can inject one bug at a time into its own thread. The affected code calls
+//! A checker that has never found anything proves nothing. With the cargo feature `bugs`, a test or a challenge of the
+//! page can inject one bug at a time into its own thread. The affected code calls
 //! [`is_injected`]. Without the feature, that is `false` at compile time, and the bugs are not in the
 //! build.
 //!

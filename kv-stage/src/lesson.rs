@@ -10,6 +10,7 @@ use kv_sim::ActionRefused;
 use kv_sim::config::refuse;
 
 pub use self::draft::draft;
+use crate::scene::References;
 use crate::words::first_word;
 
 /// The script of the Lab: a cluster with a few generated clients, in which the reader may do anything.
@@ -40,6 +41,7 @@ lab
 pub(crate) struct Lesson {
     pub(crate) title: String,
     pub(crate) steps: Vec<Step>,
+    pub(crate) references: Option<References>,
 }
 
 /// One press of the button, with what the reader is told before and after it.
@@ -91,13 +93,13 @@ impl Lesson {
     pub(crate) fn parse(text: &str) -> Result<Self, LessonError> {
         let (mut lesson, mut step) = (Self::default(), Step::default());
         let mut is_complete = false;
-        for (number, text) in (1..).zip(text.lines().map(str::trim)) {
-            if text.is_empty() || text.starts_with('#') {
-                continue;
-            }
-            let line = Line { number, text: text.into() };
-            match first_word(text) {
+        for line in lines(text) {
+            match first_word(&line.text) {
                 ("title", title) => lesson.title = title.into(),
+                (word @ ("term" | "paper" | "source" | "$" | ">"), rest) => {
+                    let references = lesson.references.get_or_insert_default();
+                    references.add(word, rest).map_err(|error| line.blame(&error))?;
+                }
                 (word, _) => {
                     step.add(&line).map_err(|error| line.blame(&error))?;
                     is_complete = word == "take" || word == "lab";
@@ -148,6 +150,26 @@ impl Step {
     }
 }
 
+impl References {
+    fn add(&mut self, word: &str, text: &str) -> Result<(), ActionRefused> {
+        match (word, self.commands.last_mut()) {
+            ("term", _) => self.term = text.into(),
+            ("paper", _) => {
+                let (citation, address) = text.split_once(" | ").unwrap_or((text, ""));
+                if !address.is_empty() && !address.starts_with("https://") {
+                    return refuse("the address of a paper must begin with https://");
+                }
+                self.papers.push((citation.into(), address.into()));
+            }
+            ("source", _) => self.sources.push(text.into()),
+            ("$", _) => self.commands.push((text.into(), Vec::new())),
+            (_, Some((_, output))) => output.push(text.into()),
+            (_, None) => return refuse("output needs a command; add a line that begins with `$`"),
+        }
+        Ok(())
+    }
+}
+
 impl Choice {
     fn parse(is_right: bool, text: &str, number: u32) -> Result<Self, ActionRefused> {
         match with_condition(text, number) {
@@ -183,8 +205,15 @@ impl fmt::Display for LessonError {
 
 impl std::error::Error for LessonError {}
 
+/// The lines of a script, without empty ones and comments.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = Line> {
+    let all = (1..).zip(text.lines().map(str::trim));
+    all.filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
+        .map(|(number, text)| Line { number, text: text.into() })
+}
+
 /// Splits a text from the condition after its `|`, if it has one.
-fn with_condition(text: &str, number: u32) -> (String, Option<Line>) {
+pub(crate) fn with_condition(text: &str, number: u32) -> (String, Option<Line>) {
     match text.split_once('|') {
         Some((text, condition)) => {
             (text.trim().into(), Some(Line { number, text: condition.trim().into() }))

@@ -2,6 +2,7 @@
 //!
 //! A [`lesson`] is a script, and so are the Lab and a demo. A [`Tape`] plays a script frame by frame, records what the
 //! reader does, and goes to any frame again. Each frame is a [`scene`], to which a [`diagram`] adds one mechanism.
+//! A [`challenge`] lets the reader make the moves, and checks them.
 //! The page only draws this data, so native tests see exactly what a reader sees.
 //!
 //! ```
@@ -15,6 +16,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod challenge;
 pub mod details;
 pub mod diagram;
 pub mod lesson;
@@ -28,5 +30,9 @@ mod words;
 
 pub use tape::{Input, Recording, Tape};
 
-/// A hash of the sources of this crate. With another one, a [`Recording`] may play differently.
-pub const BUILD: &str = env!("KV_BUILD");
+/// Identifies the sources: those of the core, as in a share link, and then those of this crate. With another build, a
+/// [`Recording`] or a solution may play differently.
+#[must_use]
+pub fn build() -> String {
+    format!("{}-{:.8}", kv_sim::BUILD, env!("KV_BUILD"))
+}

@@ -4,6 +4,7 @@
 
 mod attack;
 mod command;
+mod contest;
 mod ending;
 
 use std::collections::VecDeque;
@@ -14,6 +15,7 @@ use kv_sim::ActionRefused;
 use kv_sim::config::refuse;
 
 use self::attack::Attack;
+use self::contest::Contest;
 pub(crate) use self::ending::Ending;
 use crate::lesson::{Lesson, LessonError, Line, Step};
 use crate::scene::Phase;
@@ -55,6 +57,8 @@ pub(crate) struct Player {
     /// Whether a `check` of the script has failed because of them.
     is_derailed: bool,
     pub(crate) ending: Option<Rc<Ending>>,
+    /// Only a challenge has one, once it is prepared.
+    contest: Option<Contest>,
 }
 
 /// How far a command has come.
@@ -94,6 +98,7 @@ impl Player {
             changes: Vec::new(),
             is_derailed: false,
             ending: None,
+            contest: None,
         };
         player.prepare()?;
         Ok(player)
@@ -130,6 +135,9 @@ impl Player {
 
     /// Plays one frame. Fails if the script does not go as its text says.
     pub(crate) fn advance(&mut self) -> Result<(), LessonError> {
+        if self.is_in_turn() {
+            return self.advance_turn();
+        }
         if self.phase != Phase::Playing {
             self.stage.repeat_requests();
         }
@@ -153,6 +161,7 @@ impl Player {
                 self.go();
                 return Ok(());
             }
+            _ if self.contest.is_some() => return self.begin_turn(command),
             TAKE_OVER => return self.take_over(),
             _ => {}
         }
@@ -207,6 +216,7 @@ impl Player {
         let Stage { clients, frame, .. } = &self.stage;
         matches!(self.phase, Phase::Playing | Phase::Free)
             || !self.queue.is_empty()
+            || self.is_in_turn()
             || clients.iter().any(|client| client.repeats)
             || self.changed_at.is_some_and(|at| *frame < at + AFTERMATH || !self.stage.is_quiet())
     }
@@ -218,7 +228,8 @@ impl Player {
 
     /// Whether the script's claims may no longer hold.
     fn is_changed(&self) -> bool {
-        self.changed_at.is_some() || !self.stage.pins.is_empty() || self.phase == Phase::Free
+        let is_pinned = !self.stage.pins.is_empty() && self.contest.is_none();
+        self.changed_at.is_some() || is_pinned || self.phase == Phase::Free
     }
 
     fn go(&mut self) {
@@ -248,7 +259,7 @@ impl Player {
         self.roles.insert(0, (format!("{{{role}}}"), text));
     }
 
-    fn fill_in(&self, text: &str) -> String {
+    pub(crate) fn fill_in(&self, text: &str) -> String {
         self.roles.iter().fold(text.into(), |text: String, (role, name)| text.replace(role, name))
     }
 

@@ -65,6 +65,8 @@ pub struct Text {
     pub explanation: Vec<String>,
     /// The conclusion. Empty unless it has held in this run.
     pub takeaway: String,
+    /// Where to read on. Only the end of the last step has this.
+    pub references: Option<References>,
     /// Which changes of the reader kept the conclusion from holding; empty if it held.
     pub difference: String,
     /// Whether the reader has changed the run.
@@ -73,6 +75,19 @@ pub struct Text {
     pub sliders: Vec<String>,
     /// The diagram that the step shows, and the node that it is about.
     pub view: Option<(View, u16)>,
+}
+
+/// What connects a lesson to books, to the code and to real nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Tsify)]
+pub struct References {
+    /// What the field calls the lesson's subject.
+    pub term: String,
+    /// Citations, each with its `https` address or an empty text.
+    pub papers: Vec<(String, String)>,
+    /// Paths of files in kv's source.
+    pub sources: Vec<String>,
+    /// Shell commands, each with some lines of its output.
+    pub commands: Vec<(String, Vec<String>)>,
 }
 
 /// How far a step has come.

@@ -4,11 +4,13 @@
 //! travels between a client and its node, which takes no simulated time.
 
 mod answer;
+mod checkers;
 mod client;
 mod command;
 mod condition;
 mod copies;
 mod faults;
+mod gate;
 mod labels;
 mod members;
 mod messages;
@@ -25,6 +27,7 @@ use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, SimConfig, World};
 
 pub(crate) use self::answer::{cause, outcome_word, request_word};
+pub(crate) use self::checkers::Checkers;
 pub(crate) use self::client::{CLIENTS_MAX, Client};
 pub(crate) use self::faults::{FAULTS, written_bytes};
 use self::members::Members;
@@ -54,6 +57,8 @@ pub(crate) struct Stage {
     pub(crate) meter: Meter,
     pub(crate) logs: Logs,
     pub(crate) members: Members,
+    /// Only challenges have them.
+    pub(crate) checkers: Option<Checkers>,
     pub(crate) twin: Option<Box<Twin>>,
     /// The sliders that the reader holds in place. Commands do not move them.
     pub(crate) pins: Vec<Pin>,
@@ -91,6 +96,7 @@ pub(crate) enum Extra {
     Heartbeats,
     Suspicions,
     Elections,
+    Entries,
     Hints,
     Comparisons,
     Tables,
@@ -103,6 +109,7 @@ impl Extra {
             "heartbeats" => Self::Heartbeats,
             "suspicions" => Self::Suspicions,
             "elections" => Self::Elections,
+            "entries" => Self::Entries,
             "hints" => Self::Hints,
             "comparisons" => Self::Comparisons,
             "tables" => Self::Tables,
@@ -134,6 +141,7 @@ impl Stage {
             meter: Meter::default(),
             logs: Logs::default(),
             members: Members::default(),
+            checkers: None,
             twin: None,
             pins: Vec::new(),
             provocation: None,
@@ -179,9 +187,12 @@ impl Stage {
 
     /// Whether all clients have their answers, and all messages that matter have arrived.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.lingering == 0
-            && self.slow_pace().is_none()
-            && !self.clients.iter().any(Client::is_busy)
+        self.is_still() && !self.clients.iter().any(Client::is_busy)
+    }
+
+    /// Whether no message is moving.
+    pub(crate) fn is_still(&self) -> bool {
+        self.lingering == 0 && self.slow_pace().is_none() && !self.is_held()
     }
 
     /// Plays one frame, but not beyond `limit`.
@@ -229,6 +240,7 @@ impl Stage {
     fn end_frame(&mut self) {
         self.take_sample();
         self.observe_members();
+        self.run_checkers();
         if let Some(group) = self.group_id() {
             self.logs.follow(&self.world, group, &self.setup.keys);
         }

@@ -8,6 +8,8 @@ mod branch;
 mod difference;
 mod output;
 
+use std::rc::Rc;
+
 use kv_sim::{ActionRefused, Run};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
@@ -265,6 +267,23 @@ impl Tape {
     #[must_use]
     pub fn phase(&self) -> Phase {
         self.player.phase
+    }
+
+    /// Shows frames that were played before. Each command was given to one of the players, and led to the next. The
+    /// tape stands at the last command.
+    pub(crate) fn showing(players: &[Rc<Player>], commands: &[String]) -> Self {
+        let input = |(player, command): (&Rc<Player>, &String)| Input {
+            frame: player.stage.frame,
+            command: command.clone(),
+            waited: false,
+        };
+        let inputs: Vec<Input> = players.iter().zip(commands).map(input).collect();
+        let beginning = Player::clone(&players[0]);
+        let player = Player::clone(&players[inputs.len().saturating_sub(1)]);
+        let mut tape = Self::of(String::new(), vec![beginning], player);
+        tape.branches = vec![Branch::played(players, inputs)];
+        tape.give_inputs();
+        tape
     }
 
     fn of(source: String, beginnings: Vec<Player>, player: Player) -> Self {

@@ -62,15 +62,15 @@ impl<'a> Why<'a> {
 
     /// Adds an event to the chain, with the link that its cause came over. Returns its text.
     fn add_event(&self, chain: &mut Explanation, entry: &TraceEntry) -> String {
-        let text = format!("{} {}", name(entry.node), self.predicate(&entry.event.kind));
+        let text = format!("{} {}", name(entry.node), self.predicate(entry));
         chain.connect(entry.node, self.sender(entry).unwrap_or(entry.node));
         chain.add(entry.at, text.clone());
         text
     }
 
     /// What a node did, to follow its name.
-    fn predicate(&self, kind: &EventKind) -> String {
-        let name = |id| self.stage.name_of(id);
+    fn predicate(&self, entry: &TraceEntry) -> String {
+        let (name, kind) = (|id| self.stage.name_of(id), &entry.event.kind);
         match kind {
             EventKind::Suspected { node, silent } => {
                 format!("suspected {} after {} of silence", name(*node), span(*silent))
@@ -92,6 +92,9 @@ impl<'a> Why<'a> {
             }
             EventKind::Raft { event: RaftEvent::SteppedDown { .. }, .. } => {
                 "stopped being the leader".into()
+            }
+            EventKind::Repaired { replica, .. } if *replica == self.world.node_id(entry.node) => {
+                "repaired its own copy".into()
             }
             EventKind::Repaired { replica, .. } => format!("sent {} a repair", name(*replica)),
             EventKind::Differs { from, .. } => {

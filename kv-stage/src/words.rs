@@ -60,6 +60,12 @@ pub(crate) fn text(bytes: &[u8]) -> String {
     text.chars().take(TEXT_MAX).chain(more).collect()
 }
 
+/// A text from a link, shortened to fit in a message.
+pub(crate) fn shortened(text: &str) -> String {
+    const MAX: usize = 80;
+    text.chars().take(MAX).chain(text.chars().nth(MAX).map(|_| '…')).collect()
+}
+
 /// Several values as one word.
 pub(crate) fn joined(values: Vec<Word>) -> Word {
     let join = |all: Word, next: Word| {

@@ -2,13 +2,15 @@
 //!
 //! The claims are checked against the simulated world itself, without the conditions that the lessons state.
 
+use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::rng::Rng;
-use kv_sim::{Action, OperationRecord, World};
+use kv_sim::checker::Property;
+use kv_sim::{Action, History, OperationRecord, World};
 use kv_stage::Tape;
 use kv_stage::scene::{Phase, Scene, State, Subject, Tone};
 
@@ -60,7 +62,7 @@ fn the_phone_of_the_first_lesson_tries_another_server() {
 
 #[test]
 fn a_stale_read_with_overlapping_quorums_is_traced_to_an_unfinished_write() {
-    let mut tape = step("attack", 3);
+    let mut tape = step("backwards", 1);
     let question = tape.finish().questions.pop().unwrap();
     assert_has(
         &tape.why(question.subject).unwrap().sentence,
@@ -107,6 +109,7 @@ fn meddle(tape: &mut Tape, rng: &mut Rng) -> Scene {
             4 if !clients.is_empty() => {
                 format!("{}: look", clients[rng.below(clients.len() as u64) as usize].name)
             }
+            _ if nodes == 1 => "power n1".into(),
             _ => format!("toggle n{} n{}", a + 1, (a + 1 + rng.below(nodes - 1)) % nodes + 1),
         };
         if tape.phase() != Phase::Done {
@@ -169,25 +172,8 @@ fn check_reasons(tape: &Tape, context: &str) {
 
 /// What a step's conclusion says about its run, restated in terms of the world.
 fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
-    let last = |client: u16| {
-        world
-            .operations()
-            .filter(|it| it.client == Some(1_000 + 2 * client))
-            .last()
-            .map(answer)
-            .unwrap_or_default()
-    };
+    let (last, holds) = (|client| last_answer(world, client), |node, key| values(world, node, key));
     let down = (0..world.nodes()).filter(|node| !world.is_up(*node)).count();
-    let holds = |node, key: &str| {
-        let object = world.object(node, key.as_bytes());
-        let mut values: Vec<_> = object
-            .iter()
-            .flat_map(|it| it.siblings())
-            .filter_map(|(_, it)| it.value.clone())
-            .collect();
-        values.sort();
-        String::from_utf8(values.join(&b" + "[..])).unwrap()
-    };
     let copies = || (0..world.nodes()).map(|node| holds(node, "cart"));
     let groups = || {
         (0..world.nodes())
@@ -200,7 +186,7 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
         })
     };
     let causal = |key: &str| world.causal_value(2, key.as_bytes()).is_some();
-    match (&lesson[3..], step) {
+    match (&lesson[4..], step) {
         ("plug", _) => down > 0 && last(0) == "milk",
         ("quorum", 1) => down > 1 && last(0) == "error",
         ("quorum", _) => down > 1 && last(0) == "milk",
@@ -208,10 +194,10 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
         ("stale", _) => last(1) == "milk",
         ("overlap", 1) | ("timeout", 2) => last(1) == "eggs",
         ("overlap", 2) => last(1) == "tea",
-        ("overlap", 3) | ("ticket", 1) => {
+        ("coupon", 1) | ("ticket", 1) => {
             last(1) == "saved" && world.operations().filter(|it| answer(it) == "saved").count() > 1
         }
-        ("overlap" | "ticket", _) => last(1) == "too late",
+        ("coupon" | "ticket", _) => last(1) == "too late",
         ("repair", _) | ("hint", 2) => holds(2, "cart") == "eggs",
         ("siblings", 1) => holds(1, "cart") == "eggs + tea",
         ("siblings", _) => holds(2, "cart") == "cake",
@@ -224,24 +210,84 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
         ("cut-off", _) => (0..3).all(|node| {
             world.strong_value(node, b"cart").is_none_or(|(_, value)| value != b"eggs")
         }),
-        ("attack", 1 | 3) => {
+        ("attack", 1) => {
             world.operations().any(|it| it.operation.value().is_some_and(|value| value != "milk"))
         }
         ("attack", _) => {
-            world.operations().all(|it| it.operation.value().is_none_or(|value| value == "milk"))
+            let mut history = History::default();
+            history.follow(world);
+            Property::Latest.check(&history.operations(Property::Latest)).violation().is_none()
         }
         ("hint", _) => last(0) == "saved" && down > 0,
         ("merkle", _) => holds(1, "cart") == "eggs",
-        ("causality", 1) => holds(2, "reply") == "Yes!" && holds(2, "question").is_empty(),
-        ("causality", 2) => world.causal_held(2) > 0 && !causal("reply"),
-        ("causality", _) => causal("question") && causal("reply"),
+        ("causality", 1) => holds(2, "A") == "Yes!" && holds(2, "Q").is_empty(),
+        ("causality", 2) => world.causal_held(2) > 0 && !causal("A"),
+        ("causality", _) => causal("Q") && causal("A"),
+        ("gossip", _) => world.is_cut(0, 2) && !suspects(0),
+        ("outdated", _) => leaders > 0 && strong_copies(world, "eggs") > 0,
+        (lesson, _) => is_mechanism_shown(lesson, step, world),
+    }
+}
+
+/// The same for the lessons on placement, versions, the log and storage.
+fn is_mechanism_shown(lesson: &str, step: usize, world: &World) -> bool {
+    let (last, holds) = (|client| last_answer(world, client), |node, key| values(world, node, key));
+    let owners = |keyspace| world.replicas(keyspace, b"cart");
+    let others = || (0..world.nodes()).filter(|node| !owners(Keyspace::Eventual).contains(node));
+    let reported =
+        |name| world.trace_since(0).any(|it| it.node == 0 && it.event.kind.name() == name);
+    match (lesson, step) {
+        ("ring", 1) => last(0) == "saved" && others().all(|node| holds(node, "cart").is_empty()),
+        ("ring" | "sloppy", 2) => last(1) == "milk",
+        ("join", _) => world.layout().is_some_and(|it| it.members.len() == 5 && it.is_settled()),
+        ("retry", _) => holds(1, "eggs") == ["3", "2"][step - 1],
+        ("sloppy", _) => last(0) == "saved" && others().any(|node| holds(node, "cart") == "eggs"),
+        ("tombstone", _) => last(1) == "nothing" && holds(2, "cart").is_empty(),
+        ("vectors", _) => holds(2, "cart") == ["tea", "cake + rice"][step - 1],
+        ("clocks", _) => holds(0, "cart") == "tea",
+        ("threshold", _) => reported("clock_pruned"),
+        ("reshard", 1) => owners(Keyspace::Causal).len() == 2,
+        ("reshard", _) => last(0) == "milk",
+        ("backwards", _) => last(1) == "1:0" && last(2) == "0:0",
+        ("log", 1) => last(0) != "saved" && strong_copies(world, "eggs") == 0,
+        ("log", _) => last(0) == "saved" && strong_copies(world, "eggs") < 3,
+        ("members", _) => world.actions().iter().any(|it| {
+            matches!(it.action, Action::Remove { node, .. } if !owners(Keyspace::Strong).contains(&node))
+        }),
+        ("tables", 1) => reported("flushed"),
+        ("tables", 2) => holds(0, "cart") == "eggs",
+        ("tables", _) => reported("compacted"),
+        ("bloom", _) => last(0) == "nothing" && reported("flushed"),
+        ("checksum", _) => world.is_up(0) && (reported("unreadable") || reported("file_damaged")),
+        ("cap", 1) => [0, 1, 2].map(last) == ["saved", "saved", "error"],
+        ("cap", _) => [0, 1, 2].map(last) == ["milk", "error", "milk"],
         _ => panic!("say here what step {step} of {lesson} claims"),
     }
 }
 
+fn last_answer(world: &World, client: u16) -> String {
+    let own = world.operations().filter(|it| it.client == Some(1_000 + 2 * client));
+    own.last().map(answer).unwrap_or_default()
+}
+
+/// The values of an eventual key on a node.
+fn values(world: &World, node: u16, key: &str) -> String {
+    let object = world.object(node, key.as_bytes());
+    let siblings = object.iter().flat_map(|it| it.siblings());
+    let mut values: Vec<_> = siblings.filter_map(|(_, it)| it.value.clone()).collect();
+    values.sort();
+    String::from_utf8(values.join(&b" + "[..])).unwrap()
+}
+
+/// How many running nodes have this value in the strong cart.
+fn strong_copies(world: &World, value: &str) -> usize {
+    let copies = (0..world.nodes()).filter_map(|node| world.strong_value(node, b"cart"));
+    copies.filter(|(_, copy)| copy == value.as_bytes()).count()
+}
+
 /// The word for an outcome; empty while there is none.
 fn answer(record: &OperationRecord) -> String {
-    let is_read = record.operation.value().is_none();
+    let is_read = record.operation.name().ends_with("get");
     let mut values: Vec<&[u8]> = match record.outcome.as_ref().map(|(_, outcome)| outcome) {
         None => return String::new(),
         Some(Err(RequestError::Unknown(_))) if !is_read => return "not sure".into(),
@@ -256,6 +302,7 @@ fn answer(record: &OperationRecord) -> String {
         Some(Ok(Reply::Causal(CausalReply::Key(reply)))) if is_read => {
             reply.value().iter().map(|it| &it[..]).collect()
         }
+        Some(Ok(_)) if record.operation.value().is_none() => return "deleted".into(),
         Some(Ok(_)) => return "saved".into(),
     };
     values.sort_unstable();

@@ -6,9 +6,11 @@
 
 #![forbid(unsafe_code)]
 
+pub mod challenge;
 pub mod search;
 
 use kv_sim::{ActionRefused, share_link};
+use kv_stage::challenge::Game;
 use kv_stage::details::{Details, Panel};
 use kv_stage::diagram::{Diagram, Focus};
 use kv_stage::lesson::{self, LessonError};
@@ -20,58 +22,64 @@ use tsify::{Ts, Tsify};
 use wasm_bindgen::prelude::*;
 use web_sys::WorkerGlobalScope;
 
-/// A script that is being played. The methods are those of [`Tape`].
+/// A script or a challenge that is being played. The methods are those of [`Tape`] and [`Game`].
 #[wasm_bindgen]
-pub struct Simulation(Tape);
+pub struct Simulation(Played);
+
+enum Played {
+    Script(Tape),
+    Challenge(Game),
+}
 
 #[wasm_bindgen]
 impl Simulation {
     /// Opens a script at the beginning of a step, counted from 0.
     #[wasm_bindgen(constructor)]
     pub fn new(source: &str, step: usize) -> Result<Self, JsValue> {
-        Tape::new(source, step).map(Self).map_err(mistake)
+        Tape::new(source, step).map(Played::Script).map(Self).map_err(mistake)
     }
 
     /// Opens a recording, which [`Self::work`] then plays to its end.
     pub fn load(recording: Ts<Recording>) -> Result<Self, JsValue> {
         let recording = from_js(recording).map_err(|_| JsError::new("the recording is damaged"))?;
-        Tape::load(recording).map(Self).map_err(mistake)
+        Tape::load(recording).map(Played::Script).map(Self).map_err(mistake)
     }
 
     /// Goes to the beginning of a step, and forgets what the reader has done.
     pub fn open(&mut self, step: usize) -> Result<(), JsValue> {
-        self.0.open(step).map_err(mistake)
+        self.tape(|tape| tape.open(step)).map_err(mistake)
     }
 
     /// Carries out a command of the reader.
     pub fn act(&mut self, command: &str) -> Result<(), JsError> {
-        self.0.act(command).map_err(refusal)
+        self.tape(|tape| tape.act(command)).map_err(refusal)
     }
 
     /// Holds a slider at a value from the beginning of the step. [`Self::work`] then plays to the outcome.
     pub fn pin(&mut self, slider: &str, value: f64) -> Result<(), JsError> {
-        self.0.pin(slider, value as u64).map_err(refusal)
+        self.tape(|tape| tape.pin(slider, value as u64)).map_err(refusal)
     }
 
     /// Gives the run a twin in which a slider has this value. Without a slider, ends the twin.
     pub fn set_twin(&mut self, slider: Option<String>, value: f64) -> Result<(), JsError> {
-        self.0.set_twin(slider.map(|slider| (slider, value as u64))).map_err(refusal)
+        let twin = slider.map(|slider| (slider, value as u64));
+        self.tape(|tape| tape.set_twin(twin)).map_err(refusal)
     }
 
     /// Turns to another branch.
     pub fn switch(&mut self, branch: usize) {
-        self.0.switch(branch);
+        self.tape(|tape| tape.switch(branch));
     }
 
     /// Turns to a frame that was played before.
     pub fn seek(&mut self, frame: u32) {
-        self.0.seek(frame);
+        self.tape(|tape| tape.seek(frame));
     }
 
     /// Plays towards what was requested, for at most this much real time. Returns whether there is more to do.
     pub fn work(&mut self, budget_ms: f64) -> Result<bool, JsValue> {
         let stop_at = real_time_ms() + budget_ms;
-        while self.0.work().map_err(mistake)? {
+        while self.tape(Tape::work).map_err(mistake)? {
             if real_time_ms() >= stop_at {
                 return Ok(true);
             }
@@ -81,11 +89,12 @@ impl Simulation {
 
     /// Plays at most this many frames, for at most this much real time, and not beyond the end of the step.
     pub fn play(&mut self, frames: u32, budget_ms: f64) -> Result<(), JsValue> {
-        let (stop_at, was_playing) = (real_time_ms() + budget_ms, self.0.phase() == Phase::Playing);
+        let (stop_at, was_playing) =
+            (real_time_ms() + budget_ms, self.tape(|tape| tape.phase()) == Phase::Playing);
         for _ in 0..frames {
-            let is_moving = self.0.play().map_err(mistake)?;
+            let is_moving = self.tape(Tape::play).map_err(mistake)?;
             if !is_moving
-                || (was_playing && self.0.phase() == Phase::Done)
+                || (was_playing && self.tape(|tape| tape.phase()) == Phase::Done)
                 || real_time_ms() >= stop_at
             {
                 break;
@@ -95,43 +104,56 @@ impl Simulation {
     }
 
     /// The current frame.
-    pub fn frame(&self) -> u32 {
-        self.0.frame()
+    pub fn frame(&mut self) -> u32 {
+        self.tape(|tape| tape.frame())
     }
 
     /// What the reader sees.
     pub fn scene(&mut self, traffic: Ts<Traffic>) -> Result<Ts<Scene>, JsError> {
-        to_js(&self.0.scene(from_js(traffic)?))
+        let traffic = from_js(traffic)?;
+        to_js(&self.tape(|tape| tape.scene(traffic)))
     }
 
     /// The timeline and the sliders.
-    pub fn overview(&self) -> Result<Ts<Overview>, JsError> {
-        to_js(&self.0.overview())
+    pub fn overview(&mut self) -> Result<Ts<Overview>, JsError> {
+        to_js(&self.tape(|tape| tape.overview()))
     }
 
     /// One mechanism in detail.
-    pub fn diagram(&self, focus: Ts<Focus>) -> Result<Ts<Diagram>, JsError> {
-        to_js(&self.0.diagram(&from_js(focus)?))
+    pub fn diagram(&mut self, focus: Ts<Focus>) -> Result<Ts<Diagram>, JsError> {
+        let focus = from_js(focus)?;
+        to_js(&self.tape(|tape| tape.diagram(&focus)))
     }
 
     /// The contents of a panel.
     pub fn details(&mut self, panel: Ts<Panel>) -> Result<Ts<Details>, JsError> {
-        to_js(&self.0.details(from_js(panel)?))
+        let panel = from_js(panel)?;
+        to_js(&self.tape(|tape| tape.details(panel)))
     }
 
     /// Answers "Why?"; `undefined` if the subject is no longer known.
-    pub fn why(&self, subject: Ts<Subject>) -> Result<Option<Ts<Reason>>, JsError> {
-        self.0.why(from_js(subject)?).as_ref().map(to_js).transpose()
+    pub fn why(&mut self, subject: Ts<Subject>) -> Result<Option<Ts<Reason>>, JsError> {
+        let subject = from_js(subject)?;
+        self.tape(|tape| tape.why(subject)).as_ref().map(to_js).transpose()
     }
 
     /// What has been played up to the current frame.
-    pub fn recording(&self) -> Result<Ts<Recording>, JsError> {
-        to_js(&self.0.recording())
+    pub fn recording(&mut self) -> Result<Ts<Recording>, JsError> {
+        to_js(&self.tape(|tape| tape.recording()))
     }
 
     /// The same as the text of a share link, which `kv replay` understands. Fails if the run is too long.
-    pub fn link(&self) -> Result<String, JsError> {
-        share_link::share(&self.0.run()).map_err(refusal)
+    pub fn link(&mut self) -> Result<String, JsError> {
+        share_link::share(&self.tape(|tape| tape.run())).map_err(refusal)
+    }
+}
+
+impl Simulation {
+    fn tape<T>(&mut self, work: impl FnOnce(&mut Tape) -> T) -> T {
+        match &mut self.0 {
+            Played::Script(tape) => work(tape),
+            Played::Challenge(game) => game.watch(work),
+        }
     }
 }
 
@@ -173,7 +195,7 @@ pub fn lab_script(nodes: u16, seed: &str) -> Result<String, JsError> {
 /// Identifies the sources: those of the core, as in a share link, and then those of the stage.
 #[wasm_bindgen]
 pub fn build() -> String {
-    format!("{}-{:.8}", kv_sim::BUILD, kv_stage::BUILD)
+    kv_stage::build()
 }
 
 /// Lets a panic throw its message. Without this, JavaScript would only see "unreachable".

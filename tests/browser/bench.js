@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import { LAUNCH, PAGE, servePage } from './browser.js';
+import { buttonOf, CHALLENGES, make, solutionOf } from './challenges.js';
 import { button, live, timeline, VIEWS } from './fixtures.js';
 
 /** How often the page is loaded, each time with an empty cache. */
@@ -19,6 +20,7 @@ const PHONE = { name: 'on a slow phone', bitsPerSecond: 6.4e6, roundTripMs: 60, 
 const PARTS = {
   click: () => measureFirstClick(HERE).then(() => measureFirstClick(PHONE)),
   sliders: measureSliders,
+  challenges: measureChallenges,
   frames: () => measureFrames(5, 8).then(() => measureFrames(100, 14)),
   seeks: measureSeeks,
   memory: measureMemory,
@@ -106,6 +108,41 @@ async function timeMove(input, position) {
   do await new Promise(requestAnimationFrame);
   while (input.closest('[data-live=false]'));
   return performance.now() - start;
+}
+
+/** Plays the solution of each challenge. */
+async function measureChallenges() {
+  const times = [];
+  for (const challenge of CHALLENGES) {
+    const { page } = await newPage();
+    await page.goto(`${server.url}#challenge/${challenge.name}`);
+    await live(page).waitFor();
+    for (const move of await solutionOf(page, challenge)) {
+      if (challenge.hasAttacks) await make(page, move);
+      else times.push((await buttonOf(page, move).evaluate(timeVerdict, '[aria-busy=false]')).ms);
+    }
+    if (!challenge.hasAttacks) continue;
+    const { ms, updates } = await button(page, 'Run 100 attacks').evaluate(timeVerdict, '[data-status=solved]');
+    print(`100 attacks, ${challenge.name}`, ms, 'ms', 10_000, `${updates} steps of progress`);
+  }
+  print(
+    `move to verdict, slowest of ${times.length}`,
+    Math.max(...times),
+    'ms',
+    100,
+    `median ${percentile(times, 0.5).toFixed(0)}`,
+  );
+}
+
+/** Runs in the page: the time from a click until the frame in which the challenge matches a selector. */
+async function timeVerdict(pressed, selector) {
+  const [start, panel, progress] = [performance.now(), pressed.closest('article'), new Set()];
+  pressed.click();
+  do {
+    await new Promise(requestAnimationFrame);
+    progress.add(panel.querySelector('progress')?.value);
+  } while (!panel.matches(selector));
+  return { ms: performance.now() - start, updates: progress.size };
 }
 
 async function measureFrames(nodes, limitMs) {

@@ -22,7 +22,7 @@ function otherRelease() {
   cpSync(PAGE, folder, { recursive: true, filter: (path) => !path.endsWith('.br') });
   const module = join(
     folder,
-    readdirSync(folder, { recursive: true }).find((name) => name.endsWith('.wasm')),
+    readdirSync(folder, { recursive: true }).find((name) => /kv_wasm.*\.wasm$/.test(name)),
   );
   const stage = build.split('-')[1];
   writeFileSync(module, readFileSync(module, 'latin1').replaceAll(stage, '0'.repeat(stage.length)), 'latin1');

@@ -19,7 +19,7 @@ const FOLDER = new URL('../../web/lessons/', import.meta.url);
 const FILES = readdirSync(FOLDER).filter((file) => file.endsWith('.txt'));
 const EXAMPLE = /```text\n([^`]*)/.exec(readFileSync(new URL('../../docs/lessons.md', import.meta.url), 'utf8'))[1];
 
-for (const file of variants(FILES, 6)) {
+for (const file of variants(FILES, 12)) {
   const name = file.replace(/^\d+-|\.txt$/g, '');
   const steps = readFileSync(new URL(file, FOLDER), 'utf8')
     .split(/^take .*/m)
@@ -36,7 +36,7 @@ for (const file of variants(FILES, 6)) {
       await finish(page);
       if (choice) await expect(choice).toContainText('as you guessed');
       await expect(page.locator('.takeaway')).toBeVisible();
-      await expect(page.getByRole('article')).not.toContainText('{');
+      await expect(page.getByRole('article')).not.toContainText('{', { useInnerText: true });
     }
     for (let step = steps.length - 1; step > 0; step -= 1) {
       await page.goBack();
@@ -44,6 +44,14 @@ for (const file of variants(FILES, 6)) {
     }
   });
 }
+
+test('a step that has moved keeps its address, and a lesson ends with its references', async ({ page, open }) => {
+  await open('#learn/overlap/4');
+  await expect(page.getByRole('heading')).toHaveText('Can one coupon be spent twice?');
+  await finish(page);
+  await button(page, 'Paper, code and commands').click();
+  await expect(page.getByRole('dialog')).toContainText(/kv-core\/src.*kv sandbox start/s);
+});
 
 test('the stage is drawn before the core has loaded, and a click on it is not lost', async ({ page, server }) => {
   let release;

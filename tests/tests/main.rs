@@ -23,6 +23,7 @@ mod headers;
 #[cfg(target_os = "linux")]
 mod incidents;
 mod items;
+mod lessons;
 mod limits;
 mod mgmt;
 mod monitoring;

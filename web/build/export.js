@@ -27,7 +27,7 @@ async function buildOf(built) {
   // Without a package.json beside them, Node would not take the bindings for a module.
   const bindings = readFileSync(new URL('../../kv-wasm/pkg/kv_wasm.js', import.meta.url), 'base64');
   const core = await import(`data:text/javascript;base64,${bindings}`);
-  const module = readdirSync(join(built, 'assets')).find((name) => name.endsWith('.wasm'));
+  const module = readdirSync(join(built, 'assets')).find((name) => /^kv_wasm.*\.wasm$/.test(name));
   core.initSync({ module: readFileSync(join(built, 'assets', module)) });
   return core.build();
 }

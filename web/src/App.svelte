@@ -1,6 +1,8 @@
 <script lang="ts">
   // The page, by itself, in another page or on a projector: its layout, its keys and its clock.
   import { onMount } from 'svelte';
+  import Challenge from './challenges/Challenge.svelte';
+  import Grader from './challenges/Grader.svelte';
   import Lab from './lab/Lab.svelte';
   import DemoText from './lessons/DemoText.svelte';
   import Editor from './lessons/Editor.svelte';
@@ -57,7 +59,7 @@
   function onkeydown(event: KeyboardEvent) {
     const { key, altKey, ctrlKey, metaKey } = event;
     const target = event.target as Element;
-    if (altKey || ctrlKey || metaKey || !run.isLive || page.isEditing || target.closest('[popover], dialog')) return;
+    if (altKey || ctrlKey || metaKey || !run.isLive || page.desk || target.closest('[popover], dialog')) return;
     if (key === 'Escape' && run.reason) run.reason = null;
     else if (target.matches('input, select') && !key.startsWith('Page')) return;
     else if (!(page.isLab ? handleInLab(key, target) : handleInLesson(key, target))) return;
@@ -66,6 +68,8 @@
 
   function handleInLesson(key: string, target: Element): boolean {
     const presents = mode === 'present';
+    // The arrow keys must not take a player away from a game.
+    if (page.game && !presents) return false;
     if (key === 'ArrowRight' || (presents && key === 'PageDown')) page.proceed();
     else if (key === 'ArrowLeft' || (presents && key === 'PageUp')) page.retreat();
     else if (presents && (key === 'b' || key === '.')) isBlack = !isBlack;
@@ -109,12 +113,13 @@
   }
 </script>
 
-<svelte:head><title>{page.title} · kv</title></svelte:head>
+<svelte:head><title>{page.desk ? 'For teachers' : page.title} · kv</title></svelte:head>
 <svelte:window {onhashchange} {onkeydown} {onmessage} bind:innerWidth={width} bind:innerHeight={height} />
 
 <div
   class="app {mode}"
   class:lab={page.isLab}
+  class:game={page.game}
   class:sharing={isSharing}
   data-live={run.isLive && !run.isWorking && page.progress === null}
   data-phase={scene?.text.phase}
@@ -122,8 +127,10 @@
   bind:this={root}>
   {#if mode === 'page'}<Header {page} bind:isSharing />{/if}
   <Notice {page} />
-  {#if page.isEditing}
-    <Editor {page} />
+  {#if page.desk}
+    {#key page.desk}
+      {#if page.desk.kind === 'write'}<Editor {page} />{:else}<Grader script={page.script} />{/if}
+    {/key}
   {:else if run.failure}
     <main class="message">
       <h1>This run cannot go on</h1>
@@ -142,7 +149,9 @@
       <div class="side">
         {#if isSharing}<Share {page} close={() => (isSharing = false)} />{/if}
         <div class="text" hidden={isSharing}>
-          {#if page.isLab}
+          {#if page.game}
+            {#key page.game}<Challenge {page} game={page.game} text={scene.text} />{/key}
+          {:else if page.isLab}
             <Lab {page} {scene} />
           {:else if page.isFree}
             <DemoText {page} {scene} />
@@ -191,6 +200,9 @@
     }
     .lab .step {
       grid-template-rows: minmax(0, 66fr) minmax(0, 34fr);
+    }
+    .game .step {
+      grid-template-rows: minmax(0, 40fr) minmax(0, 60fr);
     }
     .sharing .step {
       grid-template-rows: minmax(0, 36fr) minmax(0, 64fr);

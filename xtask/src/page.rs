@@ -22,10 +22,14 @@ pub(crate) enum Profile {
     Release,
 }
 
-/// Builds the WASM package into `kv-wasm/pkg`.
+/// Builds the WASM package into `kv-wasm/pkg`, and the one with the weakened core into `kv-wasm/pkg-weakened`.
 pub(crate) fn package(wasm: &Wasm) -> Result<()> {
     shell::step("build the WASM package", "the page runs the simulator as WebAssembly", || {
-        package_directly(wasm, &package_folder())
+        package_directly(wasm, "release", "", &package_folder(), "kv_wasm")
+    })?;
+    shell::step("build the weakened core", "some challenges switch off a rule", || {
+        let folder = package_folder().with_file_name("pkg-weakened");
+        package_directly(wasm, "weakened", "bugs", &folder, "weakened")
     })
 }
 
@@ -45,27 +49,27 @@ pub(crate) fn package_folder() -> PathBuf {
 
 /// Takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
 /// same, except for the files that publish it with npm.
-fn package_directly(wasm: &Wasm, folder: &Path) -> Result<()> {
+fn package_directly(
+    wasm: &Wasm,
+    profile: &str,
+    features: &str,
+    folder: &Path,
+    name: &str,
+) -> Result<()> {
     let mut cargo = wasm.command("cargo")?;
-    cargo.args([
-        "build",
-        "--package",
-        "kv-wasm",
-        "--lib",
-        "--release",
-        "--target",
-        "wasm32-unknown-unknown",
-    ]);
+    cargo.args(["build", "--package", "kv-wasm", "--lib", "--target", "wasm32-unknown-unknown"]);
+    cargo.args(["--profile", profile, "--features", features]);
     shell::run(setup::as_in_page(&mut cargo))?;
-    let built =
-        workspace::wasm_target_folder()?.join("wasm32-unknown-unknown/release/kv_wasm.wasm");
+    let built = workspace::wasm_target_folder()?
+        .join(format!("wasm32-unknown-unknown/{profile}/kv_wasm.wasm"));
     Bindgen::new()
         .input_path(built)
+        .out_name(name)
         .web(true)?
         .typescript(true)
         .omit_default_module_path(false)
         .generate(folder)?;
-    let module = folder.join("kv_wasm_bg.wasm");
+    let module = folder.join(format!("{name}_bg.wasm"));
     let mut optimize = wasm.command("wasm-opt")?;
     optimize.arg(&module).arg("--output").arg(&module).args(workspace::wasm_opt_options()?);
     shell::run(&mut optimize)

@@ -62,6 +62,8 @@ pub(crate) struct Logs {
     /// The uncommitted writes of each node.
     open: Vec<(u16, EntryId, String)>,
     replaced: Vec<(u16, Index, String)>,
+    /// What the nodes had on their disks when they last lost power.
+    stored: Vec<LogRow>,
 }
 
 impl Logs {
@@ -89,6 +91,20 @@ impl Logs {
 }
 
 impl Stage {
+    /// Notes the durable entries of a node that an action is about to stop, so that they stay in view.
+    pub(crate) fn remember_log(&mut self, action: &kv_sim::Action) {
+        let (kv_sim::Action::Crash { node } | kv_sim::Action::Wipe { node }) = *action else {
+            return;
+        };
+        let durable = self.group(node).filter(|_| *action == kv_sim::Action::Crash { node });
+        let row = self.raft_log().rows.into_iter().find(|row| row.node == node);
+        self.logs.stored.retain(|row| row.node != node);
+        if let Some((mut row, view)) = row.zip(durable) {
+            row.cells.retain(|cell| cell.index <= view.durable.0);
+            self.logs.stored.push(LogRow { role: "no power".into(), ..row });
+        }
+    }
+
     pub(super) fn raft_log(&self) -> RaftLog {
         let Some(id) = self.group_id() else { return RaftLog { first: 1, rows: Vec::new() } };
         let last =
@@ -101,8 +117,15 @@ impl Stage {
             let Some((group, view)) =
                 self.world.node(node).and_then(|it| it.raft_group(id)).zip(self.group(node))
             else {
-                let role = if self.state(node) == State::Down { "no power" } else { "no replica" };
-                return LogRow { node, role: role.into(), snapshot: 0, cells: Vec::new() };
+                let is_down = self.state(node) == State::Down;
+                let stored = self.logs.stored.iter().find(|row| is_down && row.node == node);
+                let role = if is_down { "no power" } else { "no replica" }.into();
+                return stored.cloned().unwrap_or(LogRow {
+                    node,
+                    role,
+                    snapshot: 0,
+                    cells: Vec::new(),
+                });
             };
             let cell = |entry: &Entry| {
                 let (label, matters) = label(entry, &self.setup.keys);

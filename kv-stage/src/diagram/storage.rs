@@ -3,10 +3,13 @@
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::storage::disk::Disk;
 use kv_core::storage::{Probe, TableView};
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
 use serde::Serialize;
 use tsify::Tsify;
 
 use crate::stage::{Stage, written_bytes};
+use crate::words::{count, name};
 
 /// The most bytes of a Bloom filter that are shown. Those of simulated tables are smaller.
 const FILTER_MAX: usize = 2_048;
@@ -74,8 +77,38 @@ pub enum Lookup {
     Found,
 }
 
+impl Lookup {
+    pub(crate) fn parse(name: &str) -> Result<Self, ActionRefused> {
+        match name {
+            "found" => Ok(Self::Found),
+            "ruled_out" => Ok(Self::RuledOut),
+            "false_positive" => Ok(Self::FalsePositive),
+            _ => refuse(format!("a lookup is found, ruled_out or false_positive, not {name}")),
+        }
+    }
+}
+
 impl Stage {
-    pub(super) fn storage(&self, node: u16) -> Storage {
+    /// Says where a running node finds the key that is shown.
+    pub(crate) fn lookup_sentence(&self, node: u16) -> Option<String> {
+        let (Storage { memory, tables, .. }, key) = (self.storage(node), self.setup.keys.first()?);
+        let number = |lookup| tables.iter().filter(|it| it.lookup == lookup).count() as u64;
+        let (node, found) = (name(node), number(Lookup::Found));
+        Some(match (memory?.has_key, found) {
+            (true, 0) => format!("{node} has {key} in its memtable."),
+            (true, _) => {
+                format!("{node} has {key} in its memtable, and in {}.", count(found, "table"))
+            }
+            (false, 0) => format!(
+                "To see that it has no {key}, {node} must read {} of its {}.",
+                number(Lookup::FalsePositive),
+                count(tables.len() as u64, "table")
+            ),
+            (false, _) => format!("{node} has {key} in {} on its disk.", count(found, "table")),
+        })
+    }
+
+    pub(crate) fn storage(&self, node: u16) -> Storage {
         let Some(disk) = self.world.disk(node) else {
             return Storage { node, memory: None, log: Vec::new(), tables: Vec::new() };
         };

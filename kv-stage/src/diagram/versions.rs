@@ -42,7 +42,8 @@ impl Stage {
     pub(super) fn versions(&self) -> Versions {
         let running =
             self.owners().into_iter().filter(|node| self.world.is_up(*node)).take(SMALL.into());
-        let copies = running.map(|node| (name(node), joined(self.chips(node)), self.vector(node)));
+        let copies =
+            running.map(|node| (name(node), joined(self.labelled_chips(node)), self.vector(node)));
         let clients = self.clients.iter().filter_map(|client| {
             client.told().filter(|it| it.tone != Tone::Failed)?;
             Some((client.name.clone(), Tone::Plain.word("context"), self.context(client)))

@@ -48,7 +48,14 @@ impl Player {
     pub(super) fn go_on_attacking(&mut self, text: &str) -> Result<Progress, ActionRefused> {
         let mut attack = match (self.attack.take(), pairs(text)?.as_slice()) {
             (Some(attack), _) => Attack::clone(&attack),
-            (None, [("runs", runs)]) => Attack { runs: number(runs)?, survived: 0, found: None },
+            (None, [("runs", runs)]) => {
+                let runs = number(runs)?;
+                Attack {
+                    runs,
+                    survived: if self.stage.story.survived { runs } else { 0 },
+                    found: None,
+                }
+            }
             (None, _) => {
                 return refuse("an attack needs its number of runs, as in `attack runs=20`");
             }
@@ -66,12 +73,18 @@ impl Player {
                     Some(self.try_moves(fewer).map_or((moves, needed + 1), |it| (it, 0)));
             }
             None if attack.survived == attack.runs => {
+                if !std::mem::replace(&mut self.stage.story.survived, true) {
+                    // The reader watches one round, and is then told the result.
+                    let mut first = moves(&self.stage, 0);
+                    first.truncate(first.len().div_ceil(ROUNDS));
+                    let again = format!("attack {text}");
+                    return Ok(Progress::Becomes(script(&first).chain([again]).collect()));
+                }
                 let runs = count(attack.runs.into(), "run");
                 let why = format!(
                     "In {runs} with random faults, no read missed a value that a client had seen before."
                 );
                 let reason = self.stage.general_reason(&why).into();
-                self.stage.story.survived = true;
                 self.stage.tell(Tone::New.word("survived"), attack.sentence(), reason);
                 return Ok(Progress::Done);
             }

@@ -1,5 +1,6 @@
 //! The commands that take time, or that stand for several others.
 
+use kv_core::hash;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::ActionRefused;
 use kv_sim::action::command::{duration, node_of};
@@ -32,18 +33,18 @@ impl Player {
                 *stage = Stage::new(rest)?;
                 (stage.frame, stage.pins) = (frame, pins);
             }
-            ("name", [roles @ .., "by", order]) => {
-                for (role, node) in roles.iter().zip(nodes_by(stage, order)?) {
-                    self.assign(role, name(node));
-                }
+            ("name", [roles @ .., "by", order]) => self.name_nodes(roles, order, None)?,
+            ("name", [roles @ .., "by", order, "among", nodes]) => {
+                self.name_nodes(roles, order, Some(nodes))?;
             }
-            ("run", [span]) => return run(stage.world.now(), since, span),
+            ("run", [span]) => return run(stage, since, span),
             ("hurry", ["until", ..]) => hurry(stage, first_word(rest).1)?,
             ("until", _) if !stage.holds(rest)? => return Ok(Progress::Waits),
             ("check", _) if !stage.holds(rest)? => {
                 return refuse(format!("`{rest}` is false. {}", stage.headline(false).0));
             }
             ("until" | "check", _) => {}
+            ("fail", _) => self.fail_if(rest)?,
             ("attack", _) => return self.go_on_attacking(rest),
             ("fault", [node, fault, file @ ..]) => {
                 return Ok(Progress::Becomes(stage.preparation(
@@ -60,17 +61,56 @@ impl Player {
         }
         Ok(Progress::Done)
     }
+
+    fn name_nodes(
+        &mut self,
+        roles: &[&str],
+        order: &str,
+        among: Option<&str>,
+    ) -> Result<(), ActionRefused> {
+        let names = nodes_by(&self.stage, order)?.into_iter().map(name);
+        let names =
+            names.filter(|name| among.is_none_or(|all| all.split('-').any(|it| it == name)));
+        roles.iter().zip(names).for_each(|(role, name)| self.assign(role, name));
+        Ok(())
+    }
+
+    /// Ends an attack on the settings of a challenge, if it has succeeded.
+    fn fail_if(&mut self, line: &str) -> Result<(), ActionRefused> {
+        let (Some(contest), Some((sentence, condition))) =
+            (&mut self.contest, line.split_once('|'))
+        else {
+            return refuse(
+                "only the attack of a challenge can fail, as in `fail A read was stale. | stale`",
+            );
+        };
+        if self.stage.holds(condition)? {
+            contest.result = Some(sentence.trim().into());
+            self.queue.clear();
+        }
+        Ok(())
+    }
 }
 
-fn run(now: Mono, since: Mono, span: &str) -> Result<Progress, ActionRefused> {
-    let until = match span.strip_prefix("until=") {
-        Some(at) => Mono(duration(at)?.0),
-        None => Mono(since.0.saturating_add(duration(span)?.0)),
+fn run(stage: &Stage, since: Mono, span: &str) -> Result<Progress, ActionRefused> {
+    let after = |span: u64| Mono(since.0.saturating_add(span));
+    let until = match (span.strip_prefix("until="), span.split_once("..")) {
+        (Some(at), _) => Mono(duration(at)?.0),
+        (None, Some((min, max))) => {
+            let (min, max) = (duration(min)?.0, duration(max)?.0);
+            after(min + chance(stage, since, 0) % max.saturating_sub(min).max(1))
+        }
+        (None, None) => after(duration(span)?.0),
     };
     if until > END {
         return refuse("a lesson can last at most one simulated day");
     }
-    Ok(if now < until { Progress::WaitsUntil(until) } else { Progress::Done })
+    Ok(if stage.world.now() < until { Progress::WaitsUntil(until) } else { Progress::Done })
+}
+
+/// A random number that follows from the seed of the cluster.
+fn chance(stage: &Stage, at: Mono, draw: u16) -> u64 {
+    hash::of_value(&(stage.world.config().seed, at, draw))
 }
 
 /// Lets time pass within one frame until a condition holds.
@@ -89,11 +129,12 @@ fn nodes_by(stage: &Stage, order: &str) -> Result<Vec<u16>, ActionRefused> {
     let owners = stage.owners();
     let rank = |node: u16| match order {
         "owner" => Ok(u64::from(!owners.contains(&node))),
+        "chance" => Ok(chance(stage, stage.world.now(), node)),
         // A leader has no timer, and comes first.
         "timer" => Ok(stage
             .group(node)
             .map_or(u64::MAX, |group| stage.time_left(node, &group).map_or(0, |left| left.0 + 1))),
-        _ => refuse(format!("nodes can be named by owner or by timer, not by {order}")),
+        _ => refuse(format!("nodes can be named by owner, timer or chance, not by {order}")),
     };
     let ranked = stage.nodes().map(|node| Ok((rank(node)?, node)));
     let mut ranked = ranked.collect::<Result<Vec<_>, ActionRefused>>()?;

@@ -134,6 +134,9 @@ impl Player {
             takeaway: ending
                 .filter(|it| it.held)
                 .map_or_else(String::new, |_| self.fill_in(&step.takeaway)),
+            references: ending
+                .filter(|_| self.step + 1 == self.lesson.steps.len())
+                .and_then(|_| self.lesson.references.clone()),
             difference: String::new(),
             changed: ending.map_or_else(|| self.is_changed(), |ending| ending.changed),
             sliders: self.stage.setup.sliders.clone(),

@@ -27,6 +27,16 @@ pub(crate) struct Answer {
     pub(super) explanation: Explanation,
 }
 
+impl Answer {
+    /// The number of concurrent values that it has.
+    pub(super) fn siblings(&self) -> usize {
+        match &self.record.outcome {
+            Some((_, Ok(Reply::Eventual(EventualReply::Read { values, .. })))) => values.len(),
+            _ => 0,
+        }
+    }
+}
+
 impl Stage {
     /// Puts the outcome of an operation into words. `None` while there is none.
     pub(super) fn answer(&self, client: &str, record: &OperationRecord) -> Option<Answer> {

@@ -44,7 +44,9 @@ impl Stage {
         self.choose_operator();
         self.observe();
         // In the twin, the number of a message belongs to another message.
-        if let Some(twin) = self.twin.as_mut().filter(|_| !["lose", "delay"].contains(&word)) {
+        if let Some(twin) =
+            self.twin.as_mut().filter(|_| !["lose", "delay", "reschedule"].contains(&word))
+        {
             // What is impossible there is left out.
             drop(twin.stage.act(line));
         }
@@ -54,6 +56,7 @@ impl Stage {
     /// Carries out an action, and tells of it.
     pub(super) fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.members.before(&self.world, &action);
+        self.remember_log(&action);
         self.world.act(action.clone())?;
         match action {
             Action::Crash { node } => self.tell_of_node(node, "off", "lost power"),

@@ -7,8 +7,9 @@ use kv_sim::action::command::{node_of, number};
 use kv_sim::config::refuse;
 
 use super::{Client, Knob, Stage};
+use crate::diagram::storage::Lookup;
 use crate::scene::{State, Tone};
-use crate::words::{count, joined, listed, name, names, sentence};
+use crate::words::{count, joined, listed, name, names, sentence, text};
 
 impl Stage {
     /// Whether a condition such as `told phone milk and not holds n3 eggs` holds now.
@@ -39,6 +40,14 @@ impl Stage {
             ["told", name, text @ ..] => {
                 client(name)?.told().is_some_and(|word| word.text == text.join(" "))
             }
+            ["replicated", name] => {
+                let written =
+                    client(name)?.answer.as_ref().and_then(|it| it.record.operation.value());
+                let has =
+                    |node, value| self.chips(node).iter().any(|chip| chip.text == text(value));
+                written.is_some_and(|value| self.owners().into_iter().all(|node| has(node, value)))
+            }
+            ["cut", a, b] => self.world.is_cut(node_of(a)?, node_of(b)?),
             ["stale"] => self.was_told(Tone::Old),
             ["failed"] => self.was_told(Tone::Failed),
             ["agree"] => {
@@ -48,7 +57,13 @@ impl Stage {
                     && copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
             }
             ["slider", name, value] => self.value(Knob::named(name)?) == number::<u64>(value)?,
-            ["listed", "under", keys] => self.messages.keys_listed < number(keys)?,
+            [quantity, "under", limit] => self.measure(quantity)?.0 < number(limit)?,
+            ["broken", property] => self.violation(property)?.is_some(),
+            ["leaders", least] => self.leaders().len() >= number(least)?,
+            ["siblings", least] => {
+                let answers = self.clients.iter().filter_map(|client| client.answer.as_ref());
+                answers.map(|answer| answer.siblings()).max() >= Some(number(least)?)
+            }
             ["survived"] => self.story.survived,
             [what, "any", rest @ ..] => self.is_true_of_any(what, self.nodes().map(Ok), rest)?,
             [what, nodes, rest @ ..] if nodes.starts_with('n') => {
@@ -72,7 +87,21 @@ impl Stage {
                     ("holds", text) => {
                         self.world.is_up(node) && joined(self.chips(node)).text == text.join(" ")
                     }
+                    ("up", []) => self.state(node) == State::Up,
                     ("down", []) => self.state(node) == State::Down,
+                    ("owns", []) => self.owners().contains(&node),
+                    ("tombstone", []) => self.has_tombstone(node),
+                    ("uncommitted", []) => {
+                        self.group(node).is_some_and(|it| it.commit < it.last.index)
+                    }
+                    ("voter", []) => {
+                        self.group(node).is_some_and(|it| it.membership.voters.contains(&it.me))
+                    }
+                    ("memtable", []) => self.storage(node).memory.is_some_and(|it| it.has_key),
+                    ("lookup", [result]) => {
+                        let wanted = Lookup::parse(result)?;
+                        self.storage(node).tables.iter().any(|table| table.lookup == wanted)
+                    }
                     ("withholds", []) => self.world.causal_held(node) > 0,
                     ("leads", []) => has_role(node, RaftRole::Leader),
                     ("stands", []) => has_role(node, RaftRole::Candidate),
@@ -131,7 +160,7 @@ impl Stage {
                     named.filter_map(|fact| self.clients.get(self.client_index(fact[1]).ok()?));
                 what_was_told(&clients.collect::<Vec<_>>())?
             }
-            ["holds" | "agree", ..] => self.situation(),
+            ["holds" | "agree" | "tombstone", ..] => self.situation(),
             ["withholds", node] => {
                 let node = node_of(node).ok().filter(|node| self.world.is_up(*node))?;
                 let (held, shown) =
@@ -140,6 +169,15 @@ impl Stage {
                 format!("{} holds {} back, and shows {shown}.", name(node), count(held, "write"))
             }
             ["leads" | "stands", ..] => self.leadership(),
+            ["leaders", ..] if self.leaders().len() > 1 => {
+                format!("{} believe that they lead.", names(&self.leaders()))
+            }
+            ["broken", property] => self.violation(property).ok()??.clone(),
+            ["owns", ..] => {
+                format!("{} belongs to {}.", self.setup.keys.first()?, names(&self.owners()))
+            }
+            ["moved", ..] => sentence(&self.measure("moved").ok()?.1),
+            ["lookup" | "memtable", node, ..] => self.lookup_sentence(node_of(node).ok()?)?,
             ["suspected", ..] => match self.suspects() {
                 none if none.is_empty() => "Nobody is suspected.".into(),
                 suspects => format!("Under suspicion: {}.", names(&suspects)),
@@ -151,6 +189,12 @@ impl Stage {
             ),
             _ => return None,
         })
+    }
+
+    /// The nodes that believe that they lead, in whichever term.
+    fn leaders(&self) -> Vec<u16> {
+        let leads = |node: &u16| self.group(*node).is_some_and(|it| it.role == RaftRole::Leader);
+        self.nodes().filter(leads).collect()
     }
 
     fn leadership(&self) -> String {

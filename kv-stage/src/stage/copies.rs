@@ -19,7 +19,25 @@ use crate::words::text;
 impl Stage {
     /// The values that each node holds under the keys that are shown.
     pub(crate) fn all_chips(&self) -> Vec<Vec<Word>> {
-        self.nodes().map(|node| self.chips(node)).collect()
+        self.nodes().map(|node| self.labelled_chips(node)).collect()
+    }
+
+    /// The values of a node as they are drawn. Without their keys, those of several keys would look like siblings.
+    pub(crate) fn labelled_chips(&self, node: u16) -> Vec<Word> {
+        if self.setup.keys.len() < 2 {
+            return self.chips(node);
+        }
+        let of_key = |key: &String| {
+            let (chips, key) = (self.copy(node, key.as_bytes()), text(key.as_bytes()));
+            chips.into_iter().map(move |chip| chip.tone.word(format!("{key}: {}", chip.text)))
+        };
+        self.setup.keys.iter().flat_map(of_key).collect()
+    }
+
+    /// Whether a node stores a delete of the eventual key that is shown.
+    pub(super) fn has_tombstone(&self, node: u16) -> bool {
+        self.setup.keyspace == Keyspace::Eventual
+            && self.world.object(node, self.key()).is_some_and(|it| !it.is_live())
     }
 
     pub(crate) fn chips(&self, node: u16) -> Vec<Word> {

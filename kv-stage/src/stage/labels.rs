@@ -129,12 +129,21 @@ impl Labeller<'_> {
         let is_shown = || self.stage.group_id() == Some(message.group);
         let word = match &message.body {
             RaftBody::Append { entries, .. } => {
-                return in_order(entries.iter().filter_map(|entry| match &entry.payload {
+                let shows_all = self.stage.has(Extra::Entries) && is_shown() && !self.info.lost;
+                let labels = entries.iter().filter_map(|entry| match &entry.payload {
+                    Payload::Empty if shows_all => Some("elected".into()),
+                    Payload::Membership(_) if shows_all => Some("members".into()),
                     Payload::Command(bytes) => {
                         self.write(entry.id.index.0, &strong::writes_in(bytes))
                     }
                     _ => None,
-                }));
+                });
+                if !shows_all {
+                    return in_order(labels);
+                }
+                let mut labels: Vec<String> = labels.collect();
+                labels.dedup();
+                return (!labels.is_empty()).then(|| Tone::New.word(labels.join(", ")));
             }
             RaftBody::AppendReply(Appended::UpTo(index)) if is_shown() => {
                 return self.answer(index.0).map(|_| Tone::Plain.word("ok"));

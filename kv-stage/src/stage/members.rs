@@ -136,11 +136,7 @@ impl Stage {
             drop(self.world.act(Action::Crash { node }));
             self.move_clients(node, self.best_operator(Some(node)).unwrap_or(node));
             let told = format!("{} handed its keys over, and left.", name(node));
-            self.tell(
-                Tone::Plain.word(format!("{} left", name(node))),
-                told.clone(),
-                self.general_reason(&told).into(),
-            );
+            self.tell_plainly(Tone::Plain.word(format!("{} left", name(node))), told);
         }
         if let Some(error) =
             self.world.operator_errors().get(self.members.errors..).and_then(<[_]>::last)
@@ -153,11 +149,7 @@ impl Stage {
                     self.world.layout().and_then(|it| it.members.get(&self.world.node_id(*node)));
                 member.is_none_or(|member| member.leaving)
             });
-            self.tell(
-                Tone::Failed.word("refused"),
-                told.clone(),
-                self.general_reason(&told).into(),
-            );
+            self.tell_plainly(Tone::Failed.word("refused"), told);
         }
         if let Some(requested) = self.members.replicas {
             let operator = self.operator().ok().and_then(|node| self.world.node(node));

@@ -6,6 +6,7 @@ use kv_core::model::message::{CorrelationId, Message};
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{InFlight, World};
 
+use super::gate::Gate;
 use super::labels::Labeller;
 use super::{SMALL, Stage};
 use crate::scene::{Flight, Traffic, Word};
@@ -24,6 +25,7 @@ pub(crate) struct Messages {
     pub(crate) under_way: Vec<(InFlight, Word)>,
     /// The latest messages of this step that have arrived or were lost.
     pub(crate) past: Vec<(InFlight, Word)>,
+    pub(crate) gate: Gate,
     pub(super) requests: Vec<ShownRequest>,
     /// The receivers and arrival times of the latest messages of hinted handoff and anti-entropy.
     exchanges: Vec<(u16, Mono)>,
@@ -53,12 +55,12 @@ impl Messages {
     }
 
     pub(super) fn flights(&self, world: &World) -> Vec<Flight> {
-        let flights = self.moving(world.now()).map(|(info, word)| Flight {
+        let flights = self.travelling(world.now()).map(|(info, word)| Flight {
             number: info.number,
             from: info.from,
             to: info.to,
             word: word.clone(),
-            progress: progress(info, world.now()),
+            progress: self.progress(info, world.now()),
             lost: info.lost || !world.is_up(info.to),
         });
         flights.take(SHOWN_MAX).collect()
@@ -75,16 +77,27 @@ impl Messages {
             .in_flight()
             .filter(is_wanted)
             .filter(|info| !info.lost && info.arrives >= world.now() && !has_word(info.number));
-        others.take(TRAFFIC_MAX).map(|it| (it.from, it.to, progress(it, world.now()))).collect()
+        others
+            .take(TRAFFIC_MAX)
+            .map(|it| (it.from, it.to, self.progress(it, world.now())))
+            .collect()
     }
 
     /// The pace at which the fastest message can be followed. A hop of 20 ms takes about a second on the
     /// screen, and a slower one a little longer. Heartbeats never end, so they do not slow time down.
     pub(super) fn pace(&self, now: Mono) -> Option<Micros> {
-        let flights = self.moving(now).filter(|(info, _)| info.kind != "heartbeats");
-        let latency = flights.map(|(info, _)| info.arrives - info.sent).min()?;
+        let flights = self.travelling(now).filter(|(info, _)| info.kind != "heartbeats");
+        let moving = flights.filter(|(info, _)| self.gate.left(info.number).is_none());
+        let latency = moving.map(|(info, _)| self.gate.latency(info)).min()?;
         let frames = 22 + 8 * u64::from(latency.as_millis().clamp(2, 32).ilog2());
         Some(Micros((latency.0 / frames).max(1)))
+    }
+
+    /// How far a message has come, in thousandths.
+    pub(super) fn progress(&self, info: &InFlight, now: Mono) -> u64 {
+        let left = self.gate.left(info.number).unwrap_or_else(|| info.arrives - now);
+        let latency = self.gate.latency(info).0.max(1);
+        latency.saturating_sub(left.0) * 1_000 / latency
     }
 
     /// The nodes to which a node has passed requests on in a period, in order.
@@ -109,7 +122,7 @@ impl Messages {
     }
 
     /// A message for a frozen node stays in the network after it is due.
-    fn moving(&self, now: Mono) -> impl Iterator<Item = &(InFlight, Word)> {
+    fn travelling(&self, now: Mono) -> impl Iterator<Item = &(InFlight, Word)> {
         self.under_way.iter().filter(move |(info, _)| info.arrives >= now)
     }
 
@@ -156,9 +169,4 @@ impl Stage {
         self.messages = messages;
         self.messages.under_way.len() > before
     }
-}
-
-/// How far a message has come, in thousandths.
-fn progress(info: &InFlight, now: Mono) -> u64 {
-    (now - info.sent).0 * 1_000 / (info.arrives - info.sent).0.max(1)
 }

@@ -67,7 +67,7 @@ impl Stage {
             EventKind::Repaired { replica, key } if is_shown(key) => (
                 "repair".into(),
                 match self.world.index_of(*replica) == Some(entry.node) {
-                    true => "replaced its damaged copy".into(),
+                    true => "repaired its own copy".into(),
                     false => format!("sent {} a repair for its old copy", self.name_of(*replica)),
                 },
             ),

@@ -123,7 +123,7 @@ impl Stage {
             zone: self.world.zone(node).into(),
             state,
             owns: false,
-            chips: self.chips(node),
+            chips: self.labelled_chips(node),
             note: is_awake
                 .then(|| self.note(node, group.as_ref(), is_suspected))
                 .flatten()
@@ -143,6 +143,7 @@ impl Stage {
             Some(GroupView { role: RaftRole::Candidate, term, votes, .. }) => {
                 return Some(format!("{}, term {}", count(votes.len() as u64, "vote"), term.0));
             }
+            Some(GroupView { role: RaftRole::Learner, .. }) => return Some("learner".into()),
             _ => {}
         }
         let (running, id) = (self.world.node(node)?, self.world.node_id(node));
@@ -150,6 +151,9 @@ impl Stage {
             None | Some(None) => return Some("joining".into()),
             Some(Some(member)) if member.leaving => return Some("leaving".into()),
             Some(Some(_)) => {}
+        }
+        if self.has_tombstone(node) {
+            return Some("tombstone".into());
         }
         if let held @ 1.. = running.causal_held() {
             return Some(format!("{} held back", count(held as u64, "write")));

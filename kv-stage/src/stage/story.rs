@@ -108,6 +108,12 @@ impl Stage {
         self.story.add(self.entry(label, sentence, reason), true);
     }
 
+    /// Tells of something that needs no explanation.
+    pub(crate) fn tell_plainly(&mut self, label: Word, sentence: String) {
+        let reason = self.general_reason(&sentence).into();
+        self.tell(label, sentence, reason);
+    }
+
     /// Tells of something that nodes do in the background. It does not displace a recent wrong answer or change.
     pub(super) fn mention(&mut self, label: Word, sentence: String, reason: Reason) {
         let matters = |it: &Rc<Entry>| it.mark.label.tone.is_wrong() || it.slider.is_some();

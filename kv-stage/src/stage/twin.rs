@@ -98,6 +98,12 @@ impl Stage {
             "stale" => counted(self.meter.total.stale, "stale read", ""),
             "suspicions" => counted(self.meter.events("suspected"), "suspicion", ""),
             "missing" => counted(self.missing_copies(), "copy", " missing"),
+            "owners" => counted(self.owners().len() as u64, "owner", ""),
+            "moved" => {
+                let ring = self.ring();
+                let text = format!("{} of {} moved", ring.moved_keys, count(ring.keys, "key"));
+                (100 * ring.moved_keys / ring.keys.max(1), text)
+            }
             "unmerged" => {
                 let levels =
                     self.world.node(0).map(|node| node.store().view().levels).unwrap_or_default();

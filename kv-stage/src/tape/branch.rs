@@ -49,6 +49,12 @@ impl Branch {
         }
     }
 
+    /// A branch whose checkpoints are known. The last one is its end.
+    pub(super) fn played(checkpoints: &[Rc<Player>], inputs: Vec<Input>) -> Self {
+        let length = checkpoints.last().map_or(0, |last| last.stage.frame);
+        Self { checkpoints: checkpoints.into(), ..Self::new(&checkpoints[0], inputs, length) }
+    }
+
     /// A branch with the same past as this player, and no future yet.
     pub(super) fn fork(&self, player: &Player) -> Self {
         let (frame, now) = (player.stage.frame, player.stage.world.now());

@@ -36,8 +36,12 @@ impl Why<'_> {
         missed: &MissedWrite<'_>,
     ) -> String {
         let value = missed.value.map_or_else(|| "the delete".into(), |value| text(value));
-        let (holders, readers) =
-            (self.stage.indices(&sources(missed.witness)), self.stage.indices(&sources(record)));
+        // A strong answer names no nodes. Only a weakened core gives one that is old.
+        let [holders, readers] =
+            [missed.witness, record].map(|it| match it.operation.is_strong() {
+                true => vec![it.node],
+                false => self.stage.indices(&sources(it)),
+            });
         let source = self.coordinator(missed.witness);
         let period = (missed.witness.called, self.end(record));
         let mut faults = Vec::new();

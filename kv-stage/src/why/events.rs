@@ -75,7 +75,9 @@ impl<'a> Why<'a> {
         let is_exchange = self.stage.messages.is_exchange(entry.node, entry.at)
             || entry.event.cause == Cause::Timer;
         match is_exchange {
-            _ if self.world.index_of(replica) == Some(entry.node) => "the other copies were intact",
+            _ if self.world.index_of(replica) == Some(entry.node) => {
+                "another copy had what this one lacked"
+            }
             true if hints.iter().any(|(owner, _)| *owner == replica) => {
                 "a hint said that this copy had missed it"
             }

@@ -1,7 +1,7 @@
 //! Obstacles: the faults that kept one node from working with another during some period.
 
 use kv_core::model::time::Mono;
-use kv_sim::{Action, LinkConfig, TimedAction};
+use kv_sim::{Action, LinkConfig, SimConfig, TimedAction};
 
 use super::actions::clause;
 use super::{Explanation, Why};
@@ -24,6 +24,12 @@ impl<'a> Why<'a> {
                     let mut beyond = others.to_vec();
                     beyond.retain(|one| self.obstacle(node, *one, period) == Some(fault));
                     format!("{} was cut off from {}", name(node), names(&beyond))
+                }
+                Action::Lose { .. } => {
+                    format!("a message between {} was dropped", names(&[node, other]))
+                }
+                Action::Reschedule { .. } => {
+                    format!("a message between {} was stopped", names(&[node, other]))
                 }
                 _ => clause(&fault.action),
             };
@@ -70,8 +76,12 @@ impl<'a> Why<'a> {
     ) -> Option<&'a TimedAction> {
         let mut faults: Vec<(Harm, &TimedAction)> = Vec::new();
         for timed in self.world.actions().iter().take_while(|timed| timed.at <= until) {
-            if timed.at <= from {
+            // A message that was stopped and then delivered has not stood in the way.
+            if timed.at <= from || matches!(timed.action, Action::Reschedule { .. }) {
                 faults.retain(|(_, fault)| !ends(&timed.action, &fault.action));
+            }
+            if timed.at < from && matches!(timed.action, Action::Lose { .. }) {
+                continue;
             }
             faults.extend(self.harm(&timed.action, a, b).map(|harm| (harm, timed)));
         }
@@ -105,6 +115,11 @@ impl<'a> Why<'a> {
             Action::Link { from, to, own: Some(own) } => {
                 (is_end(from) && is_end(to) && is_poor(*own), Harm::Hinders)
             }
+            Action::Lose { message }
+            | Action::Reschedule { message, after: SimConfig::DELAY_MAX } => {
+                let (from, to) = self.stage.messages.gate.link(*message)?;
+                (is_end(&from) && is_end(&to), Harm::Hinders)
+            }
             Action::Network(network) => {
                 let straggles = network.stragglers.numerator > 0;
                 (a != b && (straggles || is_poor(network.link())), Harm::Hinders)
@@ -132,6 +147,7 @@ pub(super) fn ends(action: &Action, fault: &Action) -> bool {
         | (A::Slow { .. }, A::Slow { .. }) => action.node() == fault.node(),
         (A::Cut { from, to }, A::Reconnect { from: a, to: b })
         | (A::Link { from, to, .. }, A::Link { from: a, to: b, .. }) => (from, to) == (a, b),
+        (A::Reschedule { message, .. }, A::Reschedule { message: other, .. }) => message == other,
         (A::Cut { .. } | A::Partition { .. }, A::Heal)
         | (A::Partition { .. }, A::Partition { .. })
         | (A::Network(_), A::Network(_)) => true,

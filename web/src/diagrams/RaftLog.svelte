@@ -88,6 +88,10 @@
     font-size: min(0.9em, 2.7cqw);
     white-space: nowrap;
   }
+  div:not(.matters) span {
+    font-size: 0.85em;
+    line-height: 1.47;
+  }
   .snapshot {
     border-color: transparent;
     background: var(--line);

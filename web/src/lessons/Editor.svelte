@@ -1,17 +1,25 @@
 <script lang="ts">
-  // Where a teacher writes a lesson. The text is kept in the address, so Back and reload do not lose it.
-  import { onDestroy, untrack } from 'svelte';
-  import { Simulated } from '../source/simulated';
-  import { LESSONS } from '../state/catalog';
-  import { messageOf } from '../state/format';
+  // Where a teacher writes a lesson or a challenge. The text is kept in the address, so Back and reload do not lose it.
+  import { onMount, untrack } from 'svelte';
+  import { forPlayers, isChallenge } from '../challenges/solution';
+  import Stage from '../stage/Stage.svelte';
+  import { entryNamed, textOf } from '../state/catalog';
   import { pack } from '../state/packing';
   import type { Page } from '../state/page.svelte';
+  import { Preview } from './preview.svelte';
+  import Rich from './Rich.svelte';
 
   const { page }: { page: Page } = $props();
 
-  /** How long after the last keystroke the text is saved. Browsers limit how often an address may change. */
+  /** How long after the last keystroke the text is saved and checked. Browsers limit how often an address may change. */
   const SAVE_MS = 400;
-  const LINES = {
+  const EXAMPLES = [
+    ['a lesson', entryNamed('timeout', 'lesson')],
+    ['“break it”', entryNamed('stale-read', 'challenge')],
+    ['“configure it”', entryNamed('two-crashes', 'challenge')],
+    ['“remove a rule”', entryNamed('local-read', 'challenge')],
+  ] as const;
+  const LESSON_LINES = {
     'say …': 'A paragraph.',
     'ask …': 'What the reader should guess.',
     '- …': 'A wrong answer.',
@@ -24,16 +32,29 @@
     'sliders read_quorum': 'Sliders below the stage.',
     'view log': 'A diagram beside the stage.',
   };
+  const CHALLENGE_LINES = {
+    'goal … | stale': 'The goal, and its proof. Also siblings 3, leaders 2, broken linearizable.',
+    'allow write read cut:2': 'The moves, here with two cuts at most. Also crash, freeze, wipe, deliver, hold, drop.',
+    'par 3': 'The length of a good solution.',
+    'hint …': 'Shown on request. The vaguest comes first.',
+    'solution write phone; wait': 'It is checked here. Players do not get it.',
+    'without read_index': 'Switches off a rule of the core.',
+    'attacks 100': 'The commands below attack the player’s sliders.',
+    'fail … | failed': 'The attack succeeds if this holds.',
+  };
 
-  let source = $state(untrack(() => page.script) || (LESSONS.find(({ name }) => name === 'timeout')?.source ?? ''));
-  let error = $state('');
-  let field: HTMLTextAreaElement | undefined = $state();
+  const preview = new Preview();
+  let source = $state(untrack(() => page.script));
+  let field: HTMLTextAreaElement;
   let timer: number | undefined;
-  /** A worker of its own, because a text may keep it busy for a long time. */
-  let checker = $state.raw<Simulated | null>(null);
-  onDestroy(() => {
-    clearTimeout(timer);
-    checker?.close();
+  const noun = $derived(isChallenge(source) ? 'challenge' : 'lesson');
+
+  onMount(() => {
+    void preview.check(source, 0);
+    return () => {
+      clearTimeout(timer);
+      preview.stop();
+    };
   });
 
   async function save(): Promise<string> {
@@ -43,48 +64,88 @@
     return packed;
   }
 
-  function saveSoon() {
+  function oninput() {
     clearTimeout(timer);
-    error = '';
-    timer = window.setTimeout(save, SAVE_MS);
+    preview.stop();
+    timer = window.setTimeout(() => {
+      const ends = [...source.matchAll(/^(take|lab)\b.*/gm)].slice(0, -1);
+      void save();
+      void preview.check(source, ends.filter((end) => end.index + end[0].length < field.selectionStart).length);
+    }, SAVE_MS);
   }
 
   async function play() {
     const packed = await save();
-    checker?.close();
-    [checker, error] = [new Simulated(), ''];
-    try {
-      await checker.call('check', source);
-      page.navigate(`#own=${packed}/1`);
-    } catch (thrown) {
-      error = messageOf(thrown);
-      const line = thrown instanceof Error && typeof thrown.cause === 'number' ? thrown.cause : 0;
-      const lines = source.split('\n').slice(0, line);
-      const end = lines.join('\n').length;
-      field?.setSelectionRange(end - (lines.at(-1)?.length ?? 0), end);
-      field?.focus();
-    }
+    if (preview.verdict || (await preview.check(source, 0)))
+      return page.navigate(noun === 'lesson' ? `#own=${packed}/1` : `#challenge=${await pack(forPlayers(source))}`);
+    const lines = source.split('\n').slice(0, preview.line);
+    const end = lines.join('\n').length;
+    field.setSelectionRange(end - (lines.at(-1)?.length ?? 0), end);
+    field.focus();
+  }
+
+  /** Opens another text at a new address, so that Back returns to this one. */
+  async function leaveFor(desk: 'write' | 'grade', text: string) {
+    await save();
+    page.navigate(`#${desk}=${await pack(text)}`);
   }
 </script>
 
 <main>
   <div class="text">
-    <h1>Write a lesson</h1>
+    <h1>Write a {noun}</h1>
+    <p class="examples">
+      Start from
+      {#each EXAMPLES as [label, entry] (label)}
+        <button class="link" onclick={async () => leaveFor('write', await textOf(entry))}>{label}</button>
+      {/each}
+    </p>
     <textarea
-      aria-label="Text of the lesson"
+      class="script"
+      aria-label="Text of the {noun}"
       spellcheck="false"
       bind:value={source}
       bind:this={field}
-      oninput={saveSoon}></textarea>
-    <p role="alert">{error}</p>
-    <div><button class="main" onclick={play}>Check and play</button></div>
+      {oninput}></textarea>
+    <div class="check">
+      <p class="failed" role="alert">{preview.error}</p>
+      <p role="status">{preview.error ? '' : preview.verdict ? `✓ ${preview.verdict}` : 'Checking…'}</p>
+    </div>
+    <div class="actions">
+      <button class="main" onclick={play}>Check and play</button>
+      {#if noun === 'challenge'}<button class="link" onclick={() => leaveFor('grade', source)}>
+          Grade solutions
+        </button>{/if}
+    </div>
   </div>
-  <dl>
-    {#each Object.entries(LINES) as [line, meaning] (line)}<dt>{line}</dt>
-      <dd>{meaning}</dd>{/each}
-    <dt>docs/lessons.md</dt>
-    <dd>This file in kv’s source has all the rest.</dd>
-  </dl>
+  <aside>
+    {#if preview.shown}
+      {@const {
+        scene: { text, picture },
+        board,
+      } = preview.shown}
+      <section aria-label="Preview">
+        <h2>{text.title}{text.steps > 1 ? ` (step ${text.step + 1})` : ''}</h2>
+        {#each text.introduction as paragraph, index (index)}<p><Rich text={paragraph} /></p>{/each}
+        <p><b><Rich text={board ? `Goal: ${board.goal}` : text.question} /></b></p>
+        <p class="choices">
+          {(board
+            ? [...board.offered.map((it) => it.command), ...board.sliders.map((it) => it.label)]
+            : text.choices
+          ).join(' · ')}
+        </p>
+        <figure><Stage {picture} /></figure>
+      </section>
+    {/if}
+    <dl>
+      {#each Object.entries(noun === 'lesson' ? LESSON_LINES : CHALLENGE_LINES) as [line, meaning] (line)}<dt>
+          {line}
+        </dt>
+        <dd>{meaning}</dd>{/each}
+      <dt>docs/{noun}s.md</dt>
+      <dd>This file in kv’s source has all the rest.</dd>
+    </dl>
+  </aside>
 </main>
 
 <style>
@@ -93,39 +154,67 @@
     flex: 1;
     flex-wrap: wrap;
     gap: 32px;
-    padding: var(--edge);
+    padding: 8px var(--edge);
     overflow-y: auto;
   }
   .text {
     display: flex;
-    flex: 3 1 480px;
+    flex: 5 1 420px;
     flex-direction: column;
-    gap: 12px;
-  }
-  textarea,
-  dt {
-    font-family: ui-monospace, Menlo, Consolas, monospace;
-    font-size: 14px;
+    gap: 8px;
+    min-width: 0;
+    height: max(420px, 100dvh - 86px);
   }
   textarea {
     flex: 1;
-    min-height: 300px;
-    padding: 14px;
-    border: 1px solid var(--wire);
-    border-radius: 12px;
-    background: var(--card);
-    resize: none;
   }
-  p {
+  .examples,
+  .actions {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: 0 1em;
+  }
+  .examples,
+  .check,
+  aside {
+    color: var(--soft);
+    font-size: 14px;
+  }
+  .failed {
     color: var(--old);
   }
-  dl {
-    flex: 1 1 240px;
-    padding-top: 50px;
+  aside {
+    flex: 4 1 300px;
   }
+  section {
+    display: grid;
+    gap: 6px;
+    margin-bottom: 16px;
+    padding: 14px;
+    border: 1px solid var(--line);
+    border-radius: 12px;
+  }
+  h2,
+  b,
+  dt {
+    color: var(--ink);
+  }
+  figure {
+    display: flex;
+    height: 260px;
+  }
+  dl {
+    display: grid;
+    grid-template-columns: 2fr 3fr;
+    gap: 4px 12px;
+    font-size: 13px;
+  }
+  dt {
+    font-family: var(--mono);
+  }
+  .choices,
   dd {
-    margin-bottom: 12px;
     color: var(--muted);
-    font-size: 14px;
   }
 </style>

@@ -3,6 +3,8 @@
   import type { Text } from 'kv-wasm';
   import type { Page } from '../state/page.svelte';
   import MainButton from './MainButton.svelte';
+  import References from './References.svelte';
+  import Rich from './Rich.svelte';
 
   const { page, text, showsChoices }: { page: Page; text: Text; showsChoices: boolean } = $props();
 
@@ -30,20 +32,16 @@
   }
 </script>
 
-{#snippet rich(paragraph: string)}
-  {#each paragraph.split('**') as part, index (index)}{#if index % 2}<strong>{part}</strong>{:else}{part}{/if}{/each}
-{/snippet}
-
 <!-- Only the introduction and the explanation scroll, so that the answers always stay in view. -->
 <article class:done={isDone} class:asks={text.question}>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
   <div class="introduction" tabindex="0" role="group" aria-label="The situation">
     <h1 tabindex="-1" bind:this={heading}>{page.title}</h1>
     {#if isPage && text.steps > 1}<p class="small step">Step {text.step + 1} of {text.steps}</p>{/if}
-    {#each text.introduction as paragraph, index (index)}<p>{@render rich(paragraph)}</p>{/each}
+    {#each text.introduction as paragraph, index (index)}<p><Rich text={paragraph} /></p>{/each}
   </div>
   {#if isChangedBySender}<p class="difference">This run has the changes of its sender.</p>{/if}
-  {#if text.question}<p class="ask">{@render rich(text.question)}</p>{/if}
+  {#if text.question}<p class="ask"><Rich text={text.question} /></p>{/if}
   {#if text.question && showsChoices}
     <div class="choices" role="group" aria-label="Your guess">
       {#each text.choices as choice, index (index)}
@@ -67,13 +65,14 @@
     bind:this={result}>
     {#if isDone}
       {#if page.mode !== 'present'}
-        {#each text.explanation as paragraph, index (index)}<p class="explanation">{@render rich(paragraph)}</p>{/each}
+        {#each text.explanation as paragraph, index (index)}<p class="explanation"><Rich text={paragraph} /></p>{/each}
       {/if}
-      {#if text.takeaway}<p class="takeaway">{@render rich(text.takeaway)}</p>{/if}
+      {#if text.takeaway}<p class="takeaway"><Rich text={text.takeaway} /></p>{/if}
       {#if text.difference}<p class="difference">{text.difference}</p>{/if}
       {#if text.changed}<p>
           <button class="link" onclick={() => page.replay()}>Watch it without your changes</button>
         </p>{/if}
+      {#if text.references && isPage}<References references={text.references} />{/if}
       {#if page.proof}<p class="small">{page.proof}</p>{/if}
     {/if}
   </div>
@@ -86,7 +85,7 @@
     </div>
     {#if page.index === 0 && !isDone}
       <p class="small hint">
-        Guess, then press the button. Or click any server or cable to break it. Lesson 2 explains the sliders.
+        Guess, then press the button. Or click any server or cable to break it. The sliders are explained later.
       </p>
     {/if}
   {/if}
@@ -119,7 +118,6 @@
     color: var(--soft);
     text-wrap: pretty;
   }
-  strong,
   .ask,
   .takeaway,
   .difference {
@@ -176,8 +174,8 @@
   .difference {
     border-color: var(--old);
   }
-  .takeaway strong {
-    color: var(--new);
+  .takeaway {
+    --strong: var(--new);
   }
   .actions {
     display: flex;

@@ -18,7 +18,8 @@
   const last = $derived.by(() => {
     if (page.isLab)
       return Math.ceil(1.25 ** Math.ceil(Math.log(Math.max(scene.length, 30 * FRAMES_PER_SECOND)) / Math.log(1.25)));
-    const hasEnded = page.demo || (scene.text.phase === 'done' && !scene.moving) || scene.frame < scene.length;
+    const hasEnded =
+      page.demo || page.game || (scene.text.phase === 'done' && !scene.moving) || scene.frame < scene.length;
     return Math.max(scene.length, hasEnded ? first + 1 : 8 * FRAMES_PER_SECOND);
   });
   const branches = $derived(page.isLab ? (run.overview?.branches ?? []) : []);
@@ -35,6 +36,7 @@
     if (run.reason) run.resume();
     else if (page.isFree && page.demo) page.proceed();
     else if (scene.moving) run.isPaused = !run.isPaused;
+    else if (page.game) page.game.rewind();
     else if (scene.text.phase === 'asking') page.proceed();
     else page.rewind();
     page.save();
@@ -44,7 +46,7 @@
 <footer>
   {#if page.isLab && run.overview}<Charts overview={run.overview} frame={scene.frame} {last} />{/if}
   <div class="start">
-    {#if !page.isLab}<div class="action"><MainButton {page} {scene} /></div>{/if}
+    {#if !page.isLab && !page.game}<div class="action"><MainButton {page} {scene} /></div>{/if}
     <button class="play" aria-label={run.isRunning ? 'Pause' : 'Play'} onclick={toggle}>
       <svg viewBox="0 0 18 18" aria-hidden="true">
         <path d={run.isRunning ? 'M4 2h4v14H4zM10 2h4v14h-4z' : 'M5 2l11 7-11 7z'} />

@@ -1,43 +1,35 @@
 <script lang="ts">
   // The name of the page, the list of lessons, and the ways out: Present, Share, the Lab and the console.
   import { urlOf } from '../state/address';
-  import { LESSONS } from '../state/catalog';
+  import { CHAPTERS, COURSE } from '../state/catalog';
   import type { Page } from '../state/page.svelte';
   import { switchTheme } from '../state/theme';
+  import Contents from './Contents.svelte';
 
   let { page, isSharing = $bindable() }: { page: Page; isSharing: boolean } = $props();
-  let list: HTMLElement | undefined = $state();
-  const index = $derived(page.isFree ? -1 : page.index);
+  const current = $derived(page.isFree ? undefined : COURSE[page.index]);
 </script>
 
 <header>
   <b>kv</b>
   <button class="contents" popovertarget="contents">
     Lessons
-    {#if index >= 0}
+    {#if current}
       <span class="dots">
-        {#each LESSONS as { name }, place (name)}
-          <i class:current={place === index} class:finished={page.finished.includes(name)}></i>
+        {#each COURSE.filter(({ chapter }) => chapter === current.chapter) as entry (entry.path)}
+          <i class={entry.kind} class:current={entry === current} class:finished={page.finished.includes(entry.name)}
+          ></i>
         {/each}
       </span>
-      <span>{index + 1} of {LESSONS.length}</span>
+      <span class="chapter">{current.chapter + 1}. {CHAPTERS[current.chapter]}</span>
     {/if}
   </button>
-  <nav id="contents" popover aria-label="Lessons" bind:this={list}>
-    {#each LESSONS as { name, title }, place (name)}
-      <a href="#learn/{name}/1" aria-current={place === index} onclick={() => list?.hidePopover()}>
-        <span class="number">{place + 1}</span>
-        {title}
-        {#if page.finished.includes(name)}<span class="check" role="img" aria-label="finished">✓</span>{/if}
-      </a>
-    {/each}
-    <a href="#write" onclick={() => list?.hidePopover()}><span class="number">+</span> Write your own</a>
-  </nav>
-  {#if page.run.scene && !page.isEditing && !page.run.failure}
+  <Contents {current} finished={page.finished} />
+  {#if page.run.scene && !page.desk && !page.run.failure}
     {#if !page.isLab}<a class="projector" href={urlOf('present', page.fragment)}>Present</a>{/if}
-    <button aria-expanded={isSharing} onclick={() => (isSharing = !isSharing)}>Share</button>
+    {#if !page.game}<button aria-expanded={isSharing} onclick={() => (isSharing = !isSharing)}>Share</button>{/if}
   {/if}
-  {#if page.isLab && !page.isEditing}
+  {#if page.isLab && !page.desk}
     <button onclick={switchTheme}>Theme</button>
   {:else}
     <a href="#lab" title="The whole cluster, with all instruments">Lab</a>
@@ -60,8 +52,10 @@
     color: var(--soft);
     font-size: 14px;
     font-weight: 550;
+    white-space: nowrap;
   }
   header > :global(:is(a, button)) {
+    flex: none;
     padding: 10px 2px;
   }
   b {
@@ -70,7 +64,8 @@
     font-weight: 800;
     letter-spacing: -0.03em;
   }
-  .contents {
+  header > .contents {
+    flex: 0 1 auto;
     display: flex;
     align-items: center;
     gap: 12px;
@@ -95,28 +90,14 @@
     border: 0;
     background: var(--new);
   }
-  nav {
-    left: var(--edge);
+  i.challenge:not(.current) {
+    border-radius: 1px;
+    rotate: 45deg;
   }
-  nav a {
-    display: flex;
-    gap: 12px;
-    padding: 6px 10px;
-    border-radius: 8px;
-  }
-  nav a:hover,
-  [aria-current='true'] {
-    background: var(--new-soft);
-  }
-  .number {
-    flex: none;
-    width: 1.3em;
-    color: var(--soft);
-    text-align: right;
-  }
-  .check {
-    margin-left: auto;
-    color: var(--new);
+  .chapter {
+    overflow: hidden;
+    color: var(--muted);
+    text-overflow: ellipsis;
   }
   @media (max-width: 760px), (max-height: 700px) {
     header {

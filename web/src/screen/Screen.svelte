@@ -32,6 +32,21 @@
     else page.press(command);
   }
 
+  /** In a challenge, a click is a move. */
+  function make(...commands: [string, ...string[]]) {
+    if (run.reason) run.reason = null;
+    else page.game?.make(...commands);
+  }
+
+  const moves: Gestures = {
+    server(node) {
+      const [n, isFrozen] = [name(node), scene.picture.servers[node]?.state === 'frozen'];
+      make(`${isFrozen ? 'wake' : 'crash'} ${n}`, `start ${n}`);
+    },
+    cable: (a, b) => make(`cut ${name(a)} ${name(b)}`, `repair ${name(a)} ${name(b)}`),
+    client: (client) => make(`read ${client}`),
+  };
+
   const gestures: Gestures = {
     server: (node) => (node === scene.text.target && !run.reason ? page.proceed() : press(`power ${name(node)}`)),
     cable: (a, b) => press(`toggle ${name(a)} ${name(b)}`),
@@ -62,7 +77,12 @@
   <div class="pictures" class:pair={twin} class:split={diagram} class:turned={diagram && isTurned}>
     <figure class="stage">
       {#if twin}<figcaption><b>{twin.settings[0]}</b> {twin.results[0]}</figcaption>{/if}
-      <Stage picture={(run.reason ?? scene).picture} lit={run.reason} target={scene.text.target} {zoom} {gestures} />
+      <Stage
+        picture={(run.reason ?? scene).picture}
+        lit={run.reason}
+        target={page.game ? undefined : scene.text.target}
+        {zoom}
+        gestures={page.game ? moves : gestures} />
     </figure>
     {#if twin}
       <figure>
@@ -78,7 +98,7 @@
       {/if}
     {/if}
   </div>
-  {#if sliders.length > 0}
+  {#if sliders.length > 0 && !page.game}
     <div class="sliders">
       {#each sliders as slider (slider.name)}<Slider {page} {slider} />{/each}
     </div>

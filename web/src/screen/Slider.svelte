@@ -1,5 +1,5 @@
 <script lang="ts">
-  // A slider with the values that would be accepted now. In a lesson it acts while it is dragged, and in the Lab when
+  // A slider with the values that would be accepted now. In a lesson it acts while it is dragged, and elsewhere when
   // it is let go.
   import type { Slider } from 'kv-wasm';
   import type { Page } from '../state/page.svelte';
@@ -26,7 +26,7 @@
       return page.run.refuse(slider.obstacle);
     }
     [wanted, isDragged] = [slider.values[currentTarget.valueAsNumber]?.[0] ?? null, !isFinal];
-    if (wanted !== null && isFinal === page.isLab) page.slide(slider.name, wanted);
+    if (wanted !== null && isFinal === (page.isLab || page.game !== null)) page.slide(slider.name, wanted);
   }
 </script>
 

@@ -1,8 +1,9 @@
 /** A simulated cluster in a worker of its own. */
 import type { Subject } from 'kv-wasm';
-import { loadCore } from './core';
+import { loadCore, type Variant } from './core';
 import { Crashed, type Source, type Tape, type Wanted } from './source';
-import type { Answer, Calls } from './worker';
+import type { Answer, Calls } from './calls';
+import WeakenedWorker from './weakened-worker.ts?worker';
 // Inline, so that the page also works as a single file.
 import CoreWorker from './worker.ts?worker&inline';
 
@@ -16,20 +17,19 @@ export class Simulated implements Source {
     setTwin: (slider, value) => this.call('setTwin', slider, value),
   };
 
-  private readonly worker = new CoreWorker();
+  private worker: Worker | undefined;
   private readonly pending: ((answer: Answer) => void)[] = [];
-  private readonly started = loadCore().then(
-    (module) => this.worker.postMessage(module),
-    ({ message }: Error) => this.fail(message),
-  );
+  private readonly started: Promise<void>;
   private failure: Answer | null = null;
+  private isClosed = false;
 
-  constructor() {
-    this.worker.onmessage = ({ data }: MessageEvent<Answer>) => {
-      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
-      else this.pending.shift()?.(data);
-    };
-    this.worker.onerror = () => this.fail('the simulator could not be started; reload the page');
+  constructor(variant: Variant = 'correct') {
+    // The usual worker starts while its core loads. The other one is a file, which exists only if its core does.
+    if (variant === 'correct') this.listenTo(new CoreWorker());
+    this.started = loadCore(variant).then(
+      (module) => void (this.isClosed || (this.worker ?? this.listenTo(new WeakenedWorker())).postMessage(module)),
+      ({ message }: Error) => this.fail(message),
+    );
   }
 
   get isBusy(): boolean {
@@ -49,14 +49,24 @@ export class Simulated implements Source {
   }
 
   async call<Name extends keyof Calls>(name: Name, ...parameters: Parameters<Calls[Name]>) {
-    void this.started.then(() => this.failure ?? this.worker.postMessage([name, parameters]));
+    void this.started.then(() => this.failure ?? this.worker?.postMessage([name, parameters]));
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
     if ('error' in answer) throw new (answer.crashed ? Crashed : Error)(answer.error, { cause: answer.cause });
     return answer.value as ReturnType<Calls[Name]>;
   }
 
   close(): void {
-    this.worker.terminate();
+    this.isClosed = true;
+    this.worker?.terminate();
+  }
+
+  private listenTo(worker: Worker): Worker {
+    worker.onmessage = ({ data }: MessageEvent<Answer>) => {
+      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
+      else this.pending.shift()?.(data);
+    };
+    worker.onerror = () => this.fail('the simulator could not be started; reload the page');
+    return (this.worker = worker);
   }
 
   private fail(error: string): void {

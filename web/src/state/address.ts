@@ -6,6 +6,12 @@ export type Address =
   | { kind: 'learn'; name: string; step: number }
   | { kind: 'own'; packed: string; step: number }
   | { kind: 'write'; packed: string }
+  /** A built-in challenge by its name, or else the text of any other. */
+  | { kind: 'challenge'; name: string; packed: string }
+  /** A challenge with the moves of a player, and the build in which they were made. */
+  | { kind: 'solution'; build: string; packed: string }
+  /** The grading page, with the teacher's text of a challenge if there is one. */
+  | { kind: 'grade'; packed: string }
   /** A new run. An empty seed means a random one. */
   | { kind: 'lab'; nodes: number; seed: string }
   /** A run of the Lab, as the address bar keeps it. */
@@ -18,6 +24,9 @@ export type Mode = 'page' | 'embed' | 'present';
 /** The id of the element in which a page that was saved as one file has its address. */
 export const ADDRESS_ID = 'kv-address';
 
+/** The steps that earlier releases had in other lessons. */
+const MOVED: Record<string, string> = { 'overlap/3': 'coupon/1', 'overlap/4': 'coupon/2', 'attack/3': 'backwards/1' };
+
 export function parseAddress(fragment: string): Address {
   const [, kind, separator, value = '', rest = ''] = /^#([a-z]+)([=/]?)([^/]*)\/?(.*)/.exec(fragment) ?? [];
   const step = Math.max(0, Number(/^\d{0,4}/.exec(rest)) - 1);
@@ -28,8 +37,16 @@ export function parseAddress(fragment: string): Address {
   if (kind === 'lab' && separator === '=') return { kind: 'saved', packed: value };
   if (kind === 'lab') return { kind, nodes: Math.min(Math.max(parseInt(value) || 5, 1), 100), seed: rest };
   if (kind === 'own') return { kind, packed: value, step };
-  if (kind === 'write') return { kind, packed: value };
-  return kind === 'learn' ? { kind, name: value, step } : { kind: 'learn', name: '', step: 0 };
+  if (kind === 'write' || kind === 'grade') return { kind, packed: value };
+  if (kind === 'challenge')
+    return separator === '=' ? { kind, name: '', packed: value } : { kind, name: value, packed: '' };
+  if (kind === 'solution') {
+    const [, build = '', packed = ''] = /^([\w-]*)\.?([\w-]*)/.exec(value) ?? [];
+    return { kind, build, packed };
+  }
+  if (kind !== 'learn') return { kind: 'learn', name: '', step: 0 };
+  const moved = MOVED[`${value}/${step + 1}`];
+  return moved ? parseAddress(`#learn/${moved}`) : { kind, name: value, step };
 }
 
 export function parseMode(search: string): Mode {

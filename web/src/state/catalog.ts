@@ -1,35 +1,74 @@
-/** The lessons of the page, the runs that show what each setting does, and which lessons this reader has finished. */
+/** The course, the runs that show what each setting does, and what this reader has finished. */
+import { firstText, scripts } from 'virtual:course';
 
 export interface Entry {
-  /** The name in its address. */
+  readonly kind: 'lesson' | 'challenge' | 'setting';
+  /** The name in its address. The run of a setting has the name of its slider. */
   readonly name: string;
   readonly title: string;
   readonly steps: number;
-  readonly source: string;
+  /** The index of its chapter, from the first digit of its file name; -1 for a setting. */
+  readonly chapter: number;
+  readonly path: string;
 }
 
-export const LESSONS = entries(
-  import.meta.glob('../../lessons/*.txt', { query: '?raw', import: 'default', eager: true }),
-);
-/** Each has the name of its slider. */
-export const SETTINGS = entries(
-  import.meta.glob('../../lessons/settings/*.txt', { query: '?raw', import: 'default', eager: true }),
-);
+export const CHAPTERS = ['Copies', 'Failure and repair', 'Order', 'Consensus', 'Storage', 'Choosing'];
+/** The id of the element in which a page that was saved as one file has the texts. */
+export const TEXTS_ID = 'kv-texts';
+
+const ENTRIES = scripts.map(([path, title, steps]): Entry => {
+  const [, folder, digit = '0', name = ''] = /^(\w+\/)?(?:(\d)\d*-)?(.*)\.txt$/.exec(path) ?? [];
+  const kind = folder === undefined ? 'lesson' : folder === 'challenges/' ? 'challenge' : 'setting';
+  return { kind, name, title, steps, chapter: Number(digit) - 1, path: `./${path}` };
+});
+/** In each chapter, the lessons come before the challenges. */
+export const COURSE = ENTRIES.filter(({ kind }) => kind !== 'setting').toSorted((a, b) => a.chapter - b.chapter);
 
 const STORAGE_KEY = 'kv-lessons';
 
-function entries(files: Record<string, string>): readonly Entry[] {
-  return Object.entries(files).map(([path, source]) => ({
-    name: path.replace(/^.*\/(\d+-)?|\.txt$/g, ''),
-    title: /^title (.*)/m.exec(source)?.[1] ?? '',
-    steps: source.match(/^(take|lab)\b/gm)?.length ?? 0,
-    source,
-  }));
+let texts: Record<string, string> | undefined;
+
+/** The lesson, setting or challenge that an address names. */
+export function entryNamed(name: string, noun: 'lesson' | 'challenge'): Entry {
+  const entry = ENTRIES.find(
+    (it) => (it.name === name || name === '') && (it.kind === 'challenge') === (noun === 'challenge'),
+  );
+  if (entry === undefined) throw new Error(`there is no ${noun} named “${name.slice(0, 40)}”`);
+  return entry;
+}
+
+/** The first entry whose text passes a test. */
+export async function entryWith(test: (text: string) => boolean): Promise<Entry | undefined> {
+  const all = await loadTexts();
+  return ENTRIES.find(({ path }) => test(all[path] ?? ''));
+}
+
+/** The address of an entry. Steps are counted from 1. */
+export function addressOf({ kind, name }: Entry, step = 1): string {
+  return kind === 'challenge' ? `#challenge/${name}` : `#learn/${name}/${step}`;
+}
+
+/** The text of an entry, if it needs no loading. */
+export function textAtHand(entry: Entry): string | undefined {
+  return entry === COURSE[0] ? firstText : texts?.[entry.path];
+}
+
+export async function textOf(entry: Entry): Promise<string> {
+  return textAtHand(entry) ?? (await loadTexts())[entry.path] ?? '';
+}
+
+export async function loadTexts(): Promise<Record<string, string>> {
+  try {
+    const saved = document.getElementById(TEXTS_ID)?.textContent;
+    return (texts ??= saved ? JSON.parse(saved) : (await import('./texts')).default);
+  } catch {
+    throw new Error('the lessons could not be loaded; check your connection, and reload the page');
+  }
 }
 
 /** The address of the run in which a slider makes the difference, if there is one. */
 export function showMe(slider: string | undefined): string | null {
-  return SETTINGS.some(({ name }) => name === slider) ? `#learn/${slider}/1` : null;
+  return ENTRIES.some(({ kind, name }) => kind === 'setting' && name === slider) ? `#learn/${slider}/1` : null;
 }
 
 export function loadFinished(): string[] {

@@ -1,17 +1,20 @@
-/** Saves files: the page itself with a demo inside, and drawings. */
+/** Saves files: the page itself with a demo inside, drawings and tables. */
 import { CORE_ID, packedCore } from '../source/core';
 import { ADDRESS_ID, escapeHtml } from './address';
+import { loadTexts, TEXTS_ID } from './catalog';
 import { toBase64 } from './packing';
 
 /** The properties that give a drawing its look. */
 const STYLES =
   'fill stroke stroke-width stroke-dasharray opacity font-family font-size font-weight text-anchor dominant-baseline paint-order';
 
+const TYPES = { html: 'text/html', svg: 'image/svg+xml', csv: 'text/csv' };
+
 /** Lets the browser save a text under a name that is made of a title. */
-export function download(title: string, extension: 'html' | 'svg', text: string): void {
+export function download(title: string, extension: keyof typeof TYPES, text: string): void {
   const link = document.createElement('a');
   link.download = `${title.replace(/[^\p{L}\p{N}]+/gu, ' ').trim() || 'kv'}.${extension}`;
-  link.href = URL.createObjectURL(new Blob([text], { type: extension === 'svg' ? 'image/svg+xml' : 'text/html' }));
+  link.href = URL.createObjectURL(new Blob([text], { type: TYPES[extension] }));
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
@@ -28,6 +31,7 @@ export async function wholePage(title: string, fragment: string): Promise<string
 <body><div id="app"><p>If this text stays, the file is incomplete, or JavaScript is switched off.</p></div>
 <style>${styles}</style>
 <script type="text/plain" id="${ADDRESS_ID}">${fragment.replaceAll('<', '')}</script>
+<script type="text/plain" id="${TEXTS_ID}">${JSON.stringify(await loadTexts()).replaceAll('<', '\\u003c')}</script>
 <script type="text/plain" id="${CORE_ID}">${await packedCore()}</script>
 <script type="module">${code.replace(/<(?=!--|\/script)/gi, '\\x3C')}</script>
 </body></html>

@@ -7,6 +7,8 @@ import type { Address } from './address';
 import { unpackDemo, type Demo } from './demo';
 import { unpack } from './packing';
 
+export type RunAddress = Extract<Address, { kind: 'own' | 'lab' | 'saved' | 'run' }>;
+
 export interface Opened {
   /** The text of the script. */
   script: string;
@@ -23,11 +25,7 @@ export interface Origin {
 }
 
 /** Brings a source to the moment that an address names. `report` gets the share of the work that is done. */
-export async function open(
-  address: Exclude<Address, { kind: 'learn' | 'write' }>,
-  source: Simulated,
-  report: (share: number) => void,
-): Promise<Opened> {
+export async function open(address: RunAddress, source: Simulated, report: (share: number) => void): Promise<Opened> {
   if (address.kind === 'own' || address.kind === 'lab') {
     const script = await (address.kind === 'own'
       ? unpack(address.packed)

@@ -1,12 +1,25 @@
 /** The state of the page: what its address names, and how the reader gets from there to the next thing. */
-import type { Scene } from 'kv-wasm';
+import type { Core, Scene, Solution } from 'kv-wasm';
 import firstScene from 'virtual:first-scene';
+import { Game } from '../challenges/game.svelte';
+import { forPlayers, packSolution, unpackSolution, unplayed, variantOf } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
 import { currentFragment, handOver, parseAddress, parseMode, type Address } from './address';
-import { LESSONS, loadFinished, saveFinished, SETTINGS } from './catalog';
+import {
+  addressOf,
+  COURSE,
+  entryNamed,
+  entryWith,
+  loadFinished,
+  loadTexts,
+  saveFinished,
+  textAtHand,
+  textOf,
+  type Entry,
+} from './catalog';
 import { captionAt, packDemo, type Demo } from './demo';
 import { messageOf } from './format';
-import { open, verdictOnLink, type Opened, type Origin } from './opening';
+import { open, verdictOnLink, type Opened, type Origin, type RunAddress } from './opening';
 import { unpack } from './packing';
 import { Playback } from './playback.svelte';
 
@@ -14,13 +27,20 @@ export const LAB_SLIDERS = ['replicas', 'read_quorum', 'write_quorum', 'latency'
 /** How long after a change the Lab saves its run in the address. Browsers limit how often that may change. */
 const SAVE_MS = 400;
 
+/** The pages of a teacher, which have no stage. */
+type Desk = 'write' | 'grade';
+
 export class Page {
   readonly mode = parseMode(location.search);
   readonly run: Playback = new Playback((scene) => this.follow(scene));
 
   /** The text of the script that is being played, or edited. */
   script = $state('');
-  isEditing = $state(false);
+  /** The editor or the grading page. Each visit has a new object. */
+  desk = $state.raw<{ kind: Desk } | null>(null);
+  game = $state.raw<Game | null>(null);
+  /** The built-in script that is being played, if it is one. */
+  entry = $state.raw<Entry | undefined>();
   demo = $state.raw<Demo | null>(null);
   /** Whether a slider has changed the demo, so that its captions may be false. */
   isDemoChanged = $state(false);
@@ -42,11 +62,13 @@ export class Page {
   private fragments = { shown: '', lab: '#lab' };
   /** The link whose hash is to be compared when its run has ended. */
   private origin: Origin | null = null;
+  /** How often the page has begun or stopped to open something. */
+  private attempts = 0;
   private caption = '';
   private saving: number | undefined;
 
-  /** The position of the lesson among those of the page; -1 for any other script. */
-  readonly index = $derived(LESSONS.findIndex(({ source }) => source === this.script));
+  /** The position of the lesson or challenge in the course; -1 for any other script. */
+  readonly index = $derived(this.entry ? COURSE.indexOf(this.entry) : -1);
   readonly isFree = $derived(this.run.scene?.text.phase === 'free');
   readonly isLab = $derived(this.isFree && this.demo === null);
   readonly title = $derived(this.demo?.title || (this.isLab ? 'Lab' : (this.run.scene?.text.title ?? 'Lessons')));
@@ -59,9 +81,9 @@ export class Page {
 
   /** The address of the previous step, if there is one. */
   get previous(): string | null {
-    const [step, lesson] = [this.run.scene?.text.step ?? 0, LESSONS[this.index - 1]];
+    const [step, lesson] = [this.run.scene?.text.step ?? 0, COURSE[this.index - 1]];
     if (step > 0 && this.base) return `${this.base}/${step}`;
-    return lesson && this.mode !== 'embed' ? `#learn/${lesson.name}/${lesson.steps}` : null;
+    return lesson && this.mode !== 'embed' ? addressOf(lesson, lesson.steps) : null;
   }
 
   /** What follows this step, if anything does. */
@@ -69,46 +91,38 @@ export class Page {
     const { step = 0, steps = 0 } = this.run.scene?.text ?? {};
     if (step + 1 < steps && this.base) return { fragment: `${this.base}/${step + 2}`, label: 'Continue' };
     if (this.mode === 'embed') return null;
-    if (SETTINGS.some(({ source }) => source === this.script))
-      return { fragment: this.fragments.lab, label: 'Back to the Lab' };
+    if (this.entry?.kind === 'setting') return { fragment: this.fragments.lab, label: 'Back to the Lab' };
     if (this.index < 0) return null;
-    const lesson = LESSONS[this.index + 1];
+    const lesson = COURSE[this.index + 1];
     if (lesson === undefined) return { fragment: '#lab', label: 'Try your own ideas in the Lab' };
+    const prefix = lesson.kind === 'challenge' ? 'Challenge' : 'Next';
     return {
-      fragment: `#learn/${lesson.name}/1`,
-      label: this.mode === 'page' ? `Next: ${lesson.title}` : 'Next lesson',
+      fragment: addressOf(lesson),
+      label: this.mode === 'page' ? `${prefix}: ${lesson.title}` : `Next ${lesson.kind}`,
     };
   }
 
   /** Opens what the address bar names. If that fails, the current run stays as it is. */
   async enter(): Promise<void> {
-    const fragment = currentFragment();
-    const address = parseAddress(fragment);
-    this.stopOpening();
-    clearTimeout(this.saving);
-    this.notice = '';
-    const source = address.kind === 'learn' || address.kind === 'write' ? null : new Simulated();
-    const isWanted = () => source === this.candidate && fragment === currentFragment();
-    [this.candidate, this.progress] = [source, source && 0];
-    try {
-      if (address.kind === 'learn') this.learn(address);
-      else if (address.kind === 'write') await this.edit(address.packed, isWanted);
-      else if (source && !(address.kind === 'run' && (await handOver(address, fragment)))) {
-        const opened = await open(address, source, (share) => isWanted() && (this.progress = share));
-        if (!isWanted()) return;
-        [this.candidate, this.progress] = [null, null];
-        await this.show(address, source, opened);
-      }
-      this.fragments.shown = currentFragment();
-    } catch (error) {
-      if (isWanted()) this.cancel(`This link cannot be opened. ${messageOf(error)}`);
-    }
+    const address = parseAddress(currentFragment());
+    await this.attempt(async (isWanted) => {
+      if (address.kind === 'learn') await this.learn(address, isWanted);
+      else if (address.kind === 'write' || address.kind === 'grade') await this.sitDown(address, isWanted);
+      else if (address.kind === 'challenge' || address.kind === 'solution') await this.challenge(address, isWanted);
+      else await this.replayLink(address, isWanted);
+    });
+  }
+
+  /** Makes the moves of the current game again, against another core. */
+  async playAgainst(core: Core): Promise<void> {
+    const solution = this.game?.solution;
+    if (solution) await this.attempt((isWanted) => this.play(solution, core, isWanted));
   }
 
   /** Gives up opening a link, and returns to the address of what is on the screen. */
   cancel(notice = ''): void {
     this.stopOpening();
-    if (this.source === null) this.learn({ kind: 'learn', name: '', step: 0 });
+    if (this.source === null && !this.desk) void this.learn({ name: '', step: 0 }, () => true);
     else history.replaceState(null, '', this.fragments.shown || '#learn');
     this.notice = notice;
   }
@@ -119,7 +133,8 @@ export class Page {
     const phase = run.scene?.text.phase;
     // Until the next step has opened, the scene is that of the last one. Going on from it would skip a lesson.
     if (!run.isLive && phase !== 'asking') return;
-    if (phase === 'free') this.playDemo();
+    if (this.game) this.navigate(this.following?.fragment);
+    else if (phase === 'free') this.playDemo();
     else if (phase === 'asking') this.press('go');
     else if (phase === 'playing') run.skip();
     else if (this.following) this.navigate(this.following.fragment);
@@ -132,13 +147,14 @@ export class Page {
     const { demo, run } = this;
     const frame = run.scene?.frame ?? 0;
     if (demo && this.isFree) run.seek(demo.captions.findLast(([at]) => at < frame)?.[0] ?? demo.from);
-    else if (run.scene?.text.phase === 'asking') this.navigate(this.previous);
+    else if (this.game || run.scene?.text.phase === 'asking') this.navigate(this.previous);
     else this.reset();
   }
 
   /** Plays the step again as it is written. If it has not begun, only undoes the reader's changes. */
   replay(): void {
     const hasBegun = this.run.scene?.text.phase !== 'asking';
+    if (this.game) return this.game.rewind();
     if (this.isFree) return void this.enter();
     this.reset();
     if (hasBegun) this.press('go');
@@ -161,6 +177,7 @@ export class Page {
 
   /** Moves a slider: in the Lab from now on, and elsewhere from the beginning of the step. */
   slide(slider: string, value: number): void {
+    if (this.game) return this.game.make(`set ${slider} ${value}`);
     if (this.isLab) return this.press(`slide ${slider} ${value}`);
     [this.isDemoChanged, this.origin, this.proof, this.notice] = [true, null, '', ''];
     this.run.isPaused = this.isFree;
@@ -181,14 +198,7 @@ export class Page {
     this.saving = window.setTimeout(async () => {
       const [before, scene] = [location.href, this.run.scene];
       // A recording ends at the frame shown, so in the past it would lose what came later.
-      if (
-        !this.isLab
-        || this.isEditing
-        || this.candidate
-        || this.mode !== 'page'
-        || !scene
-        || scene.frame < scene.length
-      )
+      if (!this.isLab || this.desk || this.candidate || this.mode !== 'page' || !scene || scene.frame < scene.length)
         return;
       const demo = await this.describe().catch(() => null);
       const fragment = demo && `#lab=${await packDemo(demo)}`;
@@ -217,28 +227,111 @@ export class Page {
     else location.hash = fragment;
   }
 
-  private learn({ name, step }: Extract<Address, { kind: 'learn' }>): void {
-    const lesson = [...LESSONS, ...SETTINGS].find((entry) => entry.name === name || name === '');
-    if (lesson === undefined) throw new Error(`there is no lesson named “${name.slice(0, 40)}”`);
+  /** Opens something, unless the reader turns to something else first. */
+  private async attempt(opening: (isWanted: () => boolean) => Promise<void>): Promise<void> {
+    this.stopOpening();
+    clearTimeout(this.saving);
+    this.notice = '';
+    const [number, fragment] = [this.attempts, currentFragment()];
+    const isWanted = () => number === this.attempts && fragment === currentFragment();
+    try {
+      await opening(isWanted);
+      if (number === this.attempts) this.fragments.shown = currentFragment();
+    } catch (error) {
+      if (isWanted()) this.cancel(`This link cannot be opened. ${messageOf(error)}`);
+    }
+  }
+
+  private async learn({ name, step }: { name: string; step: number }, isWanted: () => boolean): Promise<void> {
+    const lesson = entryNamed(name, 'lesson');
     if (step >= lesson.steps) throw new Error(`this lesson ends with step ${lesson.steps}`);
-    const isOpen = this.source !== null && this.script === lesson.source && !this.run.failure && !this.isEditing;
+    const script = textAtHand(lesson) ?? (await textOf(lesson));
+    if (!isWanted()) return;
+    const isOpen = this.source !== null && this.script === script && !this.run.failure && !this.desk;
     const source = isOpen ? this.source! : new Simulated();
-    if (this.run.scene === null && lesson === LESSONS[0]) this.run.show(firstScene);
-    this.turnTo(source, { script: lesson.source }, `#learn/${lesson.name}`);
-    void this.run.attach(source, isOpen ? source.tape.open(step) : source.call('start', lesson.source, step));
+    if (this.run.scene === null && lesson === COURSE[0]) this.run.show(firstScene);
+    this.turnTo(source, { script }, lesson, `#learn/${lesson.name}`);
+    const started = this.run.attach(source, isOpen ? source.tape.open(step) : source.call('start', script, step));
+    // The next lesson then opens at once. If this fails, that lesson reports it.
+    started.then(loadTexts).catch(() => {});
   }
 
-  private async edit(packed: string, isWanted: () => boolean): Promise<void> {
-    const script = packed && (await unpack(packed));
-    if (isWanted()) [this.script, this.isEditing, this.demo, this.run.isPaused] = [script, true, null, true];
+  private async sitDown({ kind, packed }: { kind: Desk; packed: string }, isWanted: () => boolean): Promise<void> {
+    const script = await (packed ? unpack(packed) : kind === 'write' ? textOf(entryNamed('timeout', 'lesson')) : '');
+    if (!isWanted()) return;
+    if (this.game) this.game.isAttacking = false;
+    [this.script, this.desk, this.demo, this.game, this.entry, this.run.isPaused] = [
+      script,
+      { kind },
+      null,
+      null,
+      undefined,
+      true,
+    ];
   }
 
-  private async show(address: Address, source: Simulated, opened: Opened): Promise<void> {
+  private async challenge(
+    address: Extract<Address, { kind: 'challenge' | 'solution' }>,
+    isWanted: () => boolean,
+  ): Promise<void> {
+    if (address.kind === 'challenge') {
+      const text = await (address.packed ? unpack(address.packed) : textOf(entryNamed(address.name, 'challenge')));
+      return this.play(unplayed(text), 'as_written', isWanted);
+    }
+    if (await handOver({ run: '', build: address.build }, currentFragment())) return;
+    return this.play(await unpackSolution(address), 'as_written', isWanted);
+  }
+
+  private async play(solution: Solution, core: Core, isWanted: () => boolean): Promise<void> {
+    const script = forPlayers(solution.source);
+    const entry = await entryWith((text) => forPlayers(text) === script);
+    if (!isWanted()) return;
+    const source = new Simulated(core === 'correct' ? core : variantOf(script));
+    [this.candidate, this.progress] = [source, 0];
+    const { board, build } = await source.call('challenge', solution, core);
+    const snapshot = await source.look({ traffic: 'hidden' });
+    if (!isWanted()) return;
+    [this.candidate, this.progress] = [null, null];
+    this.turnTo(source, { script }, entry, '');
+    if (typeof snapshot !== 'number') this.run.show(snapshot);
+    const game = (this.game = new Game({ ...solution, build }, board, core, source, this.run, {
+      changed: (changed) => void this.followGame(changed),
+      crashed: (reason) =>
+        void this.playAgainst(core).then(() => (this.notice = `That move was taken back. ${reason}`)),
+    }));
+    if (solution.build && solution.build !== build)
+      this.notice = 'Another release made this link, so its moves may have another effect here.';
+    await this.run.attach(source, Promise.resolve());
+    if (game !== this.game || solution.moves.length === 0) return;
+    if (board.attacks[1] > 0) void game.attack();
+    else if (core === 'correct' || board.status === 'solved') game.rewind();
+  }
+
+  /** Keeps the moves in the address, so that neither a reload nor Back loses them. */
+  private async followGame(game: Game): Promise<void> {
+    if (game.board.status === 'solved') this.finish();
+    const { board } = game;
+    const fragment = await packSolution(game.solution);
+    const isCurrent = game === this.game && board === game.board && currentFragment() === this.fragments.shown;
+    if (isCurrent && this.candidate === null) history.replaceState(null, '', (this.fragments.shown = fragment));
+  }
+
+  private async replayLink(address: RunAddress, isWanted: () => boolean): Promise<void> {
+    const source = new Simulated();
+    [this.candidate, this.progress] = [source, 0];
+    if (address.kind === 'run' && (await handOver(address, currentFragment()))) return;
+    const opened = await open(address, source, (share) => isWanted() && (this.progress = share));
+    const lesson = address.kind === 'lab' ? undefined : await entryWith((text) => text === opened.script);
+    if (!isWanted()) return;
+    [this.candidate, this.progress] = [null, null];
+    await this.show(address, source, opened, lesson);
+  }
+
+  private async show(address: Address, source: Simulated, opened: Opened, lesson: Entry | undefined): Promise<void> {
     const { run } = this;
     const { demo, origin } = opened;
-    const lesson = [...LESSONS, ...SETTINGS].find(({ source }) => source === opened.script);
     const base = address.kind === 'own' ? `#own=${address.packed}` : lesson ? `#learn/${lesson.name}` : '';
-    this.turnTo(source, address.kind === 'saved' ? { script: opened.script } : opened, base);
+    this.turnTo(source, address.kind === 'saved' ? { script: opened.script } : opened, lesson, base);
     if (demo) [run.view, run.part, run.traffic] = [demo.view, { node: demo.node }, demo.traffic];
     else if (address.kind === 'lab') run.traffic = 'data';
     const attached = run.attach(source, Promise.resolve());
@@ -251,10 +344,10 @@ export class Page {
     this.save();
   }
 
-  private turnTo(source: Simulated, { script, demo, origin }: Opened, base: string): void {
+  private turnTo(source: Simulated, { script, demo, origin }: Opened, entry: Entry | undefined, base: string): void {
     [this.source, this.script, this.demo, this.base] = [source, script, demo ?? null, base];
     [this.origin, this.guess, this.proof, this.caption] = [demo ? null : (origin ?? null), null, '', ''];
-    this.isEditing = this.isDemoChanged = false;
+    [this.entry, this.desk, this.game, this.isDemoChanged] = [entry, null, null, false];
     [this.run.view, this.run.part, this.run.panel, this.run.traffic] = [null, { node: 0 }, null, 'hidden'];
   }
 
@@ -275,6 +368,7 @@ export class Page {
   }
 
   private stopOpening(): void {
+    this.attempts += 1;
     this.candidate?.close();
     [this.candidate, this.progress] = [null, null];
   }
@@ -295,11 +389,14 @@ export class Page {
     }
     if (demo) this.followDemo(demo, frame, text.phase === 'free' ? length : null);
     if (this.origin && text.phase === 'done') this.compareWith(this.origin);
-    const name = LESSONS[this.index]?.name;
-    if (text.phase === 'done' && text.step + 1 === text.steps && name && !this.finished.includes(name)) {
-      this.finished = [...this.finished, name];
-      saveFinished(this.finished);
-    }
+    if (text.phase === 'done' && text.step + 1 === text.steps && !this.game) this.finish();
+  }
+
+  private finish(): void {
+    const name = COURSE[this.index]?.name;
+    if (name === undefined || this.finished.includes(name)) return;
+    this.finished = [...this.finished, name];
+    saveFinished(this.finished);
   }
 
   /** A demo rests at each caption, and slides wait there. That of a free run stops at its end. */

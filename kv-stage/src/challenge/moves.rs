@@ -1,0 +1,214 @@
+//! The moves of a challenge. One list is both what the page offers and what a solution may contain.
+
+use kv_core::model::time::Micros;
+use kv_sim::ActionRefused;
+use kv_sim::action::command::number;
+use kv_sim::config::refuse;
+use serde::Serialize;
+use tsify::Tsify;
+
+use super::Challenge;
+use crate::scene::State;
+use crate::stage::Stage;
+use crate::words::{first_word, listed, name, shortened};
+
+/// The kinds of moves that a challenge can allow. Waiting is always allowed.
+const KINDS: [&str; 10] =
+    ["write", "read", "delete", "crash", "freeze", "wipe", "cut", "deliver", "hold", "drop"];
+/// How much time passes when the player waits.
+pub(crate) const WAIT: Micros = Micros::from_millis(3_000);
+const VALUES: [&str; 8] = ["eggs", "tea", "jam", "rice", "cake", "soup", "figs", "oats"];
+
+/// A move that the rules allow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+pub struct Move {
+    /// The move as a solution has it, such as `read laptop`.
+    pub command: String,
+    /// What it concerns, such as a client or a message. Moves with the same subject follow each other.
+    pub subject: String,
+    /// The label of its button.
+    pub label: String,
+    /// What it does, for a reader who sees no subject.
+    pub description: String,
+    /// Why it cannot be made now; empty if it can.
+    pub obstacle: String,
+    #[serde(skip)]
+    pub(crate) effect: Effect,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// A command of the stage.
+    Command(String),
+    /// These three have the number of a message.
+    Deliver(u64),
+    Hold(u64),
+    Drop(u64),
+    Wait,
+}
+
+/// All moves that a challenge allows on a stage.
+pub(super) fn offered(challenge: &Challenge, stage: &Stage) -> Vec<Move> {
+    let label = format!("Wait {} s", WAIT.as_millis() / 1_000);
+    let wait = Move::new("wait".into(), "Time", label, Effect::Wait);
+    let mut moves =
+        [requests(stage), node_faults(stage), cables(stage), vec![wait], messages(stage)].concat();
+    moves.retain(|it| is_allowed(challenge, &it.command));
+    moves
+}
+
+/// The move with this command. The error says why it cannot be made.
+pub(crate) fn find(
+    challenge: &Challenge,
+    stage: &Stage,
+    command: &str,
+) -> Result<Move, ActionRefused> {
+    if !is_allowed(challenge, command) {
+        return refuse(forbidden(command));
+    }
+    let command = match command.split_whitespace().collect::<Vec<_>>().as_slice() {
+        [verb @ ("cut" | "repair"), a, b] => format!("{verb} {} {}", a.min(b), a.max(b)),
+        words => words.join(" "),
+    };
+    match offered(challenge, stage).into_iter().find(|it| it.command == command) {
+        Some(found) if found.obstacle.is_empty() => Ok(found),
+        Some(found) => refuse(found.obstacle),
+        None => refuse(format!("“{}” is not possible at this point", shortened(&command))),
+    }
+}
+
+/// Reads a kind of move and how often it is allowed, such as `cut` or `wipe:1`.
+pub(super) fn allowance(word: &str) -> Result<(String, usize), ActionRefused> {
+    let (kind, most) = match word.split_once(':') {
+        Some((kind, most)) => (kind, number::<u8>(most)?.into()),
+        None => (word, usize::MAX),
+    };
+    if !KINDS.contains(&kind) {
+        return refuse(format!(
+            "{kind} is not a kind of move; there are {}",
+            listed(&KINDS.map(String::from))
+        ));
+    }
+    Ok((kind.into(), most))
+}
+
+pub(super) fn forbidden(command: &str) -> String {
+    format!("this challenge does not allow “{}”", shortened(command))
+}
+
+/// Whoever may cause a fault may also end it.
+fn is_allowed(challenge: &Challenge, command: &str) -> bool {
+    match first_word(command).0 {
+        "wait" => true,
+        "start" => challenge.allows("crash") || challenge.allows("wipe"),
+        "wake" => challenge.allows("freeze"),
+        "repair" => challenge.allows("cut"),
+        kind => challenge.allows(kind),
+    }
+}
+
+fn requests(stage: &Stage) -> Vec<Move> {
+    let (value, mut moves) = (unused_value(stage), Vec::new());
+    for client in &stage.clients {
+        let (who, called) = (&client.name, client.called());
+        for (verb, label, request) in [
+            ("write", format!("Write {value}"), format!("save {value}")),
+            ("read", "Read".into(), "look".into()),
+            ("delete", "Delete".into(), "erase".into()),
+        ] {
+            let (description, effect) =
+                (format!("{label} ({who})"), Effect::Command(format!("{who}: {request}")));
+            let request =
+                Move { description, ..Move::new(format!("{verb} {who}"), who, label, effect) };
+            moves.push(
+                request
+                    .unless(client.is_busy(), format!("{called} is still waiting for an answer")),
+            );
+        }
+    }
+    moves
+}
+
+/// Checkers tell writes apart by their values.
+fn unused_value(stage: &Stage) -> String {
+    let is_used = |value: &String| {
+        stage.world.operations().any(|it| it.operation.value().is_some_and(|used| used == value))
+    };
+    let numbered = (2..u16::MAX).flat_map(|round| VALUES.map(|value| format!("{value}{round}")));
+    VALUES.map(String::from).into_iter().chain(numbered).find(|it| !is_used(it)).unwrap_or_default()
+}
+
+fn node_faults(stage: &Stage) -> Vec<Move> {
+    let fault = |subject, verb: &str, action: &str, node| {
+        let (label, effect) =
+            (format!("{verb} {}", name(node)), format!("{action} {}", name(node)));
+        Move::new(label.to_ascii_lowercase(), subject, label, Effect::Command(effect))
+    };
+    let power = |node| match stage.world.is_up(node) {
+        true => fault("Power", "Crash", "crash", node),
+        false => fault("Power", "Start", "restart", node),
+    };
+    let process = |node| match stage.state(node) {
+        State::Frozen => fault("Process", "Wake", "resume", node),
+        state => fault("Process", "Freeze", "pause", node)
+            .unless(state != State::Up, format!("{} is not running", name(node))),
+    };
+    let disk = |node| fault("Disk", "Wipe", "wipe", node);
+    stage
+        .nodes()
+        .map(power)
+        .chain(stage.nodes().map(process))
+        .chain(stage.nodes().map(disk))
+        .collect()
+}
+
+fn cables(stage: &Stage) -> Vec<Move> {
+    let pairs = stage.nodes().flat_map(|a| (a + 1..stage.world.nodes()).map(move |b| (a, b)));
+    let cable = |(a, b)| {
+        let verb =
+            if stage.world.is_cut(a, b) || stage.world.is_cut(b, a) { "Repair" } else { "Cut" };
+        let (a, b) = (name(a), name(b));
+        let (command, effect) =
+            (format!("{verb} {a} {b}"), Effect::Command(format!("toggle {a} {b}")));
+        Move::new(command.to_ascii_lowercase(), "Cables", format!("{verb} {a}–{b}"), effect)
+    };
+    pairs.map(cable).collect()
+}
+
+/// A message is named by its cable and its place there, so that the same moves make sense against another core.
+fn messages(stage: &Stage) -> Vec<Move> {
+    let (mut moves, mut links) = (Vec::new(), Vec::new());
+    for (info, word) in stage.standing_messages() {
+        let (from, to, number) = (name(info.from), name(info.to), info.number);
+        links.push((info.from, info.to));
+        let (place, mark) = match links.iter().filter(|it| **it == (info.from, info.to)).count() {
+            1 => Default::default(),
+            place => (format!(" {place}"), format!(" ({place})")),
+        };
+        let subject = format!("“{}” from {from} to {to}{mark}", word.text);
+        for (verb, effect) in [
+            ("Deliver", Effect::Deliver(number)),
+            ("Hold", Effect::Hold(number)),
+            ("Drop", Effect::Drop(number)),
+        ] {
+            let is_held = verb == "Hold" && stage.messages.gate.is_held(number);
+            let command = format!("{verb} {from} {to}{place}").to_ascii_lowercase();
+            let plain =
+                Move::new(command, &subject, if is_held { "Held" } else { verb }.into(), effect);
+            let described = Move { description: format!("{verb} {subject}"), ..plain };
+            moves.push(described.unless(is_held, "this message is held already".into()));
+        }
+    }
+    moves
+}
+
+impl Move {
+    fn new(command: String, subject: &str, label: String, effect: Effect) -> Self {
+        let (subject, description) = (subject.into(), label.clone());
+        Self { command, subject, label, description, obstacle: String::new(), effect }
+    }
+
+    fn unless(self, is_impossible: bool, obstacle: String) -> Self {
+        if is_impossible { Self { obstacle, ..self } } else { self }
+    }
+}

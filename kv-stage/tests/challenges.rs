@@ -1,0 +1,148 @@
+//! Plays the challenges of the page, and grades honest and dishonest solutions.
+
+use kv_core::rng::Rng;
+use kv_stage::challenge::{Core, Game, Solution, Status, grade, verify};
+
+use crate::{Reader, assert_has, scripts, test_or_soak};
+
+#[test]
+fn each_solution_wins_while_doing_nothing_and_the_correct_core_do_not() {
+    let challenges = scripts("lessons/challenges");
+    for (name, text) in &challenges {
+        let verdict = verify(text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert_has(&verdict, "the solution wins");
+    }
+    assert!(('1'..='6').all(|chapter| challenges.iter().any(|it| it.0.starts_with(chapter))));
+}
+
+#[test]
+fn the_example_for_teachers_is_sound() {
+    let (_, example) = include_str!("../../docs/challenges.md").split_once("```text\n").unwrap();
+    assert_has(&verify(example.split_once("```").unwrap().0).unwrap(), "wins in 3 moves");
+}
+
+#[test]
+fn the_rules_that_no_built_in_challenge_removes_can_be_exploited_too() {
+    let quorum = text("stale-read")
+        .replace("read_quorum=1", "")
+        .replace("par 3", "par 4\nwithout write_quorum");
+    verify(
+        &quorum
+            .replace("solution ", "solution cut n1 n2; ")
+            .replace("put n1 cart milk", "phone: put n1 cart milk as=1"),
+    )
+    .unwrap();
+    let majority = text("local-read").replace("read_index", "majority").replace("par 3", "par 6");
+    verify(
+        &majority.replace(
+            "solution cut {old} {a};",
+            "solution cut {old} {a}; cut {old} {b}; wait; wait;",
+        ),
+    )
+    .unwrap();
+}
+
+#[test]
+fn solutions_other_than_the_authors_count() {
+    for (name, moves) in [
+        ("stale-read", "cut n3 n1; write laptop; read phone"),
+        ("lost-write", "crash n2; crash n3; write phone; wipe n1; start n2; start n3"),
+        ("no-sync", "crash n3; write phone; crash n2; crash n1; start n2; start n3; read laptop"),
+    ] {
+        assert_has(&graded(name, &solution(name, moves)), "[solved]");
+    }
+}
+
+#[test]
+fn settings_that_are_nearly_right_get_a_counterexample() {
+    for (name, moves, reason) in [
+        ("two-crashes", "set replicas 5; set read_quorum 3", "The read was stale."),
+        ("two-crashes", "set replicas 5; set write_quorum 3", "The read was stale."),
+        ("two-crashes", "set replicas 4; set write_quorum 3", "failed."),
+        ("always-writable", "set write_quorum 2", "A read was stale."),
+        ("always-writable", "set read_quorum 5; set write_quorum 1", "only one server down."),
+        ("detector", "set gossip_interval_ms 100", "nobody suspected"),
+    ] {
+        assert_has(
+            &graded(name, &solution(name, moves)),
+            &format!("[not solved] Attack … {reason}"),
+        );
+    }
+}
+
+#[test]
+fn a_link_that_does_not_follow_the_rules_is_rejected_with_the_reason() {
+    let honest = solution("stale-read", "cut n1 n3; write phone; read laptop");
+    let edited = |from, to| Solution { source: honest.source.replace(from, to), ..honest.clone() };
+    for (solution, verdict) in [
+        (edited("hint R", "hint Well, R"), "[solved]"),
+        (solution("stale-read", "write phone; read laptop"), "[not solved]"),
+        (solution("lost-write", "wait"), "[rejected] … another challenge: “Lose a saved write”"),
+        (Solution { build: "0".into(), ..honest.clone() }, "[rejected] … another release"),
+        (edited("write_quorum=2", "write_quorum=1"), "[rejected] … changes the rules"),
+        (edited("| stale and broken latest", "| down n1"), "[rejected] … changes the rules"),
+        (solution("stale-read", "wait; wipe n1"), "[rejected] Move 2: … does not allow “wipe n1”"),
+        (solution("stale-read", "take over"), "[rejected] … does not allow"),
+        (solution("stale-read", "crash n9"), "[rejected] … not possible"),
+        (solution("stale-read", &["wait"; 61].join("; ")), "[rejected] … at most 60 moves"),
+    ] {
+        assert_has(&graded("stale-read", &solution), verdict);
+    }
+    for (name, moves, reason) in [
+        ("lost-write", "write phone; wipe n1; wipe n2", "only once"),
+        ("detector", "set loss 0", "does not allow"),
+        ("two-crashes", "set replicas 9", "does not allow"),
+    ] {
+        assert_has(&graded(name, &solution(name, moves)), &format!("[rejected] … {reason}"));
+    }
+}
+
+/// The stage must show the game that was checked, and a link must repeat it, whatever was undone on the way.
+#[test]
+fn random_games_replay_exactly_and_never_beat_the_correct_core() {
+    for (name, text) in scripts("lessons/challenges") {
+        for seed in 0..test_or_soak(4, 200) {
+            let core = [Core::AsWritten, Core::Correct][seed as usize % 2];
+            let (mut game, mut rng) = (Game::new(&text, core).unwrap(), Rng::new(seed));
+            for _ in 0..20 {
+                let mut offered = game.board().offered;
+                offered.retain(|it| it.obstacle.is_empty());
+                match offered.get(rng.below(offered.len() as u64 + 1) as usize) {
+                    Some(chosen) => game.make(&chosen.command).unwrap(),
+                    None if offered.is_empty() => break,
+                    None => game.undo(1),
+                }
+            }
+            let board = game.board();
+            let moves: Vec<_> = board.made.iter().map(|it| it.command.clone()).collect();
+            let mut again = Game::new(&text, core).unwrap();
+            again.replay(&moves).unwrap();
+            let watched = game.watch(|tape| {
+                tape.seek(0);
+                while tape.play().unwrap() {}
+                tape.look()
+            });
+            assert_eq!(
+                (&board, watched),
+                (&again.board(), again.watch(Reader::catch_up)),
+                "{name}: {moves:?}"
+            );
+            let is_safe = core == Core::Correct && !board.rule.is_empty();
+            assert!(!is_safe || board.status == Status::Open, "{name}: {moves:?}");
+        }
+    }
+}
+
+fn text(name: &str) -> String {
+    scripts("lessons/challenges").into_iter().find(|it| it.0.ends_with(name)).unwrap().1
+}
+
+fn solution(name: &str, moves: &str) -> Solution {
+    let moves = moves.split("; ").map(String::from).collect();
+    Solution { build: kv_stage::build(), source: text(name), moves }
+}
+
+fn graded(name: &str, solution: &Solution) -> String {
+    let grade = grade(&text(name), solution).unwrap();
+    format!("[{}] {}", grade.result, grade.reason)
+}

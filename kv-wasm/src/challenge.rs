@@ -1,0 +1,59 @@
+//! Challenges for JavaScript: playing, checking and grading them.
+
+use kv_stage::challenge::{self, Board, Core, Game, Grade, Solution};
+use tsify::Ts;
+use wasm_bindgen::prelude::*;
+
+use crate::{Played, Simulation, from_js, mistake, real_time_ms, to_js};
+
+#[wasm_bindgen]
+impl Simulation {
+    /// Opens the challenge of a solution, and makes its moves.
+    pub fn challenge(solution: Ts<Solution>, core: Ts<Core>) -> Result<Self, JsValue> {
+        let Solution { source, moves, .. } = from_js(solution)?;
+        let mut game = Game::new(&source, from_js(core)?).map_err(mistake)?;
+        game.replay(&moves).map_err(mistake)?;
+        Ok(Self(Played::Challenge(game)))
+    }
+
+    /// Makes a move, and checks it.
+    pub fn make(&mut self, command: &str) -> Result<(), JsValue> {
+        self.game()?.make(command).map_err(mistake)
+    }
+
+    /// Takes back this many moves.
+    pub fn undo(&mut self, moves: usize) -> Result<(), JsError> {
+        self.game().map(|game| game.undo(moves))
+    }
+
+    /// Attacks the settings for about this much real time.
+    pub fn attack(&mut self, budget_ms: f64) -> Result<(), JsValue> {
+        let stop_at = real_time_ms() + budget_ms;
+        while self.game()?.attack().map_err(mistake)? && real_time_ms() < stop_at {}
+        Ok(())
+    }
+
+    /// How the game stands.
+    pub fn board(&mut self) -> Result<Ts<Board>, JsError> {
+        to_js(&self.game()?.board())
+    }
+
+    fn game(&mut self) -> Result<&mut Game, JsError> {
+        match &mut self.0 {
+            Played::Challenge(game) => Ok(game),
+            Played::Script(_) => Err(JsError::new("this is not a challenge")),
+        }
+    }
+}
+
+/// Grades a solution against the text of a challenge.
+#[wasm_bindgen]
+pub fn grade(source: &str, solution: Ts<Solution>) -> Result<Ts<Grade>, JsValue> {
+    Ok(to_js(&challenge::grade(source, &from_js(solution)?).map_err(mistake)?)?)
+}
+
+/// Checks the text of a challenge. Returns a sentence on what was shown.
+#[wasm_bindgen]
+pub fn verify(source: &str) -> Result<String, JsValue> {
+    challenge::verify(source).map_err(mistake)
+}

@@ -1,0 +1,51 @@
+/** The built-in challenges, and how to play them on the page. */
+import { readdirSync, readFileSync } from 'node:fs';
+
+const FOLDER = new URL('../../web/lessons/challenges/', import.meta.url);
+
+export const CHALLENGES = readdirSync(FOLDER).map((file) => {
+  const text = readFileSync(new URL(file, FOLDER), 'utf8');
+  return { name: file.replace(/^\d+-|\.txt$/g, ''), text, hasAttacks: /^attacks /m.test(text) };
+});
+
+/** Waits until the latest move has been checked. */
+export const checked = (page) => page.locator('article[aria-busy=false]').waitFor();
+
+/** The author's moves. The last hint on the page tells which nodes have the roles in them. */
+export async function solutionOf(page, { text }) {
+  const hints = [...text.matchAll(/^hint (.*)/gm)].map(([, hint]) => hint);
+  for (const _ of hints) await page.getByRole('button', { name: /^Hint/ }).press('Enter');
+  const nodes = (
+    await page
+      .locator('.hint')
+      .nth(hints.length - 1)
+      .textContent()
+  ).match(/\bn\d\b/g);
+  const roles = hints.at(-1).match(/\{\w+\}|\bn\d\b/g);
+  return /^solution (.*)/m
+    .exec(text)[1]
+    .replace(/\{\w+\}/g, (role) => nodes[roles.indexOf(role)])
+    .split('; ');
+}
+
+export function buttonOf(page, move) {
+  const [verb, ...rest] = move.split(' ');
+  return page.locator(`[data-move="${verb === 'cut' ? [verb, ...rest.sort()].join(' ') : move}"]`);
+}
+
+/** Makes a move by keyboard. */
+export async function make(page, move) {
+  const [verb, name, value] = move.split(' ');
+  if (verb !== 'set')
+    return buttonOf(page, move)
+      .press('Enter')
+      .then(() => checked(page));
+  const slider = page.locator(`input[name=${name}]`);
+  for (;;) {
+    const text = await slider.getAttribute('aria-valuetext');
+    const current = parseFloat(text) * (/\ss$/.test(text) ? 1_000 : 1);
+    if (current === Number(value)) return;
+    await slider.press(current < value ? 'ArrowRight' : 'ArrowLeft');
+    await checked(page);
+  }
+}

@@ -1,0 +1,76 @@
+/** The challenges: each is solved by keyboard on a phone's screen. A teacher writes one, and grades its links. */
+import { readFileSync } from 'node:fs';
+import { CHALLENGES, checked, make, solutionOf } from './challenges.js';
+import { button, expect, figure, live, pack, sentence, seriousFindings, shows, test } from './fixtures.js';
+
+const EXAMPLE = /```text\n([^`]*)/.exec(readFileSync(new URL('../../docs/challenges.md', import.meta.url), 'utf8'))[1];
+const goal = (page) => page.locator('.goal');
+
+for (const challenge of CHALLENGES) {
+  test(`the challenge "${challenge.name}" is solved with its goal in view`, async ({ page, open }) => {
+    const loaded = [];
+    page.on('request', (request) => loaded.push(request.url()));
+    await page.setViewportSize({ width: 390, height: 664 });
+    await open(`#challenge/${challenge.name}`);
+    if (challenge.hasAttacks) {
+      await button(page, 'Run 100 attacks').press('Enter');
+      await expect(goal(page)).toContainText(/Attack \d+ succeeded/);
+    }
+    for (const move of await solutionOf(page, challenge)) {
+      await expect(goal(page)).toContainText('Goal:');
+      await make(page, move);
+    }
+    if (challenge.hasAttacks) await button(page, 'Run 100 attacks').press('Enter');
+    await page.locator('[data-status=solved]').waitFor();
+    await expect(goal(page)).toBeInViewport({ ratio: 0.99 });
+    const removesRule = /^without /m.test(challenge.text);
+    expect(loaded.some((url) => url.includes('weakened'))).toBe(removesRule);
+    if (!removesRule) return;
+    await button(page, 'Replay against the correct core').press('Enter');
+    await expect(goal(page)).toContainText('the same moves fail');
+  });
+}
+
+test('a click is a move, which survives a reload and can be undone', async ({ page, open }) => {
+  await open('#challenge/stale-read');
+  await figure(page, 'n2').click();
+  await expect(page).toHaveURL(/#solution=/);
+  await page.reload();
+  await shows(page, 'n2', 'no power');
+  expect(await seriousFindings(page)).toEqual([]);
+  await button(page, 'Undo').click();
+  await shows(page, 'n2', 'has milk');
+  await open('#challenge/not-sure');
+  await figure(page, 'n2').click();
+  await expect(sentence(page)).toContainText('does not allow “crash n2”');
+});
+
+test('a teacher writes a challenge, and grades good links among bad ones', async ({ page, server }) => {
+  await page.goto(`${server.url}#write=${pack(EXAMPLE.replace('par 3', 'par 2'))}`);
+  await expect(page.getByRole('alert')).toContainText('has 3 moves, but par is 2');
+  await page.getByLabel('Text of the challenge').fill(EXAMPLE.replace('old cart', 'outdated cart'));
+  await expect(page.getByLabel('Preview')).toContainText('outdated cart');
+  await button(page, 'Check and play').click();
+  await Promise.all([live(page).waitFor(), checked(page)]);
+  for (const move of ['cut n1 n3', 'write laptop', 'read phone']) await make(page, move);
+  await button(page, 'Hand in').click();
+  await expect(page.getByRole('dialog')).toBeVisible();
+  const link = await page.getByLabel('Link', { exact: true }).inputValue();
+  const forged = (source, moves) => link.replace(/[\w-]+$/, pack(JSON.stringify({ source, moves })));
+  const cases = [
+    [link.slice(0, -9), /rejected.*damaged/],
+    [forged(EXAMPLE, 7), /rejected.*damaged/],
+    [forged(CHALLENGES[2].text, []), /rejected.*another challenge/],
+    [link.replace('#solution=', '#solution=0'), /rejected.*another release/],
+    [forged(EXAMPLE.replace('cut:1', 'cut'), []), /rejected.*changes the rules/],
+    [forged(EXAMPLE, ['crash n1']), /rejected.*does not allow/],
+    [forged(EXAMPLE, ['wait']), /not solved/],
+    [`Ann, ${link}`, /Ann\s*solved\s*3/],
+  ];
+  await page.goto(`${server.url}#grade=${pack(EXAMPLE)}`);
+  await page.getByLabel('Links, one').fill(cases.map(([line]) => line).join('\n'));
+  await button(page, 'Grade').click();
+  await expect(page.locator('tbody tr')).toHaveText(cases.map(([, row]) => row));
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Export CSV').click()]);
+  expect(readFileSync(await download.path(), 'utf8')).toContain('\r\n8,Ann,solved,3,3,');
+});

@@ -1,0 +1,91 @@
+/** A challenge that is being played: passes on the player's moves, and keeps the verdict on them. */
+import type { Board, Core, Solution } from 'kv-wasm';
+import type { Simulated } from '../source/simulated';
+import { Crashed } from '../source/source';
+import { messageOf } from '../state/format';
+import type { Playback } from '../state/playback.svelte';
+
+/** Moves are shown faster than the steps of a lesson, because the player knows what to expect. */
+const SPEED = 2;
+
+export interface Listener {
+  /** The moves or the verdict have changed. */
+  changed(game: Game): void;
+  /** The simulator has stopped during a move. */
+  crashed(reason: string): void;
+}
+
+export class Game {
+  board: Board;
+  /** How many hints the player has asked for. */
+  hints = $state(0);
+  isAttacking = $state(false);
+  /** How many calls have yet to be answered. */
+  pending = $state(0);
+
+  constructor(
+    private readonly opened: Solution,
+    board: Board,
+    readonly core: Core,
+    private readonly source: Simulated,
+    private readonly run: Playback,
+    private readonly listener: Listener,
+  ) {
+    this.board = $state.raw(board);
+  }
+
+  /** Against the correct core, this stays the solution that is being replayed. */
+  get solution(): Solution {
+    if (this.core === 'correct') return this.opened;
+    return { ...this.opened, moves: this.board.made.map(({ command }) => command) };
+  }
+
+  /** Makes the first of these moves that is on offer. If none is, the player is told why. */
+  make(...commands: [string, ...string[]]): void {
+    if (this.core === 'correct') return this.run.refuse('This is a replay of your moves. Go back to change them.');
+    if (this.board.attacks[1] > 0 && !commands[0].startsWith('set '))
+      return this.run.refuse('In this challenge, you only choose the settings. The attacks do the rest.');
+    const command = commands.find((it) => this.board.offered.some(({ command }) => command === it)) ?? commands[0];
+    this.isAttacking = false;
+    void this.show(this.source.call('make', command));
+  }
+
+  undo(moves: number): void {
+    this.isAttacking = false;
+    void this.show(this.source.call('undo', moves));
+  }
+
+  /** Attacks the settings until there is a verdict, or the player changes them. */
+  async attack(): Promise<void> {
+    if (this.isAttacking) return;
+    this.isAttacking = true;
+    while (this.isAttacking) {
+      const hasWorked = await this.show(this.source.call('attackSettings'));
+      this.isAttacking &&= hasWorked && this.board.status === 'open';
+    }
+  }
+
+  /** Plays all moves, or the latest attack, from the beginning. */
+  rewind(): void {
+    this.run.seek(0);
+    [this.run.isPaused, this.run.speed] = [false, SPEED];
+  }
+
+  private async show(call: Promise<Board>): Promise<boolean> {
+    this.pending += 1;
+    try {
+      this.board = await call;
+      if (!this.isAttacking || this.board.status !== 'open') this.listener.changed(this);
+      this.run.resume();
+      this.run.speed = SPEED;
+      await this.run.act();
+      return true;
+    } catch (error) {
+      if (error instanceof Crashed) this.listener.crashed(messageOf(error));
+      else this.run.refuse(messageOf(error));
+      return false;
+    } finally {
+      this.pending -= 1;
+    }
+  }
+}

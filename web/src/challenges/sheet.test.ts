@@ -1,0 +1,26 @@
+/** Tests the list of links and the table of grades. */
+import { expect, test } from 'vitest';
+import { submissions, toCsv } from './sheet';
+
+test('links are found in lines from mails and spreadsheets', () => {
+  const text =
+    'Ann,https://example.org/kv/#solution=b.x\r\n\n"Bob"\t<file:///a.html#solution=b.y> #solution=b.z\nCleo: none';
+  expect(submissions(text)).toEqual([
+    { line: 1, name: 'Ann', fragment: '#solution=b.x' },
+    { line: 3, name: 'Bob', fragment: '#solution=b.y' },
+    { line: 3, name: 'Bob', fragment: '#solution=b.z' },
+    { line: 4, name: 'Cleo: none', fragment: '' },
+  ]);
+});
+
+test('a name can neither break the table nor become a formula', () => {
+  const row = {
+    line: 2,
+    name: '=SUM(1,"2")',
+    fragment: '',
+    result: 'rejected',
+    moves: undefined,
+    reason: 'No.',
+  } as const;
+  expect(toCsv([row], 3).split('\r\n')[1]).toBe(`2,"'=SUM(1,""2"")",rejected,,3,No.`);
+});
