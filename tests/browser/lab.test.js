@@ -26,6 +26,8 @@ for (const keyspace of ['eventual', 'causal', 'strong']) {
     await page.getByLabel('Value').fill('a "b"');
     await button(page, 'Save with the phone').click();
     await expect(button(page, /has a "b"/).nth(1)).toBeVisible();
+    // The laptop has no causal context, so n5 may rightly answer without the write until it has it.
+    if (keyspace === 'causal') await shows(page, 'n5', 'has a "b"');
     await page.getByLabel('Node of the laptop').selectOption('at n5');
     await button(page, 'Read with the laptop').click();
     await shows(page, 'laptop', 'at n5, was told a "b"');
