@@ -39,6 +39,14 @@ fn each_fault_leaves_a_badge_at_once_and_can_be_provoked() {
 }
 
 #[test]
+fn damage_is_reported_although_no_client_has_read_it() {
+    let mut tape = crate::step("checksum", 1);
+    tape.give("power n1; power n1", 0);
+    tape.wait(3_000);
+    assert_has(&tape.story(), "n1 found a wrong checksum");
+}
+
+#[test]
 fn the_button_of_the_lab_aims_at_a_node_that_matters() {
     let mut tape = lab(9);
     let scene = tape.look();

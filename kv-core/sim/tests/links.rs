@@ -33,6 +33,7 @@ fn runs_that_once_failed_have_no_violation() {
 fn long_runs_that_once_failed_have_no_violation() {
     for (seed, moves, fault) in [
         (404, false, "a watch relied on a member that had joined after a delete"),
+        (701, false, "a write reached an owner when it recovered a partition, and no feed had it"),
         (901, false, "a leader stepped down because its store was busy for a moment"),
         (1_444, false, "a read that was repeated with more room got its whole timeout again"),
         (1_923, false, "the checker objected to a revision that a restarted watch saw again"),

@@ -134,7 +134,7 @@ impl Feed {
         }
         if self.keys.len() == env.settings.share(memory::EVENTUAL_FEED) {
             if !self.is_watched {
-                self.is_recording = false;
+                (self.keys, self.is_recording) = (VecDeque::new(), false);
                 return self.interrupt();
             }
             self.keys.pop_front();
@@ -164,10 +164,11 @@ impl Feed {
         }
     }
 
-    /// Begins a new feed, because keys have changed without being recorded. Watches will find a gap.
+    /// Begins a new feed, because keys have changed without being recorded. Watches will find a gap, and then the keys
+    /// that were recorded, which no other feed may have.
     pub(super) fn interrupt(&mut self) {
         self.end.feed = self.end.feed.wrapping_add(1);
-        (self.keys, self.is_first) = (VecDeque::new(), false);
+        self.is_first = false;
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {

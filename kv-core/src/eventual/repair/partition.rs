@@ -186,7 +186,9 @@ impl Eventual {
             theirs.merge(seen);
         }
         let range = range_of(partition, &recovery.start, next.as_deref());
-        let mine = match read(env, &range, OnDamage::Fail) {
+        let whole = read(env, &range, OnDamage::Fail).inspect_err(|it| env.out.event(it.into()));
+        let is_damaged = whole.is_err();
+        let mine = match whole {
             Ok(objects) => (objects, recovery.mine.clone()),
             Err(_) => match read(env, &range, OnDamage::Skip) {
                 Ok(objects) => (objects, Clock::default()),
@@ -194,10 +196,17 @@ impl Eventual {
                 Err(_) => return,
             },
         };
+        let before = mine.0.clone();
         let objects = merge(mine, parts, next.as_ref());
         // By now, this node holds what the others hold, so it has seen what they have seen.
         let seen = next.is_none().then(|| theirs.clone());
         if self.write_page(env, partition, &range, &objects, is_first, seen) {
+            if is_damaged {
+                // Nobody can name a key that was unreadable here, and that the others have deleted.
+                self.feed.interrupt();
+            }
+            // This may be how a write first reaches this node, after a watch has relied on it to report that write.
+            changed_keys(&before, &objects).for_each(|key| self.feed.push(env, key));
             match next {
                 Some(start) => self.request_page(env, Recovery { start, ..recovery }),
                 None => self.trees.rebuild(partition),
@@ -239,12 +248,22 @@ impl Eventual {
         if let Some(seen) = seen {
             self.clocks.confirm(partition, seen, at);
         }
-        self.feed.interrupt();
         env.store.mark_repaired(start, end);
         self.trees.rebuild(partition);
         env.out.event(EventKind::Recovered { partition, objects: objects.len() as u64 });
         true
     }
+}
+
+/// The keys that do not have the same values in both pages.
+fn changed_keys<'a>(
+    before: &'a Map<Bytes, Object>,
+    after: &'a Map<Bytes, Object>,
+) -> impl Iterator<Item = &'a Bytes> {
+    let values =
+        |page: &'a Map<Bytes, Object>, key| page.get(key).into_iter().flat_map(Object::live);
+    let keys = before.keys().chain(after.keys().filter(|key| !before.contains_key(*key)));
+    keys.filter(move |key| !values(before, *key).eq(values(after, *key)))
 }
 
 /// The keys in the store of a part of a partition.
