@@ -113,7 +113,7 @@ impl Query {
         let mut last = None;
         for (_, value) in self.0.iter().filter(|(other, _)| *other == name) {
             let text = String::from_utf8_lossy(value);
-            last = Some(parse(&text).ok_or_else(|| {
+            last = Some(str::from_utf8(value).ok().and_then(&parse).ok_or_else(|| {
                 refused(format!("{name} must be {expected}, not {text:?}; nothing was changed"))
             })?);
         }
@@ -190,6 +190,8 @@ mod tests {
         assert_eq!(query.bytes("prefix").unwrap(), "\0a b");
         assert_eq!(query.bytes("local").unwrap(), "");
         assert_eq!(query.bytes("x").unwrap(), "1=2");
+        let binary = Query::parse(&Uri::from_static("/?x=%FF"), &["x"]).unwrap();
+        assert!(binary.parsed("x", "text", |text| Some(text.len())).is_err(), "only keys may");
         assert_eq!(encoded(b"a/b \xff-1"), "a%2Fb%20%FF-1");
     }
 
