@@ -48,6 +48,8 @@ pub(crate) struct Player {
     /// Placeholders such as `{leader}`, and what they stand for, the latest first.
     roles: Vec<(String, String)>,
     pub(crate) attack: Option<Rc<Attack>>,
+    /// An attack that has found nothing, while the reader watches a part of it.
+    survived: Option<Attack>,
     /// The frame at which the reader last changed the run.
     changed_at: Option<u32>,
     /// How many commands the reader has given in this step.
@@ -93,6 +95,7 @@ impl Player {
             waiting_since: None,
             roles: Vec::new(),
             attack: None,
+            survived: None,
             changed_at: None,
             given: 0,
             changes: Vec::new(),

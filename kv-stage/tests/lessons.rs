@@ -127,6 +127,14 @@ fn an_attack_keeps_the_cast_and_ends_with_a_stale_read_after_a_fault() {
 }
 
 #[test]
+fn an_attack_runs_although_an_earlier_one_in_its_step_has_found_nothing() {
+    let (preparation, _) = SMALL.split_once("ask").unwrap();
+    let attacks =
+        "attack runs=1\ncheck survived\nset all read_quorum=1 write_quorum=1\nattack runs=20";
+    play(&format!("{preparation}do Attack\n{attacks}\ntake Done. | stale")).unwrap();
+}
+
+#[test]
 fn the_example_for_teachers_plays() {
     let guide = include_str!("../../docs/lessons.md");
     let (_, example) = guide.split_once("```text\n").unwrap();

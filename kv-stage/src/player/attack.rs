@@ -46,16 +46,13 @@ impl Attack {
 impl Player {
     /// Tries one attack, or one shorter version of the attack that has worked.
     pub(super) fn go_on_attacking(&mut self, text: &str) -> Result<Progress, ActionRefused> {
+        if let Some(attack) = self.survived.take().filter(|_| text.is_empty()) {
+            self.tell_of_survival(&attack);
+            return Ok(Progress::Done);
+        }
         let mut attack = match (self.attack.take(), pairs(text)?.as_slice()) {
             (Some(attack), _) => Attack::clone(&attack),
-            (None, [("runs", runs)]) => {
-                let runs = number(runs)?;
-                Attack {
-                    runs,
-                    survived: if self.stage.story.survived { runs } else { 0 },
-                    found: None,
-                }
-            }
+            (None, [("runs", runs)]) => Attack { runs: number(runs)?, survived: 0, found: None },
             (None, _) => {
                 return refuse("an attack needs its number of runs, as in `attack runs=20`");
             }
@@ -73,20 +70,11 @@ impl Player {
                     Some(self.try_moves(fewer).map_or((moves, needed + 1), |it| (it, 0)));
             }
             None if attack.survived == attack.runs => {
-                if !std::mem::replace(&mut self.stage.story.survived, true) {
-                    // The reader watches one round, and is then told the result.
-                    let mut first = moves(&self.stage, 0);
-                    first.truncate(first.len().div_ceil(ROUNDS));
-                    let again = format!("attack {text}");
-                    return Ok(Progress::Becomes(script(&first).chain([again]).collect()));
-                }
-                let runs = count(attack.runs.into(), "run");
-                let why = format!(
-                    "In {runs} with random faults, no read missed a value that a client had seen before."
-                );
-                let reason = self.stage.general_reason(&why).into();
-                self.stage.tell(Tone::New.word("survived"), attack.sentence(), reason);
-                return Ok(Progress::Done);
+                // The reader watches one round, and is then told the result.
+                let mut first = moves(&self.stage, 0);
+                first.truncate(first.len().div_ceil(ROUNDS));
+                self.survived = Some(attack);
+                return Ok(Progress::Becomes(script(&first).chain(["attack".into()]).collect()));
             }
             None => {
                 attack.found =
@@ -96,6 +84,16 @@ impl Player {
         }
         self.attack = Some(Rc::new(attack));
         Ok(Progress::Works)
+    }
+
+    fn tell_of_survival(&mut self, attack: &Attack) {
+        let runs = count(attack.runs.into(), "run");
+        let why = format!(
+            "In {runs} with random faults, no read missed a value that a client had seen before."
+        );
+        let reason = self.stage.general_reason(&why).into();
+        self.stage.story.survived = true;
+        self.stage.tell(Tone::New.word("survived"), attack.sentence(), reason);
     }
 
     /// Plays moves on a copy of the stage. Returns those up to the first stale read, if there is one.
