@@ -7,6 +7,7 @@ mod basics;
 mod batch;
 mod chaos;
 mod contexts;
+mod cursors;
 mod damaged_shards;
 mod damaged_tables;
 mod feeds;

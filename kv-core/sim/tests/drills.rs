@@ -78,6 +78,7 @@ fn runs_that_once_failed_keep_their_promises() {
     for (name, seed, situation) in [
         ("watch across restarts", 8, "a forwarded request is repeated before its refusal arrives"),
         ("watch across restarts", 20, "a forwarded watch is answered late"),
+        ("watch across restarts", 95, "a member crashes while it is asked for its feed"),
         ("safe to stop", 37, "only a member that is no owner reaches two owners"),
         ("catching up", 47, "committed entries wait for a busy store"),
         ("full disks", 151, "a follower takes values until it cannot flush them"),

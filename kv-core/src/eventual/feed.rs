@@ -201,7 +201,7 @@ impl Feed {
     /// Ends the waits for a member whose link is lost. If it has restarted, watches must find its gap before the next
     /// owner restarts or is replaced.
     pub(super) fn on_link_down<D>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
-        let mut waits = |it: &mut Watch| it.request.member == peer && Micros(0) < it.request.wait;
+        let mut waits = |it: &mut Watch| it.request.member == peer;
         for watch in self.watches.extract(&mut waits) {
             deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
         }

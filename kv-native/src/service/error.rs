@@ -143,7 +143,7 @@ impl fmt::Display for Error {
             Self::InvalidPosition => "this is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes",
             Self::TooManyWatches => "this node has reached its maximum number of watches, each of which counts once per shard; nothing was changed. Close some watches, or use another node",
             Self::WatchBusy => "the watch has ended, because this node is too busy to read the next change (--memory); no change was lost. Continue after the last id shortly, or on another node",
-            Self::ChangesMissed => "changes may have been missed, because all owners of some keys have restarted or discarded those changes, or the cluster was restored. Start a watch without an id, then read the keys",
+            Self::ChangesMissed => "changes may have been missed, because too many members have restarted, left or discarded those changes, or the cluster was restored. Start a watch without an id, then read the keys",
             Self::NoOwner => "some keys have no reachable owner. Try again later",
             // A watch changes nothing, so it has no outcome that could be unknown.
             Self::WatchInterrupted(RequestError::Unknown(cause)) => return write!(f, "{cause}; {ELSEWHERE}"),

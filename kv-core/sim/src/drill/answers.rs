@@ -131,13 +131,13 @@ pub(super) fn scan_past_tombstones(cluster: &mut Cluster) -> Verdict {
     Err("a scan of deleted keys does not end".into())
 }
 
-/// The owners of a partition crash and return in turn, under mixed load. A watch of `eventual` must go on.
+/// The owners of a partition crash and return in turn, twice, under mixed load. A watch of `eventual` must go on.
 pub(super) fn watch_across_restarts(cluster: &mut Cluster) -> Verdict {
     // In this time, the watch asks each member twice.
     let rounds = Micros(cluster.span(100, 2).0 * 2 * u64::from(cluster.shape.nodes));
     cluster.act(Action::MixedClients(true))?;
     cluster.run_for(rounds);
-    for owner in cluster.layout()?.owners(PartitionId(0)) {
+    for owner in cluster.layout()?.owners(PartitionId(0)).repeat(2) {
         let node = cluster.index_of(owner);
         cluster.act(Action::Crash { node })?;
         cluster.run_for(cluster.span(500, 4));

@@ -17,6 +17,7 @@ use kv_core::collections::Set;
 use kv_core::hash;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::NodeId;
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
 use kv_core::model::request::{Reply, Request};
@@ -52,7 +53,7 @@ pub(crate) struct EventualWatch {
     cursor: Cursor,
     /// The members with an open request.
     asked: BTreeSet<NodeId>,
-    /// Those of them that were asked before the latest gap was found.
+    /// Those of them that were asked before the latest gap or move was found.
     asked_before_gap: BTreeSet<NodeId>,
     /// The members whose last request has failed.
     silent: Set<NodeId>,
@@ -163,7 +164,12 @@ impl Watch for EventualWatch {
     }
 
     fn position(&self) -> String {
-        format!("{}.{}", self.cursor.to_text(), self.cluster)
+        let version = self.service.status().layout.as_ref().map(|layout| layout.version);
+        format!(
+            "{}.{}",
+            self.cursor.to_text(version.unwrap_or(ClusterVersion::NEWEST)),
+            self.cluster
+        )
     }
 }
 
@@ -196,7 +202,7 @@ impl EventualWatch {
         Ok(())
     }
 
-    /// Asks the members that have no open request, and waits for the next answer.
+    /// Asks the members that have no open request, and waits for the next answer or move.
     async fn wait(&mut self) -> Result<(), Error> {
         let members = self.members();
         if !self.service.status().is_member() {
@@ -215,7 +221,13 @@ impl EventualWatch {
                 self.requests.push(paced.boxed());
             }
         }
+        let mut status = self.service.status_watch();
+        let moved = status.wait_for(|it| it.layout.iter().any(|it| self.cursor.is_behind(it)));
         let (member, answer) = tokio::select! {
+            true = moved.map(|it| it.is_ok()) => {
+                self.follow_layout();
+                return Ok(());
+            }
             () = self.service.stopping() => return Err(Unavailable::Stopping.into()),
             Some(answered) = self.requests.next() => answered,
         };
@@ -254,8 +266,20 @@ impl EventualWatch {
             self.asked_before_gap.clone_from(&self.asked);
         }
         self.cursor.advance(member, changed);
-        if let Some(layout) = &self.service.status().layout {
-            self.cursor.forget_covered_gaps(layout);
+        self.follow_layout();
+    }
+
+    /// Updates the cursor for the current layout. After a move, gaps must be covered anew before a member restarts.
+    fn follow_layout(&mut self) {
+        let Some(layout) = &self.service.status().layout else { return };
+        let was_behind = self.cursor.is_behind(layout);
+        self.cursor.forget_covered_gaps(layout);
+        if was_behind {
+            if self.asked.iter().any(|&member| self.cursor.is_needed_now(member)) {
+                self.requests.clear();
+                self.asked.clear();
+            }
+            self.asked_before_gap.clone_from(&self.asked);
         }
     }
 

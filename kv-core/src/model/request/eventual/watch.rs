@@ -3,8 +3,11 @@
 //! No log orders the writes of this keyspace. Instead, each member has a *feed*: the latest keys whose values have
 //! changed in its own store. A watch follows the feeds of all members. Feeds are in memory, so a restart leaves a
 //! gap. But every write reaches all owners of its key, so a watch misses nothing as long as each partition has one
-//! owner without a gap. Once the feeds of those owners have been read to their ends, the gap is forgotten, and the
-//! next member may restart.
+//! owner that has never had a gap. Once the feeds of those owners have been read to their ends, the gap is covered.
+//!
+//! After a rolling restart, no such owner is left, and a write that was lost in the gaps may still be on its way to its
+//! last owner. It then appears in two feeds: the sender's and the receiver's. So from then on, a watch survives one gap
+//! at a time. During a move it survives none, because only the receiver records a key then.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,7 +20,8 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{NodeId, PartitionId};
+use crate::model::id::{Epoch, NodeId, PartitionId};
+use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
 
@@ -63,6 +67,9 @@ pub struct Cursor {
     /// The members whose feeds were read to their ends after the latest gap was found.
     #[serde(skip)]
     read: Set<NodeId>,
+    /// The [`settled_ring`] under which they were read.
+    #[serde(skip)]
+    ring: Option<Epoch>,
 }
 
 /// Which changes of a member's partitions a client has been told about. Clients store this, so the order is fixed.
@@ -74,6 +81,8 @@ enum Coverage {
     Gap,
     /// All since the member joined. It knows nothing of the keys that were deleted before.
     Joined,
+    /// All but those that have yet to reach some owner. Other members have covered a gap, under this [`settled_ring`].
+    Covered(Option<Epoch>),
 }
 
 impl Cursor {
@@ -117,45 +126,74 @@ impl Cursor {
     /// Whether a member should answer without waiting for a change, because that may cover a gap.
     #[must_use]
     pub fn is_needed_now(&self, member: NodeId) -> bool {
-        !self.read.contains(&member) && !self.is_whole()
+        !self.read.contains(&member) && !self.is_covered()
     }
 
-    /// Forgets the gaps that other owners have covered, and the members that have left.
+    /// Whether a move has begun or ended since the last [`Self::forget_covered_gaps`]. If so, `is_last` counts only in
+    /// the answers to later requests.
+    #[must_use]
+    pub fn is_behind(&self, layout: &Layout) -> bool {
+        self.ring != settled_ring(layout)
+    }
+
+    /// Forgets the members that have left, and the gaps, once other members have covered all of them.
     pub fn forget_covered_gaps(&mut self, layout: &Layout) {
-        self.feeds.retain(|member, _| layout.members.contains_key(member));
-        if self.is_whole() || is_injected(Bug::GapNeverForgotten) {
+        if self.is_behind(layout) {
+            (self.ring, self.read) = (settled_ring(layout), Set::new());
+        }
+        if self.has_lost_former_owners(layout) {
             return;
         }
-        let owners = (0..layout.ring.partitions()).map(|at| layout.owners(PartitionId(at)));
-        let is_read = |owner: &NodeId| self.read.contains(owner);
-        let is_covered = |owners: &[NodeId]| {
-            self.has_whole_feed(owners, is_read)
-                || self.has_no_gaps(owners) && owners.iter().all(is_read)
+        self.feeds.retain(|member, _| layout.members.contains_key(member));
+        if self.is_covered() || is_injected(Bug::GapNeverForgotten) {
+            return;
+        }
+        let is_read = |member: &NodeId| self.read.contains(member);
+        let by_senders = self.lost_feeds(layout) <= 1
+            && layout.members.keys().all(|member| is_read(member) || self.has_gap(*member));
+        let is_covered = |owners: Vec<NodeId>| {
+            self.has_no_gaps(&owners) && owners.iter().all(is_read)
+                || owners.iter().any(|it| is_read(it) && self.covers(*it, layout, by_senders))
         };
-        let uncovered: Set<NodeId> =
-            owners.filter(|owners| !is_covered(owners)).flatten().collect();
-        for (member, (_, coverage)) in self.feeds.iter_mut() {
-            if !uncovered.contains(member) {
-                *coverage = Coverage::Whole;
+        if owners_by_partition(layout).all(is_covered) {
+            for (_, (_, coverage)) in self.feeds.iter_mut() {
+                *coverage = match coverage {
+                    Coverage::Whole | Coverage::Joined => Coverage::Whole,
+                    Coverage::Gap | Coverage::Covered(_) => Coverage::Covered(self.ring),
+                };
             }
         }
     }
 
-    /// Whether no change can have been missed: each partition has an owner without a gap. An owner that does
-    /// not answer, or has just joined, cannot make up for the gaps of others.
+    /// Whether no change can have been missed: each partition has an owner that can cover the gaps of the others. An
+    /// owner that does not answer, or has just joined, cannot.
     #[must_use]
     pub fn is_complete(&self, layout: &Layout, silent: &Set<NodeId>) -> bool {
-        let mut partitions = (0..layout.ring.partitions()).map(PartitionId);
-        partitions.all(|partition| {
-            let owners = layout.owners(partition);
-            self.has_no_gaps(&owners) || self.has_whole_feed(&owners, |it| !silent.contains(it))
+        let lost = self.lost_feeds(layout);
+        if self.has_lost_former_owners(layout) {
+            return false;
+        }
+        owners_by_partition(layout).all(|owners| {
+            self.has_no_gaps(&owners)
+                || owners
+                    .iter()
+                    .any(|it| !silent.contains(it) && self.covers(*it, layout, lost <= 1))
         })
     }
 
-    /// Encodes the cursor as text for clients.
+    /// Encodes the cursor as text for clients, in a form that all members of a cluster with this version can read.
     #[must_use]
-    pub fn to_text(&self) -> String {
-        URL_SAFE_NO_PAD.encode(codec::encode(self))
+    pub fn to_text(&self, version: ClusterVersion) -> String {
+        let mut feeds = self.feeds.clone();
+        if version == ClusterVersion::FIRST {
+            for (_, (_, coverage)) in feeds.iter_mut() {
+                *coverage = match coverage {
+                    Coverage::Whole | Coverage::Covered(_) => Coverage::Whole,
+                    Coverage::Gap | Coverage::Joined => Coverage::Gap,
+                };
+            }
+        }
+        URL_SAFE_NO_PAD.encode(codec::encode(&Self { feeds, ..Self::default() }))
     }
 
     /// Decodes a text made by [`Self::to_text`]. Returns `None` for any other text.
@@ -168,8 +206,25 @@ impl Cursor {
         self.feeds.get(&member).map(|(_, coverage)| *coverage)
     }
 
-    fn is_whole(&self) -> bool {
-        self.feeds.values().all(|(_, coverage)| *coverage == Coverage::Whole)
+    fn is_covered(&self) -> bool {
+        self.feeds
+            .values()
+            .all(|(_, it)| [Coverage::Whole, Coverage::Covered(self.ring)].contains(it))
+    }
+
+    /// Whether all earlier owners of a partition may have left or had gaps. Nobody else knows of the deletes there, and
+    /// the layout does not say what a former member owned.
+    fn has_lost_former_owners(&self, layout: &Layout) -> bool {
+        let followed = self.feeds.values().filter(|(_, it)| *it != Coverage::Joined).count();
+        self.feeds.keys().any(|member| !layout.members.contains_key(member))
+            && layout.replicas.min(followed as u64) <= self.lost_feeds(layout)
+    }
+
+    /// The number of members that have a gap or have left.
+    fn lost_feeds(&self, layout: &Layout) -> u64 {
+        let is_lost =
+            |member: &&NodeId| self.has_gap(**member) || !layout.members.contains_key(member);
+        self.feeds.keys().filter(is_lost).count() as u64
     }
 
     /// An owner that has never answered does not count yet, unless none has.
@@ -178,7 +233,22 @@ impl Cursor {
             && !owners.iter().any(|&owner| self.has_gap(owner))
     }
 
-    fn has_whole_feed(&self, owners: &[NodeId], counts: impl Fn(&NodeId) -> bool) -> bool {
-        owners.iter().any(|owner| counts(owner) && self.coverage(*owner) == Some(Coverage::Whole))
+    /// Whether an owner makes up for the gaps of the others. If it has had one itself, it needs the help of the members
+    /// that have sent repairs.
+    fn covers(&self, owner: NodeId, layout: &Layout, by_senders: bool) -> bool {
+        match self.coverage(owner) {
+            Some(Coverage::Whole) => true,
+            Some(Coverage::Covered(ring @ Some(_))) => by_senders && ring == settled_ring(layout),
+            _ => false,
+        }
     }
+}
+
+fn owners_by_partition(layout: &Layout) -> impl Iterator<Item = Vec<NodeId>> {
+    (0..layout.ring.partitions()).map(|at| layout.owners(PartitionId(at)))
+}
+
+/// The epoch of the ring, or `None` during a move.
+fn settled_ring(layout: &Layout) -> Option<Epoch> {
+    layout.moving.is_none().then_some(layout.ring_epoch)
 }

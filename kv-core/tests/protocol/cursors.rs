@@ -1,0 +1,176 @@
+//! A watch of `eventual` reports a write or ends, in every order of restarts, repairs, moves and its own requests.
+//!
+//! The cursor is the real one. The feeds are a model, which the tests in `feeds.rs` hold nodes to.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use kv_core::collections::Set;
+use kv_core::model::id::{Epoch, PartitionId};
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition};
+use kv_core::model::ring::layout::{Layout, Move, Stage};
+
+use super::net::{Net, id};
+
+#[test]
+fn no_order_of_restarts_and_repairs_hides_a_write() {
+    for members in [3, 4] {
+        explore(&[layout(members)]);
+    }
+}
+
+#[test]
+fn no_move_hides_a_write() {
+    for replicas in [2, 3] {
+        explore(&with_move(Layout { replicas, ..layout(3) }));
+    }
+}
+
+#[test]
+fn a_watch_survives_rolling_restarts_before_and_after_a_move() {
+    let [before, _, after] = with_move(layout(4));
+    let mut cursor = begun(&before);
+    for layout in [&before, &before, &after, &after] {
+        for restarted in 0..4 {
+            assert!((0..8).all(|member| answer(&mut cursor, layout, member % 4, false)));
+            cursor = Cursor::from_text(&cursor.to_text(layout.version)).unwrap();
+            assert!(answer(&mut cursor, layout, restarted, true));
+            assert!((0..4).all(|member| answer(&mut cursor, layout, member, false)));
+        }
+    }
+}
+
+#[test]
+fn an_owner_that_has_never_restarted_covers_all_others() {
+    let layout = layout(3);
+    let mut cursor = begun(&layout);
+    assert!((0..9).all(|turn| answer(&mut cursor, &layout, turn % 3, turn % 3 < 2)));
+}
+
+#[test]
+fn a_watch_ends_after_the_only_owner_has_left() {
+    let cursor = begun(&layout(3));
+    let resumes = |replicas| cursor.is_complete(&Layout { replicas, ..layout(2) }, &Set::new());
+    assert_eq!([1, 2].map(resumes), [false, true]);
+    let goes_on =
+        |replicas| answer(&mut cursor.clone(), &Layout { replicas, ..layout(2) }, 0, false);
+    assert_eq!([1, 2].map(goes_on), [false, true]);
+}
+
+#[test]
+fn a_position_keeps_its_old_format_until_an_upgrade_is_finalized() {
+    let layout = layout(3);
+    let mut cursor = begun(&layout);
+    let old = cursor.to_text(ClusterVersion::FIRST);
+    assert!((0..3).all(|member| answer(&mut cursor, &layout, member, member == 0)));
+    assert_eq!(cursor.to_text(ClusterVersion::FIRST), old);
+    assert_ne!(cursor.to_text(ClusterVersion::NEWEST), old);
+}
+
+/// A cluster with one write that the watch has not reported yet.
+#[derive(Clone, Debug)]
+struct State {
+    /// The index of the current layout.
+    layout: usize,
+    members: Vec<Member>,
+    cursor: Cursor,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Member {
+    has_write: bool,
+    has_it_in_feed: bool,
+    has_unreported_gap: bool,
+}
+
+/// Visits all states, while the cluster goes through these layouts.
+fn explore(layouts: &[Layout]) {
+    let members = vec![Member::default(); layouts[0].members.len()];
+    let first = State { layout: 0, members, cursor: begun(&layouts[0]) };
+    let (mut seen, mut open) = (BTreeSet::new(), VecDeque::from([(first, String::new())]));
+    while let Some((state, path)) = open.pop_front() {
+        assert!(!state.hides_write(&layouts[state.layout]), "the write is missed:{path}");
+        for (step, next) in state.successors(layouts) {
+            if seen.insert(format!("{next:?}")) {
+                open.push_back((next, format!("{path}\n{step}")));
+            }
+        }
+    }
+    assert!(seen.len() > 1_000, "only {} states", seen.len());
+}
+
+impl State {
+    fn hides_write(&self, layout: &Layout) -> bool {
+        self.members.iter().enumerate().all(|(at, it)| {
+            (it.has_write || !is_owner(layout, at)) && !it.has_it_in_feed && !it.has_unreported_gap
+        })
+    }
+
+    /// The steps after which the watch has neither reported the write nor ended.
+    fn successors(&self, layouts: &[Layout]) -> Vec<(String, Self)> {
+        let layout = &layouts[self.layout];
+        let mut all = Vec::new();
+        if self.layout + 1 < layouts.len() {
+            all.push(("next layout".into(), Self { layout: self.layout + 1, ..self.clone() }));
+        }
+        for (at, &member) in self.members.iter().enumerate() {
+            let with = |member| {
+                let mut next = self.clone();
+                next.members[at] = member;
+                next
+            };
+            let restarted = Member { has_it_in_feed: false, has_unreported_gap: true, ..member };
+            all.push((format!("{at} restarts"), with(restarted)));
+
+            let mut next = with(Member { has_unreported_gap: false, ..member });
+            if !member.has_it_in_feed
+                && answer(&mut next.cursor, layout, at, member.has_unreported_gap)
+            {
+                all.push((format!("{at} answers the watch"), next));
+            }
+
+            let stored = Member { has_write: true, has_it_in_feed: true, ..member };
+            let holders = (0..self.members.len()).filter(|&it| self.members[it].has_write);
+            if holders.clone().next().is_none() {
+                all.push((format!("{at} takes the write"), with(stored)));
+            }
+            for sender in holders.filter(|_| !member.has_write && is_owner(layout, at)) {
+                let mut next = with(stored);
+                next.members[sender].has_it_in_feed |= layout.moving.is_none();
+                all.push((format!("{sender} repairs {at}"), next));
+            }
+        }
+        all
+    }
+}
+
+/// Reads a member's feed to its end. Returns whether the watch goes on.
+fn answer(cursor: &mut Cursor, layout: &Layout, member: usize, gap: bool) -> bool {
+    let upto = FeedPosition::default();
+    cursor.advance(id(member), &ChangedKeys { keys: Vec::new(), upto, gap, is_last: true });
+    cursor.forget_covered_gaps(layout);
+    cursor.is_complete(layout, &Set::new())
+}
+
+fn begun(layout: &Layout) -> Cursor {
+    let mut cursor = Cursor::default();
+    layout.members.keys().for_each(|&member| cursor.begin(member, FeedPosition::default()));
+    cursor
+}
+
+fn is_owner(layout: &Layout, member: usize) -> bool {
+    layout.owners(PartitionId(0)).contains(&id(member))
+}
+
+fn layout(members: usize) -> Layout {
+    Net::cluster(members).layout(0).expect("the node is a member")
+}
+
+/// The layouts before, during and after a move to three replicas.
+fn with_move(before: Layout) -> [Layout; 3] {
+    let since = Epoch(before.epoch.0 + 1);
+    let after = Layout { replicas: 3, ring_epoch: since, ..before.clone() };
+    let Layout { ring, replicas, ring_epoch, .. } = before.clone();
+    let moving = Move { ring, replicas, ring_epoch, stage: Stage::Copy, since, done: Set::new() };
+    [before, Layout { moving: Some(moving), ..after.clone() }, after]
+}
