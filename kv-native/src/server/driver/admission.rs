@@ -25,6 +25,9 @@ use crate::server::limits::{Cause, Shortage, Window, with_copies};
 /// The least room of a read, in bytes.
 const ROOM_MIN: u32 = 4 << 10;
 
+/// A read that is refused with a guessed room of this many bytes tries again with the least.
+const LARGE_GUESS: u32 = 64 << 10;
+
 /// What a scan counts in its window at least, in bytes. It may read much more than it returns.
 const SCAN_BYTES: u64 = 250 << 10;
 
@@ -67,12 +70,14 @@ impl Handle {
         };
         let lane = &self.shared.admission.0[keyspace][kind as usize];
         if kind == Kind::Write {
-            return self.ask_in_window((&lane.window, kind), request, Room(0), timeout).await;
+            let result = self.ask_in_window((&lane.window, kind), request, Room(0), timeout).await;
+            return result.inspect_err(|error| self.count_overload(error));
         }
         let guess = lane.room.load(Relaxed);
         let is_reserved =
             guess > ROOM_MIN && self.reservation.try_grow(with_copies(guess.into())).is_ok();
         let mut room = if is_reserved { guess } else { self.reserve(ROOM_MIN).await? };
+        let mut may_be_small = kind == Kind::Read && room >= LARGE_GUESS;
         let mut request = Cow::Borrowed(request);
         loop {
             let start = Instant::now();
@@ -84,6 +89,10 @@ impl Handle {
                     room = needed.max(room.saturating_mul(4).min(3 << 19))
                 }
                 Some(needed) => room = needed,
+                // It must not be refused for the size of somebody else's value.
+                None if may_be_small && matches!(result, Err(RequestError::Busy)) => {
+                    room = ROOM_MIN
+                }
                 None => {
                     if let Ok(reply) = &result {
                         lane.room.store(
@@ -91,9 +100,10 @@ impl Handle {
                             Relaxed,
                         );
                     }
-                    return result;
+                    return result.inspect_err(|error| self.count_overload(error));
                 }
             }
+            may_be_small = false;
             request.to_mut().deduct(micros(start.elapsed()), micros(self.default_time_limit()));
             self.reserve(room).await?;
         }
@@ -170,6 +180,12 @@ impl Handle {
         }
     }
 
+    fn count_overload(&self, error: &RequestError) {
+        if matches!(error, RequestError::Busy) {
+            self.limits().refusals.count(Cause::Overload, self.reservation.client());
+        }
+    }
+
     async fn ask_in_window(
         &self,
         (window, kind): (&Window, Kind),
@@ -204,9 +220,6 @@ impl Handle {
         }
         if let Some(place) = place {
             window.leave(place, result.is_ok(), usual);
-        }
-        if matches!(result, Err(RequestError::Busy)) {
-            self.limits().refusals.count(Cause::Overload, client);
         }
         result
     }

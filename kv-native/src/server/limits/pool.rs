@@ -17,6 +17,10 @@ use tokio::time::timeout;
 
 use super::lock;
 
+/// A waiting request passes those of its client that are this many times as large. A client may be a proxy, and the
+/// large requests of one of its users must not shut out the others.
+const PASSING_RATIO: u64 = 16;
+
 /// Who uses a pool.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Client {
@@ -201,11 +205,15 @@ impl State {
         if own > 0 {
             // It has begun, and gives back what it holds only once it is done.
             queue.push_front(Waiter { amount, own, since, grant });
-        } else if queue.front().is_some_and(|oldest| oldest.since + standing < since) {
-            return None;
-        } else {
-            queue.push_back(Waiter { amount, own, since, grant });
+            return Some(granted);
         }
+        let is_passed =
+            |waiter: &Waiter| waiter.own == 0 && amount <= waiter.amount / PASSING_RATIO;
+        if queue.front().is_some_and(|first| !is_passed(first) && first.since + standing < since) {
+            return None;
+        }
+        let at = queue.iter().position(is_passed).unwrap_or(queue.len());
+        queue.insert(at, Waiter { amount, own, since, grant });
         Some(granted)
     }
 
@@ -334,6 +342,18 @@ mod tests {
         drop((first, permit));
         assert!(other.await.is_some(), "a request that has ended takes no turn");
         assert_eq!(pool.used(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_small_request_passes_a_standing_queue_of_large_ones() {
+        let (pool, proxy) = (Pool::new(16), user("proxy"));
+        let permit = pool.try_take(&proxy, 16, 0);
+        let mut large = Box::pin(pool.take(&proxy, 16, 0, LONG));
+        assert!((&mut large).now_or_never().is_none());
+        let small = lock(&pool.0).enqueue(&proxy, 1, 0, Duration::ZERO).expect("it may wait");
+        drop(permit);
+        assert_eq!(small.now_or_never().unwrap().unwrap().amount(), 1);
+        assert!(large.await.is_some());
     }
 
     #[test]
