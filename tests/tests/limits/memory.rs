@@ -144,8 +144,7 @@ fn concurrent_writes_of_the_largest_values_stay_within_the_budget() {
                 });
             }
         });
-        let peaks: Vec<u64> =
-            cluster.nodes.iter().map(|it| peak_mib(it) - extra_code_mib(it)).collect();
+        let peaks: Vec<u64> = cluster.nodes.iter().map(peak_mib).collect();
         assert!(peaks.iter().all(|peak| *peak <= 320), "{peaks:?} MiB after {keyspace}");
     }
 }
@@ -250,16 +249,8 @@ fn check<T>(
 
 /// The most resident memory that a process has had.
 pub(super) fn peak_mib(process: &NodeProcess) -> u64 {
-    mib(process, "VmHWM:")
-}
-
-/// By how much the code of a build without optimization exceeds the program's share of the budget.
-fn extra_code_mib(process: &NodeProcess) -> u64 {
-    mib(process, "RssFile:").saturating_sub(16)
-}
-
-fn mib(process: &NodeProcess, field: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
-    let kib = status.lines().find_map(|line| line.strip_prefix(field)?.trim().strip_suffix(" kB"));
+    let kib =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
     kib.unwrap().parse::<u64>().unwrap() >> 10
 }
