@@ -58,11 +58,12 @@ fn a_watch_ends_after_the_only_owner_has_left() {
 }
 
 #[test]
-fn a_position_keeps_its_old_format_until_an_upgrade_is_finalized() {
+fn a_position_keeps_its_gaps_until_an_upgrade_is_finalized() {
     let layout = layout(3);
     let mut cursor = begun(&layout);
+    assert!(answer(&mut cursor, &layout, 0, true));
     let old = cursor.to_text(ClusterVersion::FIRST);
-    assert!((0..3).all(|member| answer(&mut cursor, &layout, member, member == 0)));
+    assert!((1..3).all(|member| answer(&mut cursor, &layout, member, false)));
     assert_eq!(cursor.to_text(ClusterVersion::FIRST), old);
     assert_ne!(cursor.to_text(ClusterVersion::NEWEST), old);
 }

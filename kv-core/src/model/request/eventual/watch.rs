@@ -187,10 +187,9 @@ impl Cursor {
         let mut feeds = self.feeds.clone();
         if version == ClusterVersion::FIRST {
             for (_, (_, coverage)) in feeds.iter_mut() {
-                *coverage = match coverage {
-                    Coverage::Whole | Coverage::Covered(_) => Coverage::Whole,
-                    Coverage::Gap | Coverage::Joined => Coverage::Gap,
-                };
+                if *coverage != Coverage::Whole {
+                    *coverage = Coverage::Gap;
+                }
             }
         }
         URL_SAFE_NO_PAD.encode(codec::encode(&Self { feeds, ..Self::default() }))
