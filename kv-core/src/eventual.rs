@@ -291,6 +291,7 @@ impl Eventual {
             self.repeat_requests(env, correlation, peer);
         }
         self.repeat_scans(env, peer);
+        self.repeat_recovery(env, |owner| *owner == peer);
         self.comparisons.prefer(peer, env.now.mono + anti_entropy::CONFIRMATION);
     }
 
@@ -320,6 +321,7 @@ impl Eventual {
         }
         self.hedging.follow_layout(env.layout);
         self.follow_layout_in_scans(env);
+        self.repeat_recovery(env, |_| true);
         self.follow_move(env);
         self.follow_layout_in_comparisons(env);
         self.follow_layout_in_hints(env);

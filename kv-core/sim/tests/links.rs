@@ -46,6 +46,7 @@ fn long_runs_that_once_failed_have_no_violation() {
             false,
             "a full leader made no second transfer after its successor had left the shard",
         ),
+        (12_066, false, "a recovery waited for owners that had refused its epoch"),
         (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
         (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
     ] {

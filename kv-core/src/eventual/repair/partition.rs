@@ -118,6 +118,17 @@ impl Eventual {
         }
     }
 
+    /// Asks for the current page again if it awaits one of these owners, whose answer may never come.
+    pub(crate) fn repeat_recovery<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        among: impl Fn(&NodeId) -> bool,
+    ) {
+        if let Some(recovery) = self.recoveries.current.take_if(|it| it.awaited.iter().any(among)) {
+            self.request_page(env, Recovery { parts: Vec::new(), ..recovery });
+        }
+    }
+
     /// Asks all other owners for the current page.
     fn request_page<D: Disk>(&mut self, env: &mut Env<'_, D>, mut recovery: Recovery) {
         let partition = recovery.partition;
