@@ -154,6 +154,30 @@ fn a_damaged_node_recovers_without_any_read() {
 }
 
 #[test]
+fn a_recovery_continues_as_soon_as_a_broken_link_is_back() {
+    let mut net = filled();
+    damage_tables(&mut net, 2);
+    net.hold = Box::new(|envelope| {
+        envelope.from == id(0)
+            && matches!(envelope.message, Message::Eventual(EventualMessage::Scanning(_)))
+    });
+    let has_begun = (0..1_200).any(|_| {
+        net.run(100);
+        !net.held.is_empty()
+    });
+    assert!(has_begun);
+
+    // The page from n1 is lost with the link.
+    net.unlink(0, 2);
+    net.drop_held();
+    net.release();
+    assert!(!net.view(2).status().events.contains_key("recovered"));
+    net.link(0, 2);
+    net.run(100);
+    assert!(net.view(2).status().events.contains_key("recovered"));
+}
+
+#[test]
 fn an_object_that_cannot_be_decoded_is_recovered_from_other_replicas() {
     let mut net = filled();
     let partition = net.layout(0).unwrap().ring.partition_of(b"k0");

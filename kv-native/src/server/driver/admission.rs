@@ -259,3 +259,47 @@ fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
         Request::Admin(_) => return None,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use kv_core::model::request::eventual::QuorumOptions;
+    use kv_core::model::settings::Settings;
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::server::driver::handle::PublishedState;
+    use crate::server::driver::links::tests::connection;
+    use crate::server::limits::{Budget, Limits, Program};
+
+    #[tokio::test]
+    async fn a_small_read_reaches_the_node_while_large_ones_fill_the_window() {
+        let (_publisher, state) = watch::channel(Arc::new(PublishedState {
+            hello: connection(1, 1, 1, false).peer,
+            settings: Settings::default(),
+            layout: None,
+            addresses: Vec::new(),
+            linked: BTreeMap::new(),
+            waking: Vec::new(),
+            dormant: 0,
+            first_shard: None,
+        }));
+        let limits = Limits::new(Budget { mib: 256, program: Program::Node }, 8, 0, Duration::MAX);
+        let (handle, mut queues) = Handle::new(state, &limits);
+        let lane = &handle.shared.admission.0[0][Kind::Read as usize];
+        let (client, large, mut places) = (handle.reservation.client(), 4 << 20, Vec::new());
+        lane.room.store(large, Relaxed);
+        while let Some(place) = lane.window.enter(client, large.into(), Duration::ZERO).await {
+            places.push(place);
+        }
+
+        let (key, options) = ("small".into(), QuorumOptions::default());
+        let read = Request::Eventual(EventualRequest::Get { key, options });
+        tokio::select! {
+            answer = handle.request_once(&read) => panic!("the node was not asked: {answer:?}"),
+            asked = queues.clients.recv() => assert_eq!(asked.unwrap().room.0, ROOM_MIN),
+        }
+    }
+}

@@ -201,14 +201,14 @@ fn replaces(new: &Connection, old: &Connection, own: NodeId) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use kv_core::model::id::{BootCount, Incarnation};
     use kv_core::model::release::ClusterVersion;
     use kv_core::model::release::Release;
     use kv_core::model::ring::Placement;
 
-    pub(super) fn connection(
+    pub(crate) fn connection(
         id: ConnectionId,
         peer: u64,
         boot: u64,
