@@ -270,7 +270,7 @@ fn move_partitions(layout: &mut Layout, next: Epoch) {
 fn ring_for_members(layout: &Layout) -> Ring {
     let staying = layout.members.iter().filter(|(_, member)| !member.leaving);
     let placements = staying.map(|(node, member)| (*node, member.placement.clone()));
-    layout.ring.with_members(&placements.collect())
+    layout.ring.with_members(&placements.collect(), layout.version)
 }
 
 /// Notes the report of a member. Returns whether that completes the stage.

@@ -17,6 +17,8 @@ impl ClusterVersion {
     pub const FIRST: Self = Self(1);
     /// Adds the recovery from a lost majority.
     pub const RECOVERY: Self = Self(2);
+    /// Evens out the shares of members that have the same weight.
+    pub const EVEN_SHARES: Self = Self(2);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.

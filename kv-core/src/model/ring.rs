@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::collections::Map;
 use crate::hash;
 use crate::model::id::{NodeId, PartitionId};
+use crate::model::release::ClusterVersion;
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
 pub const PARTITIONS: core::ops::RangeInclusive<u16> = 8..=4096;
@@ -45,10 +46,11 @@ impl Ring {
         Self { claimants: alloc::vec![founder; usize::from(partitions)], zones: Map::new() }
     }
 
-    /// The ring for other members, or for other weights and zones, that moves as few partitions as possible.
+    /// The ring for other members, or for other weights and zones, that moves as few partitions as possible. Each
+    /// member computes it, so all releases must get the same ring for the same cluster version.
     #[must_use]
-    pub fn with_members(&self, members: &Map<NodeId, Placement>) -> Self {
-        Self::with_claimants(claims::divide(&self.claimants, members), members)
+    pub fn with_members(&self, members: &Map<NodeId, Placement>, version: ClusterVersion) -> Self {
+        Self::with_claimants(claims::divide(&self.claimants, members, version), members)
     }
 
     /// The ring in which these members claim the partitions, in this order.
@@ -136,9 +138,17 @@ mod tests {
     use crate::collections::Set;
     use crate::rng::Rng;
 
+    const NEWEST: ClusterVersion = ClusterVersion::NEWEST;
+
     /// Members that have stated neither a weight nor a zone.
     fn members(ids: impl IntoIterator<Item = u64>) -> Map<NodeId, Placement> {
         ids.into_iter().map(|id| (NodeId(id), Placement::default())).collect()
+    }
+
+    /// How many partitions a member stores with three replicas.
+    fn stored(ring: &Ring, node: u64) -> usize {
+        let lists = (0..ring.partitions()).map(|at| ring.preference_list(PartitionId(at), 3));
+        lists.filter(|owners| owners.contains(&NodeId(node))).count()
     }
 
     /// Checks the shares of the members, and the owners of each partition.
@@ -184,7 +194,7 @@ mod tests {
                     current.remove(&node);
                 }
                 let before = ring;
-                ring = before.with_members(&current);
+                ring = before.with_members(&current, NEWEST);
                 check(&ring, &current);
                 for (old, new) in before.claimants.iter().zip(&ring.claimants) {
                     let moves_for = if joins { new } else { old };
@@ -193,15 +203,15 @@ mod tests {
                         "only {node} gains or loses partitions"
                     );
                 }
-                assert_eq!(before.with_members(&current), ring);
-                assert_eq!(ring.with_members(&current), ring, "nothing is left to move");
+                assert_eq!(before.with_members(&current, NEWEST), ring);
+                assert_eq!(ring.with_members(&current, NEWEST), ring, "nothing is left to move");
             }
         }
     }
 
-    /// The hashes of simulated runs depend on these rings.
+    /// During an upgrade, the earlier release computes these rings.
     #[test]
-    fn without_weights_and_zones_the_ring_is_always_the_same() {
+    fn the_rings_of_the_first_cluster_version_never_change() {
         let mut current = members([1]);
         let mut ring = Ring::new(32, NodeId(1));
         for (joins_or_leaves, expected) in [
@@ -218,18 +228,32 @@ mod tests {
             if current.remove(&NodeId(joins_or_leaves)).is_none() {
                 current.insert(NodeId(joins_or_leaves), Placement::default());
             }
-            ring = ring.with_members(&current);
+            ring = ring.with_members(&current, ClusterVersion::FIRST);
             let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
             assert_eq!(claimants.collect::<String>(), expected);
         }
     }
 
     #[test]
+    fn shares_are_even_in_whatever_order_and_groups_members_join() {
+        // Each digit to the base 5 says in which step one of five members joins the founder.
+        for steps in 0..5_u64.pow(5) {
+            let mut ring = Ring::new(64, NodeId(5));
+            for step in 0..5 {
+                let joined = (0..=5).filter(|node| steps / 5_u64.pow(*node) % 5 <= step);
+                ring = ring.with_members(&members(joined.map(u64::from)), NEWEST);
+            }
+            let shares: Vec<usize> = (0..=5).map(|node| stored(&ring, node)).collect();
+            assert!(shares.iter().all(|share| share.abs_diff(32) <= 3), "{steps}: {shares:?}");
+        }
+    }
+
+    #[test]
     fn ten_members_store_almost_equal_shares_and_each_join_copies_little() {
         let owners = |ring: &Ring, partition| ring.preference_list(PartitionId(partition), 3);
-        let mut ring = Ring::new(256, NodeId(1)).with_members(&members(1..=3));
+        let mut ring = Ring::new(256, NodeId(1)).with_members(&members(1..=3), NEWEST);
         for nodes in 4..=10 {
-            let next = ring.with_members(&members(1..=nodes));
+            let next = ring.with_members(&members(1..=nodes), NEWEST);
             let gained: Vec<NodeId> = (0..256)
                 .flat_map(|partition| {
                     let before = owners(&ring, partition);
@@ -241,10 +265,7 @@ mod tests {
             assert!(gained.len() as u64 * nodes * 10 <= 3 * 256 * 11, "{} copies", gained.len());
             ring = next;
         }
-        let share = |node| {
-            (0..256).filter(|partition| owners(&ring, *partition).contains(&NodeId(node))).count()
-        };
-        let largest = (1..=10).map(share).max().unwrap();
+        let largest = (1..=10).map(|node| stored(&ring, node)).max().unwrap();
         assert!(largest * 10 * 100 <= 3 * 256 * 105, "{largest} partitions");
     }
 
@@ -256,13 +277,9 @@ mod tests {
             for node in 1..=7 {
                 let weight = if node == heavy { 2 } else { 1 };
                 current.insert(NodeId(node), Placement { weight, ..Placement::default() });
-                ring = ring.with_members(&current);
+                ring = ring.with_members(&current, NEWEST);
             }
-            let stored = |node| {
-                let lists = (0..64).map(|at| ring.preference_list(PartitionId(at), 3));
-                lists.filter(|owners| owners.contains(&NodeId(node))).count()
-            };
-            let shares: Vec<usize> = (1..=7).map(stored).collect();
+            let shares: Vec<usize> = (1..=7).map(|node| stored(&ring, node)).collect();
             let expected: Vec<usize> =
                 (1..=7).map(|node| if node == heavy { 48 } else { 24 }).collect();
             assert_eq!(shares, expected);
@@ -279,8 +296,8 @@ mod tests {
 
     #[test]
     fn only_a_new_member_receives_partitions() {
-        let before = Ring::new(64, NodeId(1)).with_members(&members(1..=3));
-        let after = before.with_members(&members(1..=4));
+        let before = Ring::new(64, NodeId(1)).with_members(&members(1..=3), NEWEST);
+        let after = before.with_members(&members(1..=4), NEWEST);
         let moved: Vec<(&NodeId, &NodeId)> =
             before.claimants.iter().zip(&after.claimants).filter(|(old, new)| old != new).collect();
         assert_eq!(moved.len(), 16);
@@ -291,7 +308,7 @@ mod tests {
     fn every_member_claims_a_partition_whatever_its_weight() {
         let mut members = members(1..=3);
         members.insert(NodeId(2), Placement { weight: WEIGHT_MAX, ..Placement::default() });
-        let ring = Ring::new(8, NodeId(1)).with_members(&members);
+        let ring = Ring::new(8, NodeId(1)).with_members(&members, NEWEST);
         assert_eq!(ring.preference_list(PartitionId(0), 3).len(), 3);
     }
 
@@ -300,7 +317,7 @@ mod tests {
         for (nodes, partitions, at_least) in [(5, 64, 56), (5, 256, 224), (9, 256, 256)] {
             let mut ring = Ring::new(partitions, NodeId(1));
             for last in 2..=nodes {
-                ring = ring.with_members(&members(1..=last));
+                ring = ring.with_members(&members(1..=last), NEWEST);
             }
             let lists = (0..partitions).map(|partition| {
                 let at = |step| ring.claimant(PartitionId((partition + step) % partitions));

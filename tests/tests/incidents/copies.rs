@@ -85,7 +85,12 @@ fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
 
 #[test]
 fn twice_the_weight_gives_twice_the_share_and_two_dead_nodes_leave_the_others_ready() {
-    let mut cluster = Cluster::start_each(6, |_| Vec::new());
+    // The exact shares depend on the order in which the members join. A unit test of the ring tries all orders.
+    let mut cluster = Cluster::start(&[0]);
+    for members in 2..=6 {
+        cluster.join();
+        cluster.wait_settled(members);
+    }
     let preview =
         kv(&cluster.nodes[0], &["members", "add", "127.0.0.1:1", "--dry-run", "--weight", "2"]);
     let rows: Vec<&str> = preview.lines().filter(|line| line.contains(" of 64")).collect();

@@ -7,9 +7,10 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::Placement;
+use super::{Placement, spread};
 use crate::collections::{self, Map};
 use crate::model::id::NodeId;
+use crate::model::release::ClusterVersion;
 use crate::rng::Rng;
 
 /// How many partitions in a row should have different claimants, where that is possible.
@@ -19,7 +20,11 @@ const SPREAD: usize = 3;
 const ATTEMPTS: usize = 512;
 
 /// Divides the partitions among these members. `before` contains the previous claimant of each partition.
-pub(super) fn divide(before: &[NodeId], members: &Map<NodeId, Placement>) -> Vec<NodeId> {
+pub(super) fn divide(
+    before: &[NodeId],
+    members: &Map<NodeId, Placement>,
+    version: ClusterVersion,
+) -> Vec<NodeId> {
     let staying = |claimant: &NodeId| members.contains_key(claimant).then_some(*claimant);
     let mut claims = Claims { members, claimants: before.iter().map(staying).collect() };
     let shares = claims.shares();
@@ -31,10 +36,26 @@ pub(super) fn divide(before: &[NodeId], members: &Map<NodeId, Placement>) -> Vec
     }
     let mut claimants: Vec<NodeId> = claims.claimants.into_iter().flatten().collect();
     let mut weights = members.values().map(|placement| placement.weight);
-    if weights.next().is_some_and(|first| weights.any(|weight| weight != first)) {
+    let has_weights = weights.next().is_some_and(|first| weights.any(|weight| weight != first));
+    if has_weights || ClusterVersion::EVEN_SHARES <= version && is_uneven(&claimants, members.len())
+    {
         separate(&mut claimants, before, members);
     }
     claimants
+}
+
+/// Whether members of equal weight would store shares that differ by more than one claim is worth. That happens above
+/// all when several join at once, because the last one gets the partitions that the others have left.
+fn is_uneven(claimants: &[NodeId], members: usize) -> bool {
+    let mut stored: Map<NodeId, usize> = Map::new();
+    for at in 0..claimants.len() {
+        let ring = claimants[at..].iter().chain(&claimants[..at]).copied();
+        for owner in spread(&ring, SPREAD.min(members), |_, _| false) {
+            *stored.entry(owner).or_default() += 1;
+        }
+    }
+    let least = stored.values().copied().min().unwrap_or_default();
+    stored.values().any(|share| share - least > SPREAD)
 }
 
 /// Swaps claims until those of each member lie apart, without moving more partitions than before.
