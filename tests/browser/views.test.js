@@ -42,7 +42,8 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   page,
   open,
 }) => {
-  await open(LAB);
+  // Founding a larger cluster can already fill a memtable.
+  await open('#lab/3/5eed');
   await button(page, 'Storage').click();
   await expect(diagram(page)).toContainText('None yet');
   await button(page, 'Write 250 keys').click();
