@@ -235,6 +235,24 @@ mod tests {
     }
 
     #[test]
+    fn the_rings_of_the_second_cluster_version_never_change() {
+        for (weight, zones, expected) in [
+            (1, ["", "", ""], "32435614521564256136134261325421"),
+            (1, ["a", "b", "c"], "54354321621621621561243543216543"),
+            (2, ["a", "b", "c"], "53123153126123143541261261451461"),
+        ] {
+            let member = |node: u64| {
+                let weight = if node == 1 { weight } else { 1 };
+                (NodeId(node), Placement { weight, zone: zones[node as usize % 3].to_string() })
+            };
+            let members = (1..=6).map(member).collect();
+            let ring = Ring::new(32, NodeId(1)).with_members(&members, ClusterVersion::EVEN_SHARES);
+            let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
+            assert_eq!(claimants.collect::<String>(), expected);
+        }
+    }
+
+    #[test]
     fn shares_are_even_in_whatever_order_and_groups_members_join() {
         // Each digit to the base 5 says in which step one of five members joins the founder.
         for steps in 0..5_u64.pow(5) {
