@@ -45,9 +45,19 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
         load::fill(&node, Data::USUAL).await?;
     }
     let standalone = text(in_front_of(nodes, plan, options).await?);
+    let floor = if options.floor { floor(plan, options).await? } else { String::new() };
     Ok(format!(
-        "A cluster with three replicas:\n{replicated}\nThree standalone nodes:\n{standalone}"
+        "A cluster with three replicas:\n{replicated}\nThree standalone nodes:\n{standalone}{floor}"
     ))
+}
+
+/// Writes long lists to servers that only answer.
+async fn floor(plan: &Plan, options: &Options) -> Result<String> {
+    let servers = rounds::start(System::Floor, Protection::None, options).await?.cluster;
+    let (lists, processes) =
+        (Connector::Pairs(servers.addresses.clone(), LIST), servers.processes());
+    let run = load::run(&lists, &processes, Operation::Put, LIST_CLIENTS, plan.time, 0).await?;
+    Ok(format!("\nThe floor:\nPut processor time per list: {:.0} µs\n", run.server_processor))
 }
 
 async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Result<Results> {
