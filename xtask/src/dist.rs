@@ -7,6 +7,7 @@ mod pgo;
 
 use std::fs;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 
@@ -55,16 +56,21 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         ensure!(changes.is_empty(), "nothing was published; first commit these files:\n{changes}");
     }
     let page = page::build()?;
+    // Cargo caches packed crates by their version and build folder. In the folder of an earlier run, it would check
+    // kv-native against that run's kv-core.
+    let now = UNIX_EPOCH.elapsed()?.as_secs();
+    let build = workspace::target_folder()?.join(format!("package-{now}"));
     let copy = workspace::root().join("kv-native/page");
     remove(&copy)?;
     shell::run(shell::command("cp", workspace::root()).arg("-R").arg(page).arg(&copy))?;
     let packed = shell::step("pack the crates", "kv-native carries the page", || {
         let mut cargo = workspace::cargo();
+        cargo.env("CARGO_BUILD_BUILD_DIR", &build);
         // Cargo takes the copy of the page for an uncommitted change.
         cargo.args([if publish { "publish" } else { "package" }, "--allow-dirty"]);
         shell::run(cargo.args(["-p", "kv-core", "-p", "kv-sim", "-p", "kv-native"]))
     });
-    let removed = remove(&copy);
+    let removed = remove(&copy).and(remove(&build));
     packed.and(removed)
 }
 
