@@ -70,7 +70,7 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         cargo.args([if publish { "publish" } else { "package" }, "--allow-dirty"]);
         shell::run(cargo.args(["-p", "kv-core", "-p", "kv-sim", "-p", "kv-native"]))
     });
-    let removed = remove(&copy).and(remove(&build));
+    let removed = remove(&copy).and_then(|()| remove(&build));
     packed.and(removed)
 }
 
