@@ -40,7 +40,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: kv:0.2.0
+              image: kv:0.3.0
               command: ["sh", "-ec"]
               args:
                 - |

@@ -76,7 +76,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: kv }
       containers:
         - name: kv
-          image: kv:0.2.0
+          image: kv:0.3.0
           command: ["sh", "-ec"]
           args:
             - |

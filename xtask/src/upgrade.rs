@@ -9,7 +9,7 @@ use crate::page::{self, Profile};
 use crate::{shell, workspace};
 
 /// The commit of the release before this one.
-const EARLIER: &str = "4b4e6c014571a393ce8f29e5d7ed647796d8dc4e";
+const EARLIER: &str = "a83faad68041824bb8b0d964b265320cd38bad3e";
 
 /// Runs the test of a rolling upgrade with both releases.
 pub(crate) fn run() -> Result<()> {

@@ -19,10 +19,12 @@ impl ClusterVersion {
     pub const RECOVERY: Self = Self(2);
     /// Evens out the shares of members that have the same weight.
     pub const EVEN_SHARES: Self = Self(2);
+    /// Adds the checks that members make of each other's folders and replicas.
+    pub const CROSS_CHECKS: Self = Self(3);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.
-    pub const NEWEST: Self = Self::RECOVERY;
+    pub const NEWEST: Self = Self::CROSS_CHECKS;
 }
 
 /// The program that a node runs. The default is this one.
