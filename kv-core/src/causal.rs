@@ -210,6 +210,16 @@ impl Causal {
         }
     }
 
+    /// Whether a message shows a write of this node that it no longer has. It would use that dot again.
+    #[must_use]
+    pub fn proves_loss(&self, message: &CausalMessage) -> bool {
+        let (CausalMessage::Have(generation, seen), Some(me)) = (message, self.actor) else {
+            return false;
+        };
+        *generation == me.generation
+            && self.state.next(me).counter < seen.at(me.span.start).next(me).counter
+    }
+
     /// Continues under a new layout, or one with new reports.
     pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         self.follow_layout(env);

@@ -19,6 +19,7 @@
 //!
 //! A node writes or sends neither until the cluster has that version. [`version_of`] must know of the addition, so
 //! that the simulator can check this. What cannot be decoded is never skipped: the read fails, or the replica stops.
+//! A message that concerns only the two ends of a link may be sent earlier, if the peer's hello shows that it knows it.
 //!
 //! The limits that decide replicated state, such as the lifetime of a session, are part of the format too.
 
@@ -74,6 +75,7 @@ records! {
     103 => node::Promise,
     104 => node::Proposal,
     105 => node::Restore,
+    106 => node::Pasts,
     110 => raft::Base,
     111 => raft::Ballot,
     112 => raft::LogEntry<'_>,
@@ -139,6 +141,9 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 /// The first cluster version whose nodes understand a message, including the commands in it.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
+    if matches!(message, Message::Folder(_)) {
+        return ClusterVersion::CROSS_CHECKS;
+    }
     let is_recovery =
         |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));
     let has_recovery = |entry: &LogEntry| {

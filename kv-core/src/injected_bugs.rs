@@ -201,6 +201,10 @@ pub enum Bug {
     DoubtfulRevisionsKept,
     /// A diagnosis counts replicas towards a quorum although they cannot reach each other.
     CutLinksIgnored,
+    /// Nodes do not compare a data folder with what they remember of it.
+    MarksIgnored,
+    /// After a start, a node claims to have seen all counters that it had reserved, without asking the other owners.
+    LostWritesClaimed,
 }
 
 impl Bug {
@@ -283,7 +287,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 31] = [
+    pub const PROMISES: [Self; 33] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -315,6 +319,8 @@ impl Bug {
         Self::WorstSurvivorChosen,
         Self::DoubtfulRevisionsKept,
         Self::CutLinksIgnored,
+        Self::MarksIgnored,
+        Self::LostWritesClaimed,
     ];
 }
 

@@ -56,7 +56,7 @@ pub use self::{
     model::settings::Setting,
     model::version::Context,
     model::{Keyspace, error, id, request, status, time},
-    node::{Node, OpenError},
+    node::{Halt, Node, OpenError},
 };
 
 // Not part of the API: only for kv's own simulator, shells and tests.
@@ -101,6 +101,8 @@ pub mod rng;
 pub mod strong;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod text;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod witness;
 
 mod catch_up;
 mod requests;

@@ -17,6 +17,7 @@ mod dispatch;
 mod export;
 mod groups;
 mod inspect;
+mod links;
 pub mod metadata;
 mod opening;
 mod queues;
@@ -28,6 +29,7 @@ pub mod survivor;
 mod upgrade;
 mod view;
 
+use alloc::collections::VecDeque;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
@@ -43,16 +45,15 @@ use crate::cluster::Cluster;
 use crate::collections::{Map, Set};
 use crate::eventual::{Env, Eventual};
 use crate::gossip::Gossip;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::io::{Boot, Input, Output};
 use crate::model::error::Unavailable;
-use crate::model::event::{Cause, DropReason, EventKind};
+use crate::model::event::{Cause, EventKind};
 use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
-use crate::model::message::{CorrelationId, Envelope, Hello, Message};
+use crate::model::message::{CorrelationId, Hello, Message};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::{Request, Room};
 use crate::model::ring::layout::Layout;
@@ -67,6 +68,7 @@ use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{JobResult, Outcome, Store, Suspect};
 use crate::strong::{self, Strong};
 use crate::timers::{TimerTable, earliest};
+use crate::witness::Witness;
 
 /// How long after the last sync the node writes a marker that its whole log is durable.
 const IDLE: Micros = Micros::from_millis(1_000);
@@ -101,6 +103,18 @@ const STOP_TIMER: usize = 5;
 /// The slot of the timer after which clients no longer wait for an outstanding sync.
 const GIVE_UP_TIMER: usize = 6;
 
+/// Why a node has stopped for good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Halt {
+    /// Its disk has failed. It may be started again on the same folder.
+    Disk,
+    /// Its release is too old for its cluster.
+    TooOld,
+    /// Its data folder lacks something that it has acknowledged or announced. The shell must set the files aside, and
+    /// open the node on an empty disk with [`Founding::Join`](crate::io::Founding::Join).
+    Outdated,
+}
+
 /// One node of a cluster, as a state machine. A clone continues independently of the original.
 ///
 /// The code around it is its *shell*. After [`Self::open`] and after each call of [`Self::handle`], the shell
@@ -113,6 +127,9 @@ pub struct Node {
     clock: HybridClock,
     rng: Rng,
     settings: Settings,
+    witness: Witness,
+    /// The requests that wait until data folders have been checked.
+    early_requests: VecDeque<(RequestId, Request, Room)>,
     gossip: Gossip,
     cluster: Cluster,
     eventual: Eventual,
@@ -144,15 +161,14 @@ pub struct Node {
     surveys: Map<CorrelationId, survey::Survey>,
     /// The last id of a request that the node itself has sent. The ids of different starts are far apart.
     correlation: CorrelationId,
-    halted: Option<String>,
-    is_too_old: bool,
+    halted: Option<(Halt, String)>,
 }
 
 impl Node {
     /// Opens a node on its disk, and formats an empty one. After an error the node cannot serve
     /// anything; the message says what to do.
     pub fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Self, OpenError> {
-        opening::open(boot, now, disk)
+        opening::open(&boot, now, disk)
     }
 
     /// Handles one input. The outputs of the previous one must have been polled.
@@ -166,6 +182,9 @@ impl Node {
         let concerns_groups = concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
+            Input::Request { id, request, room } if self.witness.holds_up(&request) => {
+                self.early_requests.push_back((id, *request, room));
+            }
             Input::Request { id, request, room } => self.on_request(now, id, *request, room, disk),
             Input::Cancel { id } => self.on_cancel(id),
             Input::Link { peer, up } => self.on_link(now, peer, up, disk),
@@ -176,7 +195,10 @@ impl Node {
             Input::Stopping => self.begin_stop(now),
             Input::Unsent(envelope) => self.on_unsent(now, *envelope, disk),
         }
-        self.settle(now, concerns_groups, disk);
+        if self.halted.is_none() {
+            self.continue_after_checks(now, disk);
+            self.settle(now, concerns_groups, disk);
+        }
     }
 
     /// Returns the next output, or `None` when all are out. The shell may carry it out at once.
@@ -191,6 +213,7 @@ impl Node {
             return None;
         }
         let deadlines = [
+            self.witness.next_deadline(),
             self.gossip.next_deadline(),
             self.cluster.next_deadline(),
             self.eventual.next_deadline(),
@@ -235,16 +258,29 @@ impl Node {
     /// Why the node has halted, if it has. The shell should then end the process.
     #[must_use]
     pub fn halted(&self) -> Option<&str> {
-        self.halted.as_deref()
+        self.halted.as_ref().map(|(_, reason)| reason.as_str())
     }
 
-    /// Writes a marker that the whole log is durable, if it is, so that later damage cannot be mistaken
-    /// for a torn write at its end. For a clean stop, call this when nothing is outstanding, and wait
-    /// for the sync that it requests.
-    pub fn prepare_stop(&mut self, disk: &mut impl Disk) {
-        if self.halted.is_none() && self.store.mark_durable(disk).is_ok() {
-            self.request_sync();
+    /// The kind of that reason.
+    #[must_use]
+    pub fn halt_cause(&self) -> Option<Halt> {
+        self.halted.as_ref().map(|(cause, _)| *cause)
+    }
+
+    /// Records where the log ends, so that a later loss of its end cannot be mistaken for a torn write. For a clean
+    /// stop, call this when nothing is outstanding, and go on until [`Self::has_recorded_stop`].
+    pub fn prepare_stop(&mut self, now: Now, disk: &mut impl Disk) {
+        if self.halted.is_none() {
+            self.with_witness(now, |witness, env| witness.save(env, disk));
+            self.store.record_end();
+            self.settle(now, false, disk);
         }
+    }
+
+    /// Whether what [`Self::prepare_stop`] has begun is durable.
+    #[must_use]
+    pub fn has_recorded_stop(&self) -> bool {
+        !self.store.is_recording_end()
     }
 
     /// Runs the machine of the eventual keyspace with what it needs. Does nothing unless this node is a
@@ -338,11 +374,12 @@ impl Node {
     fn on_synced(&mut self, now: Now, upto: LogPosition, result: Result<(), DiskError>) {
         self.sync_outstanding = false;
         if let Err(error) = result {
-            self.halt(&error);
+            self.halt_with(Halt::Disk, &error);
             return;
         }
         self.end_stall();
         self.store.synced(upto);
+        self.out.announce(self.witness.record().announced(&self.store));
         self.out.release(upto);
         self.groups.synced(now.mono, upto);
         self.timers.set(IDLE_TIMER, now.mono + IDLE);
@@ -381,6 +418,7 @@ impl Node {
 
     fn on_timer(&mut self, now: Now, disk: &mut impl Disk) {
         self.on_condition_timers(now);
+        self.with_witness(now, |witness, env| witness.on_timer(env, disk));
         if self.cluster.membership().is_some() {
             let epoch = self.epoch();
             self.gossip.on_timer(now, epoch, &self.settings, &mut self.out);
@@ -470,7 +508,7 @@ impl Node {
         }
         self.answer_compactions();
         if let Some(failure) = self.store.failure().cloned() {
-            self.halt(&failure);
+            self.halt_with(Halt::Disk, &failure);
         } else if self.request_sync() {
             self.watch_sync(now);
         }
@@ -487,90 +525,40 @@ impl Node {
         is_due
     }
 
-    fn halt(&mut self, error: &dyn fmt::Display) {
+    /// Stops for good. The event says why.
+    fn halt(&mut self, cause: Halt, reason: String, event: EventKind) {
         if self.halted.is_none() {
-            let reason = error.to_string();
             self.out.drop_held();
-            self.out.event(EventKind::Halted { reason: reason.clone() });
-            self.halted = Some(reason);
+            self.out.event(event);
+            for (id, ..) in core::mem::take(&mut self.early_requests) {
+                let error = Unavailable::Halted { reason: reason.as_str().into() };
+                self.out.reply(id, LogPosition::START, Err(error.into()));
+            }
+            self.halted = Some((cause, reason));
         }
+    }
+
+    fn halt_with(&mut self, cause: Halt, error: &dyn fmt::Display) {
+        self.halt(cause, error.to_string(), EventKind::Halted { reason: error.to_string() });
+    }
+
+    /// Halts because a message of another node has proved that the data folder is outdated.
+    fn halt_as_outdated(&mut self, by: NodeId) {
+        let (event, layout) = (EventKind::Outdated { by }, self.cluster.layout());
+        let name = |node: NodeId| layout.map_or_else(|| node.to_string(), |it| it.name_of(node));
+        self.halt(Halt::Outdated, event.describe(name), event);
     }
 
     /// A halted node refuses requests and ignores all other inputs.
     fn refuse(&mut self, input: Input) {
         if let Input::Request { id, .. } = input {
-            let reason = self.halted.as_deref().unwrap_or_default().into();
+            let reason = self.halted().unwrap_or_default().into();
             self.out.reply(id, LogPosition::START, Err(Unavailable::Halted { reason }.into()));
         }
     }
 
-    fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut impl Disk) {
-        let node = peer.node;
-        if node == self.cluster.hello().node {
-            self.out.dropped(node, DropReason::ProtocolViolation);
-            return;
-        }
-        self.out.event(if up { EventKind::LinkUp(node) } else { EventKind::LinkDown(node) });
-        self.gossip.link(node, up);
-        let member = self
-            .cluster
-            .membership()
-            .is_some_and(|layout| layout.is_member(node, peer.incarnation));
-        if up
-            && member
-            && peer.cluster == self.cluster.hello().cluster
-            && !self.check_version(peer.version)
-        {
-            return;
-        }
-        let is_elsewhere = peer.cluster != self.cluster.hello().cluster;
-        self.cluster.link(peer, up);
-        if up {
-            self.cluster.on_link_up(now.mono, node, &mut self.out);
-        }
-        if up && member {
-            self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
-            if is_elsewhere {
-                // It was admitted but does not know that yet, because one of the two nodes was not running
-                // then.
-                self.send_layout(node);
-            }
-            self.with_eventual(now, disk, |eventual, env| eventual.on_link_up(env, node));
-        }
-        if !up {
-            self.groups.doubt_leader(now.mono, node);
-            self.fail_exports_from(node);
-            self.with_eventual(now, disk, |eventual, env| eventual.on_link_down(env, node));
-            self.with_strong(now, disk, |strong, env| strong.on_link_down(env, node));
-            self.with_causal(now, disk, |causal, env| causal.on_link_down(env, node));
-        }
-    }
-
-    /// Gives the requests in a message that never left to other nodes.
-    fn on_unsent<D: Disk>(
-        &mut self,
-        now: Now,
-        Envelope { to, message, .. }: Envelope,
-        disk: &mut D,
-    ) {
-        self.gossip.link(to, false);
-        match message {
-            _ if is_injected(Bug::UnsentReportedAsUnknown) => {}
-            Message::Eventual(message) => {
-                self.with_eventual(now, disk, |eventual, env| eventual.on_unsent(env, to, message));
-            }
-            Message::Causal(message) => {
-                self.with_causal(now, disk, |causal, env| causal.on_unsent(env, to, &message));
-            }
-            Message::Strong(messages) => {
-                self.with_strong(now, disk, |strong, env| strong.on_unsent(env, to, &messages));
-            }
-            // The other protocols repeat their messages.
-            _ => {}
-        }
-    }
-
     fn on_cancel(&mut self, id: RequestId) {
+        self.early_requests.retain(|(early, ..)| *early != id);
         self.cluster.forget_change(id);
         self.strong.cancel(id);
         self.causal.cancel(id);

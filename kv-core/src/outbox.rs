@@ -42,6 +42,8 @@ pub struct Outbox {
     flows: Map<Flow, LogPosition>,
     emitted: u64,
     messages: u64,
+    /// The batch of the log that the ids of messages name as durable.
+    announced: u64,
     events: u64,
     /// Each kind of event, with its name and how often it has happened.
     counters: Vec<(Discriminant<EventKind>, &'static str, u64)>,
@@ -67,6 +69,7 @@ impl Outbox {
             flows: Map::new(),
             emitted: 0,
             messages: 0,
+            announced: 0,
             events: 0,
             counters: Vec::new(),
         }
@@ -161,9 +164,18 @@ impl Outbox {
         self.flows.retain(|_, position| *position > durable);
     }
 
+    /// Sets the newest batch of the log on which the messages that may leave depend.
+    pub fn announce(&mut self, durable_seq: u64) {
+        self.announced = durable_seq;
+    }
+
     /// Returns the next output that may leave.
     pub fn poll(&mut self) -> Option<Output> {
-        let output = self.ready.pop_front();
+        let mut output = self.ready.pop_front();
+        if let Some(Output::Send { envelope, .. }) = &mut output {
+            self.messages += 1;
+            envelope.id = MessageId::new(self.announced, self.messages);
+        }
         if self.ready.is_empty() {
             // Start at the front again: the few slots that most turns need then stay in the processor's
             // cache.
@@ -215,11 +227,11 @@ impl Outbox {
         }
     }
 
-    fn wrap(&mut self, to: NodeId, message: Message) -> Output {
+    fn wrap(&self, to: NodeId, message: Message) -> Output {
         debug_assert!(to != self.from, "a node does not send messages to itself");
-        self.messages += 1;
         let envelope = Box::new(Envelope {
-            id: MessageId(self.messages),
+            // It is set when the message leaves.
+            id: MessageId::default(),
             cluster: self.cluster,
             from: self.from,
             incarnation: self.incarnation,

@@ -38,8 +38,12 @@
 //! Let D be the greatest `durable_seq` in any record of any segment. If a missing or bad record is newer
 //! than D, it was still being written when the node died. Nobody had been told that it was durable, so the
 //! log is cut there ([`Cut`]). If the record is not newer than D, durable data was damaged: opening fails
-//! with [`Damage`] and changes nothing. An idle or stopping node appends a marker
-//! ([`Store::mark_durable`]), after which damage anywhere in the log can be detected.
+//! with [`Damage`] and changes nothing. An idle node appends a marker ([`Store::mark_durable`]),
+//! after which damage anywhere before it can be detected.
+//!
+//! If the end of the log is lost, D is lost with it. The store still notices that if a file that has been synced ends
+//! inside a record, or after a clean stop, which puts D into the root ([`Store::record_end`]). Otherwise only other
+//! nodes can tell.
 //!
 //! Left out: transactions over several batches, and repairing lost data. The store can only report which
 //! keys are affected ([`StoreView::suspects`]).

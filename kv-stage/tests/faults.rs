@@ -66,14 +66,22 @@ fn the_button_of_the_lab_aims_at_a_node_that_matters() {
 }
 
 #[test]
-fn a_node_with_a_damaged_log_says_why_it_does_not_start() {
-    let mut tape = lab(3);
-    let Details::Node(machine) = tape.details(Panel::Node(0)) else { panic!("this is not a node") };
-    let (log, _) = machine.files.iter().find(|(_, name)| name.starts_with("log")).unwrap();
-    let scene = tape.give(&format!("fault n1 flip {log}; power n1; power n1"), 0);
+fn a_node_with_a_damaged_log_begins_anew_or_says_why_it_does_not_start() {
+    let damaged = |nodes| {
+        let mut tape = lab(nodes);
+        let Details::Node(machine) = tape.details(Panel::Node(0)) else {
+            panic!("this is not a node")
+        };
+        let (log, _) = machine.files.iter().find(|(_, name)| name.starts_with("log")).unwrap();
+        let scene = tape.give(&format!("fault n1 flip {log}; power n1; power n1"), 0);
+        (tape, scene)
+    };
+    let (mut tape, scene) = damaged(3);
+    assert_has(&scene.sentence, "n1 found its files damaged");
+    assert_eq!(tape.give("repair", 10_000).picture.servers[0].chips[0].text, "milk");
+    let (_, scene) = damaged(1);
     assert_eq!(scene.picture.servers[0].state, State::Halted);
     assert_has(&scene.sentence, "n1 cannot start");
-    assert_eq!(tape.give("repair", 10_000).picture.servers[0].chips[0].text, "milk");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::id::{FileId, Revision};
+use kv_core::model::id::{FileId, FileKind, Revision};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
@@ -230,6 +230,29 @@ pub enum Action {
     },
     /// From now on, a crash loses all writes that were not synced, and not only a random part of them.
     WorstCrashes,
+    /// Takes an image of a node's disk, like a snapshot of its machine. It replaces the previous image.
+    TakeImage {
+        /// The node, running or not.
+        node: u16,
+    },
+    /// A node loses power and stays down. Its disk returns to its image.
+    Revert {
+        /// The node whose disk goes back in time.
+        node: u16,
+        /// The only file that does; `None` for all.
+        file: Option<FileId>,
+    },
+    /// A node loses power and stays down. One of its files loses its end, although that was synced.
+    Shorten {
+        /// The node whose disk is damaged.
+        node: u16,
+        /// The damaged file.
+        file: FileId,
+        /// The position of the first lost byte.
+        offset: u64,
+        /// Whether the file keeps its length, with zeros from there on.
+        zeros: bool,
+    },
 }
 
 /// What a client asks for in a simulated run.
@@ -322,6 +345,18 @@ pub enum StrongOperation {
 }
 
 impl Action {
+    /// Whether it makes a table return other bytes than those that were written.
+    #[must_use]
+    pub fn damages_table(&self) -> bool {
+        match self {
+            Self::Flip { .. } | Self::Misread { .. } => true,
+            Self::Revert { file: Some(file), .. } | Self::Shorten { file, .. } => {
+                file.kind() == Some(FileKind::Table)
+            }
+            _ => false,
+        }
+    }
+
     /// The node that the action affects; `None` if it is not about a single node.
     #[must_use]
     pub fn node(&self) -> Option<u16> {
@@ -345,6 +380,9 @@ impl Action {
             | Self::Reshard { node, .. }
             | Self::AddReplica { node, .. }
             | Self::Stop { node }
+            | Self::TakeImage { node }
+            | Self::Revert { node, .. }
+            | Self::Shorten { node, .. }
             | Self::Client { node, .. } => Some(*node),
             Self::Cut { .. }
             | Self::Reconnect { .. }

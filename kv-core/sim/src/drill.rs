@@ -14,6 +14,7 @@ mod copies;
 mod keyspace;
 mod progress;
 mod recovery;
+mod rollback;
 mod safe_to_stop;
 mod status;
 mod time;
@@ -38,7 +39,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 31] = [
+pub const DRILLS: [Drill; 33] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -62,6 +63,12 @@ pub const DRILLS: [Drill; 31] = [
     Drill { promise: "copies", name: "replacement", stage: copies::replacement },
     Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
     Drill { promise: "copies", name: "bulk load", stage: copies::bulk_load },
+    Drill { promise: "copies", name: "rollback among witnesses", stage: rollback::among_witnesses },
+    Drill {
+        promise: "copies",
+        name: "rollback without a witness",
+        stage: rollback::without_witness,
+    },
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
     Drill { promise: "clean-up", name: "history", stage: cleanup::history },
     Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },

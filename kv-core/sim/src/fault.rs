@@ -30,11 +30,13 @@ pub enum Fault {
     Settings,
     /// Members are removed from the cluster and replaced by new ones.
     Members,
+    /// Folders or files return to earlier images, or files lose their ends.
+    Rollback,
 }
 
 impl Fault {
     /// All kinds of faults.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Crash,
         Self::Pause,
         Self::Wipe,
@@ -44,6 +46,7 @@ impl Fault {
         Self::Drift,
         Self::Settings,
         Self::Members,
+        Self::Rollback,
     ];
 
     /// The name of this kind on the command line.
@@ -59,6 +62,7 @@ impl Fault {
             Self::Drift => "drift",
             Self::Settings => "settings",
             Self::Members => "members",
+            Self::Rollback => "rollback",
         }
     }
 
@@ -83,6 +87,9 @@ impl Fault {
             | Action::FailSync { .. }
             | Action::Misread { .. } => Some(Self::Disk),
             Action::Drift { .. } | Action::Jump { .. } => Some(Self::Drift),
+            Action::TakeImage { .. } | Action::Revert { .. } | Action::Shorten { .. } => {
+                Some(Self::Rollback)
+            }
             Action::Set { .. } => Some(Self::Settings),
             Action::Remove { .. } | Action::Reshard { .. } | Action::AddReplica { .. } => {
                 Some(Self::Members)

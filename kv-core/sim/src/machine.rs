@@ -2,6 +2,7 @@
 //! crashes.
 
 mod control;
+mod rollback;
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -15,7 +16,7 @@ use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
-use kv_core::node::Node;
+use kv_core::node::{Node, OpenError};
 use kv_core::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
@@ -40,6 +41,10 @@ pub(crate) struct Machine {
     pub(crate) release: Release,
     pub(crate) state: State,
     pub(crate) disk: MemoryDisk,
+    /// What the disk may return to.
+    image: Option<MemoryDisk>,
+    /// The files that were set aside, because the node had found them outdated.
+    outdated: Option<MemoryDisk>,
     /// How long each sync and each job takes.
     pub(crate) disk_delay: Micros,
     pub(crate) clocks: Clocks,
@@ -76,6 +81,8 @@ impl Machine {
             release: release(ClusterVersion::NEWEST),
             state: State::Down,
             disk: MemoryDisk::default(),
+            image: None,
+            outdated: None,
             disk_delay: config.sync,
             clocks: Clocks::default(),
             paused: false,
@@ -98,8 +105,9 @@ impl Machine {
         }
     }
 
-    /// Starts the node from its disk. `nodes` lists the names of all nodes of the cluster.
-    pub(crate) fn start(&mut self, config: &SimConfig, nodes: Vec<String>, now: Now) {
+    /// Starts the node from its disk. `nodes` lists the names of all nodes of the cluster. Returns whether the
+    /// node has found its folder outdated.
+    pub(crate) fn start(&mut self, config: &SimConfig, nodes: Vec<String>, now: Now) -> bool {
         let boot = Boot {
             name: self.name.clone(),
             address: format!("{}:7000", self.name),
@@ -107,7 +115,11 @@ impl Machine {
             context_key: ContextKey::default(),
             partitions: config.partitions,
             shards: config.shards,
-            founding: Founding::Listed { nodes },
+            founding: if self.outdated.is_some() {
+                Founding::Join
+            } else {
+                Founding::Listed { nodes }
+            },
             placement: self.placement.clone(),
             storage: StoreOptions::SIMULATED,
             scale: self.scale,
@@ -121,6 +133,7 @@ impl Machine {
             true => Node::open(boot, now, &mut RecordingDisk::new(&mut self.disk, recorder)),
             false => Node::open(boot, now, &mut self.disk),
         };
+        let is_outdated = matches!(opened, Err(OpenError::Outdated(_)));
         self.state = match opened {
             Ok(node) => State::Running(Box::new(node)),
             Err(error) => {
@@ -132,6 +145,7 @@ impl Machine {
                 State::Failed(reason)
             }
         };
+        is_outdated
     }
 
     /// Passes an input to the node, if it is running.
@@ -173,6 +187,7 @@ impl Machine {
     pub(crate) fn wipe(&mut self) {
         self.state = State::Down;
         self.disk.wipe();
+        (self.image, self.outdated) = (None, None);
     }
 
     /// Loses power. The given jobs were in progress, so the disk first gets a random part of their effects.

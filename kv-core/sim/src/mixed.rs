@@ -28,11 +28,11 @@ pub(crate) use transactions::TAG as TRANSACTIONS_TAG;
 use transactions::Transactions;
 use unique_keys::UniqueKeys;
 
+use crate::World;
 use crate::checker::Guarantee;
 use crate::clients::{Outcome, Purpose};
 use crate::config::RandomSource;
 use crate::scheduled::Scheduled;
-use crate::{Action, TimedAction, World};
 
 /// The kinds of requests that the mixed clients send, as reports list them.
 const KINDS: [&str; 21] = [
@@ -264,8 +264,8 @@ impl MixedClients {
 }
 
 fn is_damaged(world: &World, name: &str) -> bool {
-    let is_flipped = |it: &TimedAction| matches!(it.action, Action::Flip { node, .. } | Action::Misread { node } if world.node_id(node) == NodeId::of_name(name));
-    world.actions().iter().any(is_flipped)
+    let node = world.index_of(NodeId::of_name(name));
+    world.actions().iter().any(|it| it.action.damages_table() && it.action.node() == node)
 }
 
 fn has_lost_keys(world: &World) -> bool {

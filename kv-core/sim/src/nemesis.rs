@@ -7,12 +7,14 @@
 //!
 //! In a third of the runs, disks lose nothing that was synced. In another third, nodes lose their disks. In
 //! the last third, the tables of one node are damaged: bits flip, and reads return bytes from the wrong
-//! place. Runs that move partitions do not damage tables.
+//! place. In a varied cluster, disks that may be lost also go back in time ([`rollback`]), and tables also lose their
+//! ends. Runs that move partitions do not damage tables.
 //!
 //! Left out: what the protocol is not meant to survive, which is damage to a second disk before the first one
 //! is restored.
 
 mod incidents;
+mod rollback;
 mod sharding;
 
 use alloc::vec::Vec;
@@ -64,6 +66,8 @@ pub struct Nemesis {
     sharding: Option<Rng>,
     /// Draws the further faults, if the cluster is varied.
     incidents: Option<Rng>,
+    /// How long nothing more happens, so that a node which has gone back in time hears of that.
+    calm: Micros,
 }
 
 impl Nemesis {
@@ -84,6 +88,7 @@ impl Nemesis {
             wiped: Map::new(),
             sharding: None,
             incidents: None,
+            calm: Micros(0),
         }
     }
 
@@ -169,13 +174,16 @@ impl Nemesis {
         let calm = if self.disk_damage != DiskDamage::None && now == Mono::default() {
             CALM
         } else {
-            Micros(0)
+            core::mem::take(&mut self.calm)
         };
         now + calm + Micros(self.rng.between(1, 300_000))
     }
 
     /// Injects or repairs a fault now.
     pub(crate) fn act_now(&mut self, world: &mut World) {
+        if self.roll_back(world).is_some() {
+            return;
+        }
         let change = self.sharding.as_mut().and_then(|rng| sharding::draw(rng, world));
         let incident = self.incidents.as_mut().map(|rng| incidents::draw(rng, world));
         let is_allowed = |actions: &Vec<Action>| actions.iter().all(|it| self.faults.allow(it));
@@ -196,6 +204,24 @@ impl Nemesis {
             }
             return;
         }
+    }
+
+    /// Perhaps takes an image of a disk, or takes a disk back in time. Returns `None` unless it has done the latter.
+    fn roll_back(&mut self, world: &mut World) -> Option<()> {
+        let is_wanted =
+            self.disk_damage == DiskDamage::Loss && self.faults.contains(Fault::Rollback);
+        let rng = self.incidents.as_mut().filter(|_| is_wanted)?;
+        let node = rng.below(world.nodes().into()) as u16;
+        if !world.has_image(node) || rng.below(8) == 0 {
+            return world.act(Action::TakeImage { node }).ok().and(None);
+        }
+        let rollback = (rng.below(3) == 0).then(|| rollback::draw(rng, world, node))??;
+        if rollback.is_outdated && !self.may_lose_disk(world, node)? {
+            return None;
+        }
+        rollback.actions.into_iter().for_each(|action| drop(world.act(action)));
+        self.calm = CHECK;
+        Some(())
     }
 
     /// Changes a setting through one of the nodes.
@@ -278,15 +304,6 @@ impl Nemesis {
                 drop(world.act(Action::Crash { node }));
             }
             drop(world.act(Action::Restart { node }));
-            let is_damaged = world.actions().iter().any(|timed| match timed.action {
-                Action::Flip { node: damaged, .. } => damaged == node,
-                _ => false,
-            });
-            if world.failure(node).is_some() && is_damaged {
-                // If the node cannot open its damaged files, an operator starts it with an empty data folder.
-                drop(world.act(Action::Wipe { node }));
-                drop(world.act(Action::Restart { node }));
-            }
         }
     }
 
@@ -432,8 +449,13 @@ impl Nemesis {
             return None;
         }
         self.damaged_node = Some(node);
+        let is_wanted = self.faults.contains(Fault::Rollback);
+        let kind = self.incidents.as_mut().filter(|_| is_wanted).map(|rng| rng.below(8));
         Some(if misreads {
             alloc::vec![Action::Misread { node }]
+        } else if let Some(kind @ (0 | 1)) = kind {
+            let (offset, zeros) = (bits[0].0 % length, kind == 0);
+            alloc::vec![Action::Shorten { node, file, offset, zeros }, Action::Restart { node }]
         } else {
             let flip = |(at, bit)| Action::Flip { node, file, offset: at % length, bit };
             bits.map(flip).into()
@@ -485,6 +507,9 @@ const DRAWS: u32 = 100;
 
 /// How long to leave a cluster alone at first, if its disks will be lost or damaged.
 const CALM: Micros = Micros::from_millis(4_000);
+
+/// How long to leave a cluster alone after a rollback.
+const CHECK: Micros = Micros::from_millis(300);
 
 /// How many bits of a table are flipped at once.
 const BITS: usize = 6;

@@ -78,6 +78,10 @@ impl World {
             Action::Flip { node, file, offset, bit } => {
                 self.check_flip(*node, *file, *offset, *bit)
             }
+            Action::Shorten { node, file, offset, .. } => self.check_flip(*node, *file, *offset, 0),
+            Action::Revert { node, .. } if !self.has_image(*node) => {
+                refuse(format!("there is no image of the disk of {}", self.name(*node)?))
+            }
             Action::FailSync { node } => self.check_up(*node, "is down, so no sync can fail"),
             Action::Misread { node } => self.check_misread(*node),
             Action::Drift { node, ppm } => self.check_drift(*node, *ppm),
@@ -93,6 +97,8 @@ impl World {
             | Action::Resume { node }
             | Action::Fill { node, .. }
             | Action::Exhaust { node }
+            | Action::TakeImage { node }
+            | Action::Revert { node, .. }
             | Action::Free { node }
             | Action::Client { node, .. } => self.name(*node).map(drop),
         }
@@ -262,6 +268,11 @@ impl World {
                 // `check_flip` has verified that the file is long enough.
                 drop(disk.flip(file, offset, bit));
             }),
+            Action::TakeImage { node } => self.take_image(node),
+            Action::Revert { node, file } => self.revert(node, file),
+            Action::Shorten { node, file, offset, zeros } => {
+                self.shorten(node, file, offset, zeros)
+            }
             Action::FailSync { node } => self.change_disk(node, MemoryDisk::fail_next_sync),
             Action::Misread { node } => self.change_disk(node, |disk| disk.misread_next_table()),
             Action::Drift { node, ppm } => self.drift(node, ppm),

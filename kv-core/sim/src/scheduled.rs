@@ -31,6 +31,8 @@ pub(crate) enum Scheduled {
     BeginMixed { client: usize },
     /// The initial settings of the run are applied.
     FirstSettings,
+    /// A node that has found its folder outdated starts again.
+    Renew { node: u16 },
 }
 
 impl Scheduled {
@@ -42,6 +44,7 @@ impl Scheduled {
             | Self::Synced { node, .. }
             | Self::Job { node, .. }
             | Self::Timer { node }
+            | Self::Renew { node }
             | Self::Client { node, .. } => Some(*node),
             Self::GiveUp { .. }
             | Self::Begin { .. }
@@ -53,9 +56,11 @@ impl Scheduled {
     /// Whether a crash of this node cancels the event, because only the node's process was waiting for it.
     pub(crate) fn is_lost_in_crash(&self, node: u16) -> bool {
         let is_of_process = match self {
-            Self::Synced { .. } | Self::Job { .. } | Self::Timer { .. } | Self::Client { .. } => {
-                true
-            }
+            Self::Synced { .. }
+            | Self::Job { .. }
+            | Self::Timer { .. }
+            | Self::Renew { .. }
+            | Self::Client { .. } => true,
             Self::Arrival { .. }
             | Self::Notice(_)
             | Self::GiveUp { .. }

@@ -251,6 +251,9 @@ impl Trial {
         if let Err(problem) = end_state::bounded(&self.world) {
             self.report_violation(Guarantee::BoundedQueues, problem);
         }
+        if let Err(problem) = end_state::renewals_are_needed(&self.world) {
+            self.report_violation(Guarantee::Recovery, problem);
+        }
     }
 
     /// Carries out an action if it is possible, then updates the history, because a world keeps only recent

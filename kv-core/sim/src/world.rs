@@ -25,7 +25,7 @@ use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::time::{Micros, Mono, Wall};
 use kv_core::model::version::Object;
-use kv_core::node::Node;
+use kv_core::node::{Halt, Node};
 use kv_core::storage::Job;
 use kv_core::storage::disk::memory::MemoryDisk;
 use serde::Serialize;
@@ -436,6 +436,7 @@ impl World {
             Scheduled::GiveUp { request } => self.give_up(request),
             Scheduled::Begin { client } => self.begin(client),
             Scheduled::BeginMixed { client } => self.begin_mixed(client),
+            Scheduled::Renew { node } => self.renew(node),
             Scheduled::FirstSettings => self.set_first_settings(),
         }
     }
@@ -469,7 +470,10 @@ impl World {
         }
         if let Some(machine) = self.machines.get(usize::from(index)) {
             self.hash.take(&machine.disk.written());
-            if machine.node().is_some_and(|node| node.halted().is_some()) {
+            if let Some(cause) = machine.node().and_then(Node::halt_cause) {
+                if cause == Halt::Outdated {
+                    self.queue.enter(self.now + Micros(1), Scheduled::Renew { node: index });
+                }
                 // A halted node's process ends, so its clients see their connections close.
                 self.lose_requests(index, &Unknown::Halted);
             }
@@ -589,8 +593,10 @@ impl World {
         let names = listed.map(|machine| machine.name().into()).collect();
         let now = self.now;
         self.mark(&(now, node, "start"));
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            machine.start(&self.config, names, machine.clocks.at(now));
+        if let Some(machine) = self.machines.get_mut(usize::from(node))
+            && machine.start(&self.config, names, machine.clocks.at(now))
+        {
+            return self.renew(node);
         }
         let id = self.node_id(node);
         if let Some(checker) = &mut self.durability {

@@ -130,6 +130,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::GapNeverForgotten => "watch across restarts",
         Bug::VersionIgnored => "upgrade",
         Bug::CutLinksIgnored => "safe to stop",
+        Bug::MarksIgnored | Bug::LostWritesClaimed => "rollback without a witness",
         Bug::PinIgnored => "restore",
         Bug::DoubtfulRevisionsKept => "deposed survivor",
         Bug::RevisionsReused | Bug::OutdatedReplicaServes | Bug::WorstSurvivorChosen => {

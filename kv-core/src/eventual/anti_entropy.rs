@@ -139,7 +139,7 @@ impl Eventual {
     pub(super) fn seen(&self, partition: PartitionId) -> Clock {
         let learned = self.clocks.get(partition);
         let mut seen = learned.map(|(clock, _)| clock.clone()).unwrap_or_default();
-        let counter = self.counters.used(partition);
+        let counter = self.counters.claimed(partition);
         if counter > 0 {
             let actor = self.counters.actor(partition, self.actor);
             seen.advance(Dot { actor, counter }, Stamp::default());
@@ -197,6 +197,9 @@ impl Eventual {
             self.trees.retry_unreadable();
             self.check_suspects(env.store);
             self.find_unowned(env);
+            let me = self.me;
+            self.counters
+                .claim(|at| env.layout.writers(at).into_iter().filter(move |it| *it != me));
             self.comparisons.has_expired = true;
             let start = self.comparisons.next_tombstone.take().unwrap_or_default();
             self.comparisons.next_tombstone = self.remove_tombstones(env, &start);
@@ -354,6 +357,7 @@ impl Eventual {
             if tree.root() == *hash {
                 self.comparisons.differences.remove(&(from, *partition));
                 self.comparisons.unconfirmed.remove(&(from, *partition));
+                self.counters.note_equal(*partition, from);
                 self.learn(env, *partition, seen);
             } else if different < env.settings.limit(PARTITIONS_MAX) {
                 different += 1;

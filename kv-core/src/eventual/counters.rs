@@ -9,14 +9,18 @@
 //! Partition clocks claim that an actor has seen all of its own writes. If a node loses objects of a
 //! partition, or removes them because it no longer owns them, it therefore continues there as a new actor
 //! ([`Counters::renew`]).
+//!
+//! After a start, the node cannot know whether the void rest of a reservation was really unused: its folder may have
+//! gone back in time. Claiming such writes would delete them on all owners. So it claims nothing in a partition until it
+//! has held the same values as each other owner ([`Counters::claimed`]).
 
 use alloc::vec::Vec;
 
-use crate::collections::Map;
+use crate::collections::{Map, Set};
 use crate::format::{self, keys::RESERVATIONS, node};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Incarnation, LogPosition, PartitionId};
+use crate::model::id::{Incarnation, LogPosition, NodeId, PartitionId};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
@@ -25,7 +29,12 @@ const RESERVED: u64 = 1_024;
 
 /// The counters of one node, by partition.
 #[derive(Clone, Debug, Default)]
-pub struct Counters(Map<PartitionId, Reservation>);
+pub struct Counters {
+    reservations: Map<PartitionId, Reservation>,
+    /// The partitions with counters from before this start that are not claimed yet, each with the owners that have
+    /// held the same values as this node since then.
+    unclaimed: Map<PartitionId, Set<NodeId>>,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Reservation {
@@ -53,7 +62,12 @@ impl Counters {
             };
             let reused = if is_injected(Bug::DotsReused) { RESERVED } else { 0 };
             let used = u64::saturating_sub(end, reused);
-            counters.0.insert(partition, Reservation { used, end, renewals, at: item.at });
+            counters
+                .reservations
+                .insert(partition, Reservation { used, end, renewals, at: item.at });
+            if !is_injected(Bug::LostWritesClaimed) {
+                counters.unclaimed.insert(partition, Set::new());
+            }
         }
         Ok(Some(counters))
     }
@@ -92,14 +106,15 @@ impl Counters {
 
     /// Continues as a new actor, once the batch is in the log.
     pub(super) fn confirm_renewal(&mut self, partition: PartitionId) {
-        if let Some(reservation) = self.0.get_mut(&partition) {
+        self.unclaimed.remove(&partition);
+        if let Some(reservation) = self.reservations.get_mut(&partition) {
             reservation.renewals += 1;
         }
     }
 
     /// Marks a counter as used, once its batch is in the log.
     pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
-        let reservation = self.0.entry(partition).or_default();
+        let reservation = self.reservations.entry(partition).or_default();
         assert!(counter == reservation.used + 1, "counters are used in order");
         reservation.used = counter;
         if counter > reservation.end {
@@ -113,13 +128,31 @@ impl Counters {
         self.reservation(partition).used
     }
 
+    /// The counter up to which this node may claim to have seen its own writes in a partition.
+    pub(super) fn claimed(&self, partition: PartitionId) -> u64 {
+        if self.unclaimed.contains_key(&partition) { 0 } else { self.used(partition) }
+    }
+
+    /// Notes that another owner holds the same values in a partition, so it has no write that this node has lost.
+    pub(super) fn note_equal(&mut self, partition: PartitionId, owner: NodeId) {
+        if let Some(equal) = self.unclaimed.get_mut(&partition) {
+            equal.insert(owner);
+        }
+    }
+
+    /// Claims the counters of the partitions in which that is true of all `others`.
+    pub(super) fn claim<I: Iterator<Item = NodeId>>(&mut self, others: impl Fn(PartitionId) -> I) {
+        self.unclaimed
+            .retain(|partition, equal| !others(*partition).all(|owner| equal.contains(&owner)));
+    }
+
     /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.
     pub(super) fn position(&self, partition: PartitionId) -> LogPosition {
         self.reservation(partition).at
     }
 
     fn reservation(&self, partition: PartitionId) -> Reservation {
-        self.0.get(&partition).copied().unwrap_or_default()
+        self.reservations.get(&partition).copied().unwrap_or_default()
     }
 }
 

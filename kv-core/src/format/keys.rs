@@ -15,6 +15,8 @@ pub const SHARDS: u8 = b's';
 
 /// The node that the data folder belongs to.
 pub const IDENTITY: &[u8] = b"m/identity";
+/// The node's latest starts, and how far the data folders of the other members have got.
+pub const PAST: &[u8] = b"m/past";
 /// The layout of its cluster.
 pub const LAYOUT: &[u8] = b"m/layout";
 /// The settings document.

@@ -1,12 +1,15 @@
 //! The records about a node and its cluster.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::backup::Description;
+use crate::collections::Map;
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::message::folder::{Mark, Start};
 
 /// The node that a data folder belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +17,13 @@ pub(crate) struct Identity {
     pub(crate) name: String,
     pub(crate) incarnation: Incarnation,
     pub(crate) boot: BootCount,
+}
+
+/// The latest starts of a node, and its mark of each other member's folder.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Pasts {
+    pub(crate) starts: Vec<Start>,
+    pub(crate) marks: Map<NodeId, (Incarnation, Mark)>,
 }
 
 /// A promise to let one node found the cluster, and nobody else. It is durable before it is sent.

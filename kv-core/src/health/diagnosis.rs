@@ -82,6 +82,7 @@ pub enum Problem {
     LinkDown,
     NoQuorum,
     Damaged,
+    OutdatedFolder,
     NoLeader,
     SlowDisk,
     Lagging,

@@ -40,8 +40,22 @@ pub struct MemberReport {
     pub causal_lag: Option<u64>,
     /// The number of writes of `eventual` that it keeps for owners that missed them.
     pub missed_writes: u64,
+    /// The files that it has set aside, until the operator deletes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outdated: Option<OutdatedFolder>,
     /// What its server measures. A simulated node has none.
     pub vitals: Option<Vitals>,
+}
+
+/// The files of an earlier incarnation, which had lost data that it had acknowledged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct OutdatedFolder {
+    /// Where they are on the member's machine.
+    pub path: String,
+    /// How the loss was found.
+    pub reason: String,
 }
 
 /// A Raft group, as one of its voters knows it.

@@ -107,8 +107,8 @@ pub enum EventKind {
         /// How many log records were read back.
         records: u64,
     },
-    /// The log ended in a record that a crash had cut short, and the node removed it. It contained nothing
-    /// that was acknowledged.
+    /// The log ended in a record that a crash had cut short, and the node removed it. Nothing in the folder
+    /// shows that it was durable.
     LogCut {
         /// Where the log ends now.
         at: LogPosition,
@@ -349,6 +349,13 @@ pub enum EventKind {
     },
     /// The wall clock agrees with the others again.
     ClockRight,
+    /// The node has halted, because its data folder lacks something that it has acknowledged or announced.
+    Outdated {
+        /// The node whose message has proved that.
+        by: NodeId,
+    },
+    /// The data folder of another node is outdated, so the link to it is not used.
+    PeerOutdated(NodeId),
 }
 
 impl From<&ReadFault> for EventKind {
@@ -421,12 +428,14 @@ impl EventKind {
 | Self::ShardDamaged(_)
             | Self::ShardOutdated(_)
             | Self::CausalDamaged
+            | Self::PeerOutdated(_)
             | Self::DiskStalled
             | Self::ClockWrong { .. }
             | Self::DiskFull => Severity::Warning,
             Self::Unreadable { .. }
             | Self::Undecodable { .. }
             | Self::FileDamaged { .. }
+            | Self::Outdated { .. }
             | Self::Halted { .. } => Severity::Error,
         }
     }
@@ -481,6 +490,8 @@ impl EventKind {
             Self::FileVerified { .. } => "file_verified",
             Self::FileDamaged { .. } => "file_damaged",
             Self::Halted { .. } => "halted",
+            Self::Outdated { .. } => "outdated",
+            Self::PeerOutdated(_) => "peer_outdated",
         }
     }
 }

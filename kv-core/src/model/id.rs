@@ -38,7 +38,7 @@ identifiers! {
     ShardId(u32);
     /// A client request, unique among the open requests of one node.
     RequestId(u64);
-    /// A message, unique among those that its sender has sent since it was opened.
+    /// A message, unique among the last 4,096 of its sender. It also says how far the sender's log was durable.
     MessageId(u64);
     /// A job, unique among the jobs of one node since it was opened.
     JobId(u64);
@@ -61,6 +61,23 @@ identifiers! {
     /// The period of a Raft group since it was last recovered without its majority, named by the epoch in which it
     /// began. Zero if that has never happened. Replicas of different eras ignore each other.
     Era(u64);
+}
+
+impl MessageId {
+    /// The number of low bits that count messages.
+    const COUNT_BITS: u32 = 12;
+
+    /// The id of a node's `count`th message, sent while its log was durable up to the batch `durable_seq`.
+    #[must_use]
+    pub const fn new(durable_seq: u64, count: u64) -> Self {
+        Self(durable_seq << Self::COUNT_BITS | (count % (1 << Self::COUNT_BITS)))
+    }
+
+    /// The sequence number of a batch that the sender had made durable. Releases before 0.3.0 only count.
+    #[must_use]
+    pub const fn durable_seq(self) -> u64 {
+        self.0 >> Self::COUNT_BITS
+    }
 }
 
 impl Generation {

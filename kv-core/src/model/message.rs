@@ -7,22 +7,25 @@ pub mod causal;
 pub mod cluster;
 pub mod eventual;
 pub mod export;
+pub mod folder;
 pub mod gossip;
 pub mod raft;
 pub mod strong;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::id::{BootCount, ClusterId, Incarnation, MessageId, NodeId};
+use crate::model::id::{BootCount, ClusterId, Incarnation, MessageId, NodeId, Replica};
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use causal::CausalMessage;
 use cluster::ClusterMessage;
 use eventual::EventualMessage;
 use export::ExportMessage;
+use folder::FolderCheck;
 use gossip::GossipMessage;
 use raft::RaftMessage;
 use strong::StrongMessage;
@@ -48,6 +51,14 @@ pub struct Hello {
     pub release: Release,
     /// The version of its cluster; 0 if it has none.
     pub version: ClusterVersion,
+}
+
+impl Hello {
+    /// The sender with its data folder.
+    #[must_use]
+    pub fn replica(&self) -> Replica {
+        Replica { node: self.node, incarnation: self.incarnation }
+    }
 }
 
 /// A message with its addresses.
@@ -96,6 +107,8 @@ pub enum Message {
     Gossip(GossipMessage),
     /// The pages of a backup.
     Export(ExportMessage),
+    /// Whether the data folder at either end of a new link is outdated.
+    Folder(Box<FolderCheck>),
 }
 
 impl Message {
@@ -106,6 +119,7 @@ impl Message {
             Self::Eventual(_) | Self::Causal(_) | Self::Strong(_) | Self::Export(_) => Lane::Bulk,
             Self::Raft(messages) if messages.iter().any(RaftMessage::is_large) => Lane::Bulk,
             Self::Raft(_) | Self::Cluster(_) | Self::Gossip(_) => Lane::Urgent,
+            Self::Folder(check) => check.lane,
         }
     }
 
@@ -134,6 +148,7 @@ impl Message {
             Self::Causal(message) => message.name(),
             Self::Cluster(message) => message.name(),
             Self::Gossip(message) => message.name(),
+            Self::Folder(_) => "folder_check",
             Self::Export(ExportMessage::Read { .. }) => "export_read",
             Self::Export(ExportMessage::Page { .. }) => "export_page",
             Self::Strong(messages) => match messages.first() {

@@ -20,17 +20,26 @@ use crate::storage::disk::Disk;
 
 impl Node {
     pub(super) fn on_message(&mut self, now: Now, envelope: Envelope, disk: &mut impl Disk) {
-        let Envelope { cluster, from, to, incarnation, message, .. } = envelope;
         let me = self.cluster.hello();
-        if to != me.node || from == me.node {
-            self.out.dropped(from, DropReason::Misdirected);
+        if envelope.to != me.node || envelope.from == me.node {
+            self.out.dropped(envelope.from, DropReason::Misdirected);
             return;
+        }
+        let is_accepted = self.witness.accepts(now.mono, &envelope);
+        let Envelope { cluster, from, incarnation, message, .. } = envelope;
+        if !is_accepted && !matches!(message, Message::Folder(_)) {
+            return; // For the protocols, the link is not up yet.
         }
         if let Message::Gossip(GossipMessage::Heartbeats { epoch, .. }) = message {
             self.request_missing_layout(now, cluster, from, epoch);
         }
         let sender = Replica { node: from, incarnation };
         match message {
+            Message::Folder(check) => {
+                if self.with_witness(now, |witness, env| witness.on_check(env, sender, &check)) {
+                    self.halt_as_outdated(from);
+                }
+            }
             Message::Cluster(message) => {
                 self.on_cluster_message(now, cluster, sender, message, disk)
             }
@@ -53,6 +62,9 @@ impl Node {
                 self.with_eventual(now, disk, |eventual, env| {
                     eventual.on_message(env, from, message)
                 });
+            }
+            Message::Causal(message) if self.causal.proves_loss(&message) => {
+                self.halt_as_outdated(from);
             }
             Message::Causal(message) => {
                 self.with_causal(now, disk, |causal, env| causal.on_message(env, from, message));

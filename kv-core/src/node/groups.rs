@@ -71,6 +71,9 @@ impl Node {
         while let Some((group, event)) = self.groups.next_event() {
             self.out.event(EventKind::Raft { group, event });
             self.strong.on_raft_event(group, event);
+            if let RaftEvent::Dropped { from, reason: raft::DropReason::EntriesLost } = event {
+                self.halt_as_outdated(from.node);
+            }
             if let RaftEvent::Elected { .. } | RaftEvent::Changed { .. } | RaftEvent::ChangeFailed =
                 event
             {

@@ -7,7 +7,8 @@ use crate::collections::Set;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::gossip::HeartbeatView;
 use crate::model::Keyspace;
-use crate::model::id::{GroupId, Index, NodeId, PartitionId, Revision, ShardId};
+use crate::model::id::{GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
+use crate::model::message::folder::Mark;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
@@ -20,6 +21,18 @@ use crate::{causal, strong};
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 impl Node {
+    /// The newest batch of its log on which anything that the node has sent may depend.
+    #[must_use]
+    pub fn announced(&self) -> u64 {
+        self.witness.record().announced(&self.store)
+    }
+
+    /// How far the node knows another data folder to have got.
+    #[must_use]
+    pub fn mark_of(&self, folder: Replica) -> Option<Mark> {
+        self.witness.record().mark(folder)
+    }
+
     /// What this node itself stores under a key of the eventual keyspace.
     #[must_use]
     pub fn object(&self, key: &[u8], disk: &impl Disk) -> Option<Object> {

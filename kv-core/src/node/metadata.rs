@@ -259,8 +259,7 @@ impl Node {
 
     /// This node with its data folder, as Raft groups identify it.
     pub(super) fn replica(&self) -> Replica {
-        let hello = self.cluster.hello();
-        Replica { node: hello.node, incarnation: hello.incarnation }
+        self.cluster.hello().replica()
     }
 }
 

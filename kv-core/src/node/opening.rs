@@ -4,8 +4,9 @@
 //! document. Before there is a layout, it also contains the node's promise to let another one found the
 //! cluster.
 
+use alloc::collections::VecDeque;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::fmt;
 
 use serde::de::DeserializeOwned;
@@ -18,14 +19,15 @@ use crate::collections::{Map, Set};
 use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::format;
 use crate::format::backup::Description;
-use crate::format::keys::{IDENTITY, LAYOUT, PROMISE, RESTORE, SETTINGS};
+use crate::format::keys::{IDENTITY, LAYOUT, PAST, PROMISE, RESTORE, SETTINGS};
 use crate::format::node::{Identity, Restore};
 use crate::gossip::Gossip;
 use crate::hash;
-use crate::io::Boot;
+use crate::io::{Boot, Founding};
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId};
 use crate::model::message::Hello;
+use crate::model::message::folder::Start;
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::{Layout, SHARDS};
@@ -40,6 +42,7 @@ use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
 use crate::strong::Strong;
 use crate::timers::TimerTable;
+use crate::witness::{self, Record, Witness};
 
 /// Why a node cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +73,9 @@ pub enum OpenError {
     },
     /// A backup was loaded only in part. Nothing changed.
     RestoreInterrupted,
+    /// The folder has lost durable data, for this reason, and other members can replace it. The shell must go on as
+    /// after [`Halt::Outdated`](super::Halt::Outdated).
+    Outdated(String),
 }
 
 impl fmt::Display for OpenError {
@@ -81,7 +87,7 @@ impl fmt::Display for OpenError {
                 "the data folder belongs to node {found}, not {expected}; nothing was changed. \
                  Start the node as {found}, or give {expected} its own folder"
             ),
-            Self::Invalid(message) => f.write_str(message),
+            Self::Invalid(message) | Self::Outdated(message) => f.write_str(message),
             Self::Unreadable(what) => write!(
                 f,
                 "the data folder was written by another release ({what} cannot be read); nothing \
@@ -120,8 +126,53 @@ impl fmt::Display for OpenError {
 
 impl core::error::Error for OpenError {}
 
-pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, OpenError> {
-    check(&boot)?;
+impl OpenError {
+    /// What the folder has lost, if that is the problem. A disk that cannot be read at the moment has lost nothing.
+    fn loss(&self) -> Option<String> {
+        match self {
+            Self::Storage(storage::OpenError::Damaged(damage)) => Some(damage.to_string()),
+            Self::Storage(storage::OpenError::RootDamaged) => {
+                Some("both copies of the root are damaged".into())
+            }
+            Self::Damaged(what, fault) if fault.error.is_none() => {
+                Some(format!("{what} cannot be read: {fault}"))
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn open(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, OpenError> {
+    check(boot)?;
+    let opened = match open_folder(boot, now, disk) {
+        // A single read may have returned wrong bytes.
+        Err(error) if error.loss().is_some() => open_folder(boot, now, disk),
+        opened => opened,
+    };
+    opened.map_err(|error| match error.loss() {
+        Some(loss) if has_other_members(boot, &*disk) => OpenError::Outdated(loss),
+        _ => error,
+    })
+}
+
+/// Whether a damaged folder belongs to this node, and to a cluster with other members, as far as that can be known.
+fn has_other_members(boot: &Boot, disk: &impl Disk) -> bool {
+    let (mut identity, mut layout) = (None::<Identity>, None::<Layout>);
+    if let Ok((mut store, _)) = Store::open_remains(boot.storage, disk) {
+        identity = read(&mut store, disk, IDENTITY, "the identity").ok().flatten();
+        layout = read(&mut store, disk, LAYOUT, "the layout").ok().flatten();
+    }
+    let has_others = match &boot.founding {
+        Founding::Alone => false,
+        Founding::Join => true,
+        Founding::Listed { nodes } => nodes.len() > 1,
+    };
+    // The last readable layout may be from before the others joined.
+    identity.is_none_or(|identity| identity.name == boot.name)
+        && (has_others || layout.is_some_and(|layout| layout.members.len() > 1))
+}
+
+fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, OpenError> {
     let (mut store, recovery) = Store::open(boot.storage, disk).map_err(OpenError::Storage)?;
     let mut rng = Rng::new(boot.entropy);
     let identity = identify(&mut store, &*disk, &boot.name, &mut rng)?;
@@ -131,9 +182,7 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
     let (counters, clocks) = counters_and_clocks(&store, &*disk)?;
-    let mut batch = Batch::default();
-    batch.put_record(IDENTITY, &identity);
-    let at = store.apply_always(&batch, disk).map_err(OpenError::Write)?;
+    let (record, at) = record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
 
     let Identity { incarnation, boot: count, .. } = identity;
     let me = NodeId::of_name(&boot.name);
@@ -146,15 +195,17 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     if let Some(cut) = recovery.cut {
         out.event(EventKind::LogCut { at: cut.at, bytes: cut.bytes });
     }
-    let hello = hello(&boot, &identity, layout.as_ref());
+    let hello = hello(boot, &identity, layout.as_ref());
     let replicas = layout.as_ref().map(|layout| layout.replicas);
     let replicas = replicas.or_else(|| Some(restored.as_ref()?.0.replicas));
     let replicas = replicas.unwrap_or_else(|| Settings::default().get(Setting::Replicas));
     let settings = document.values(replicas).scaled(boot.scale);
     let correlation = hash::of_value(&(incarnation, count)) >> 1;
     let mut node = Node {
+        witness: Witness::new(record, now.mono, &hello, layout.as_ref()),
+        early_requests: VecDeque::new(),
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
-        cluster: Cluster::new(now, hello, &boot, rng.any(), layout),
+        cluster: Cluster::new(now, hello, boot, rng.any(), layout),
         eventual: Eventual::new(me, incarnation, count, counters, clocks),
         strong: Strong::new(me, incarnation, count, now.mono),
         causal: Causal::new(me, incarnation, count),
@@ -179,7 +230,6 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
         surveys: Map::new(),
         correlation,
         halted: None,
-        is_too_old: false,
     };
     if let Some((description, has_causal_keys)) = &restored {
         node.cluster.restore(description, *has_causal_keys);
@@ -188,6 +238,31 @@ pub(super) fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Node, O
     node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
     node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
     node.resume(now, at, disk).map(|()| node)
+}
+
+/// Writes the identity and this start to the log. Returns the position from which on they are durable.
+fn record_start(
+    store: &mut Store,
+    disk: &mut impl Disk,
+    identity: &Identity,
+    layout: Option<&Layout>,
+    entropy: u64,
+) -> Result<(Record, LogPosition), OpenError> {
+    let stored = read(store, &*disk, PAST, "the record of earlier starts")?;
+    // The hello of a new folder thus names its start, too.
+    let id = if identity.boot == BootCount(1) {
+        identity.incarnation.0
+    } else {
+        hash::of_value(&entropy)
+    };
+    let mut record =
+        Record::new(stored, Start { boot: identity.boot, id, found: store.last_seq() });
+    let mut batch = Batch::default();
+    batch.put_record(IDENTITY, identity);
+    if witness::may_store(layout) {
+        record.add_to(&mut batch);
+    }
+    Ok((record, store.apply_always(&batch, disk).map_err(OpenError::Write)?))
 }
 
 /// What `eventual` must know before it writes.

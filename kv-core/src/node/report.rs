@@ -67,6 +67,7 @@ impl Node {
             groups: groups.collect(),
             causal_lag: lags.then_some(view.causal_lag),
             missed_writes: view.repairs.missed_writes(),
+            outdated: None,
             vitals: None,
         })
     }

@@ -4,7 +4,7 @@
 //! of that durable, so an interrupted recovery has changed nothing. When the node runs again, it recovers the shards
 //! that need it.
 //!
-//! A log that is cut at its damage may have lost votes and counters that other nodes rely on. So the node then goes on
+//! An outdated folder, such as one whose log is cut at its damage, may have lost votes and counters that other nodes rely on. So the node then goes on
 //! as a new incarnation.
 
 use alloc::vec::Vec;
@@ -41,6 +41,8 @@ pub struct Survivor {
     pub shards: Vec<ShardId>,
     /// The first damage in the node's log, and the number of durable batches from there on.
     pub damage: Option<(Damage, u64)>,
+    /// Whether the folder lacks something that others rely on.
+    is_outdated: bool,
     store: Store,
     identity: Identity,
     /// The end of the log of the metadata group, with the latest term that the node knows.
@@ -107,7 +109,19 @@ impl Survivor {
                 shards.extend(ShardId::of_group(group));
             }
         }
-        Ok(Self { layout, membership, me, shards, damage, store, identity, end })
+        let is_outdated = damage.is_some();
+        Ok(Self { layout, membership, me, shards, damage, is_outdated, store, identity, end })
+    }
+
+    /// Treats the folder as outdated even if it is intact, because another node has proved that it is.
+    pub fn mark_outdated(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Whether the node cannot go on as the incarnation that it was.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 
     /// Whether these members are a majority of the metadata group.
@@ -120,8 +134,7 @@ impl Survivor {
 
     /// The layout that [`Self::recover`] would write.
     pub fn plan(&self, keep: &Set<NodeId>, entropy: u64) -> Result<Layout, RecoveryError> {
-        let incarnation =
-            if self.damage.is_some() { Incarnation(entropy) } else { self.me.incarnation };
+        let incarnation = if self.is_outdated { Incarnation(entropy) } else { self.me.incarnation };
         let layout = recovery::without_majority(
             &self.layout,
             Replica { incarnation, ..self.me },

@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use super::Node;
+use super::{Halt, Node};
 use crate::cluster::PendingChange;
 use crate::model::error::{Conflict, RequestError, Unavailable};
 use crate::model::id::{LogPosition, RequestId};
@@ -10,12 +10,6 @@ use crate::model::release::ClusterVersion;
 use crate::model::time::Now;
 
 impl Node {
-    /// Whether the node has halted because its release is too old for its cluster.
-    #[must_use]
-    pub fn is_too_old(&self) -> bool {
-        self.is_too_old
-    }
-
     pub(super) fn finalize_upgrade(&mut self, now: Now, id: RequestId) {
         match self.version_to_finalize() {
             Ok(version) => self.request_change(now, id, PendingChange::Version(version)),
@@ -55,13 +49,16 @@ impl Node {
     /// earlier release while the upgrade is being finalized. Returns whether the node may go on.
     pub(super) fn check_version(&mut self, version: ClusterVersion) -> bool {
         let release = &self.cluster.hello().release;
-        if release.newest < version {
-            self.is_too_old = true;
-            self.halt(&format!(
-                "the cluster has version {version}, which release {} does not support",
-                release.name
-            ));
+        let is_supported = version <= release.newest;
+        if !is_supported {
+            self.halt_with(
+                Halt::TooOld,
+                &format!(
+                    "the cluster has version {version}, which release {} does not support",
+                    release.name
+                ),
+            );
         }
-        !self.is_too_old
+        is_supported
     }
 }

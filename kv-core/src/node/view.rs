@@ -143,7 +143,7 @@ impl Node {
             counters: self.out.counters(),
             groups: self.groups.iter().map(group_view).collect(),
             waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
-            halted: self.halted.clone(),
+            halted: self.halted().map(Into::into),
             not_ready: self.readiness().err(),
             clock_error_ms: self.gossip.clock_error_ms(),
             causal_lag: self.causal.lag(),

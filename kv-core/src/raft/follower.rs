@@ -55,8 +55,11 @@ impl Follower {
     /// log.
     pub(super) fn on_commit(&mut self, core: &mut Core, from: Replica, commit: Index) {
         if core.log.last().index < commit {
-            // The leader counts on entries that this replica has acknowledged but does not have.
-            core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
+            // A replica that has left its group and returned has deleted its entries on purpose.
+            let is_lost = core.former_last.index < commit;
+            let reason =
+                if is_lost { DropReason::EntriesLost } else { DropReason::ProtocolViolation };
+            core.event(RaftEvent::Dropped { from, reason });
             return;
         }
         self.common = self.common.max(commit);

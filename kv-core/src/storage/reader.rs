@@ -58,12 +58,15 @@ pub(super) struct Reader {
     /// The offset of `block`, or `u64::MAX` if no block was read yet.
     block_start: u64,
     durable_seq: u64,
+    /// The batch whose records are known to continue beyond the end of the segment.
+    unfinished: Option<u64>,
 }
 
 impl Reader {
     /// Starts at the beginning of a segment that ends at `limit`.
     pub(super) fn new(segment: FileId, limit: u64) -> Self {
-        Self { segment, limit, offset: 0, block: Vec::new(), block_start: u64::MAX, durable_seq: 0 }
+        let (block, block_start) = (Vec::new(), u64::MAX);
+        Self { segment, limit, offset: 0, block, block_start, durable_seq: 0, unfinished: None }
     }
 
     /// The greatest `durable_seq` of all records so far, including fragments of incomplete batches.
@@ -71,11 +74,17 @@ impl Reader {
         self.durable_seq
     }
 
+    /// Whether the segment has turned out to end in the middle of this batch.
+    pub(super) fn ends_in_batch(&self, seq: u64) -> bool {
+        self.unfinished == Some(seq)
+    }
+
     /// Reads the next item.
     pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Item, DiskError> {
         let mut open: Option<RawBatch> = None;
         loop {
             if !self.skip_block_end() {
+                self.unfinished = open.as_ref().map(|batch| batch.seq);
                 return Ok(match open {
                     Some(batch) => Item::Bad { at: batch.start, zeros: false },
                     None => Item::End,
@@ -83,6 +92,8 @@ impl Reader {
             }
             let start = open.as_ref().map_or(self.offset, |batch| batch.start);
             let Some((header, payload)) = self.record(disk)? else {
+                let rest = self.block.get((self.offset - self.block_start) as usize..);
+                self.unfinished = record::cut_short(self.offset, rest.unwrap_or_default());
                 let zeros = self.search(disk)?;
                 return Ok(Item::Bad { at: start, zeros: zeros && open.is_none() });
             };

@@ -100,6 +100,15 @@ pub(super) fn parse(segment: FileId, offset: u64, bytes: &[u8]) -> Option<Record
     Some(Record { header, payload, length })
 }
 
+/// The `seq` of a record at this offset that would fit its block, if the file ends before the record does. `bytes` is
+/// what the file has of the block from that offset on.
+pub(super) fn cut_short(offset: u64, bytes: &[u8]) -> Option<u64> {
+    let length =
+        (HEADER + u64::from(u32::from_le_bytes(array(bytes, 4)?))).next_multiple_of(ALIGNMENT);
+    let seq = u64::from_le_bytes(array(bytes, 8)?);
+    ((bytes.len() as u64) < length && offset % BLOCK + length <= BLOCK).then_some(seq)
+}
+
 fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()
 }

@@ -193,7 +193,7 @@ fn replay(root: &Root, disk: &impl Disk) -> Result<(Chain, Replay), OpenError> {
     for part in &chain.parts {
         replay.segment(part, disk)?;
     }
-    replay.expect_flushed(root);
+    replay.expect_durable(root);
     Ok((chain, replay))
 }
 
@@ -438,18 +438,16 @@ impl Replay {
             last_seq: before,
             last_change_seq: before,
             recorded_durable_seq: 0,
-            // Only durable batches are flushed to tables.
-            durable_seq: root.flushed_seq,
+            durable_seq: root.durable_seq(),
             fault: None,
             passed: before,
             lost: Vec::new(),
         }
     }
 
-    /// Checks that the log still contains the newest batch that was flushed, because the log begins with
-    /// it.
-    fn expect_flushed(&mut self, root: &Root) {
-        if self.last_seq < root.flushed_seq && self.fault.is_none() {
+    /// Checks that the log still contains the newest batch that the root knows to be durable.
+    fn expect_durable(&mut self, root: &Root) {
+        if self.last_seq < root.durable_seq() && self.fault.is_none() {
             let (segment, _) = root.log_start;
             match self.end == LogPosition::START {
                 true => self.broken(Fault::Missing, LogPosition { segment, offset: 0 }),
@@ -473,6 +471,9 @@ impl Replay {
                 // This space was never written. If the segment should be longer, the start of the next one
                 // reveals it.
                 Item::Bad { zeros: true, .. } => return Ok(()),
+                Item::Bad { at, .. } if reader.ends_in_batch(self.last_seq + 1) => {
+                    self.cut_short(LogPosition { segment, offset: at }, reader.durable_seq());
+                }
                 Item::Bad { at, .. } => {
                     self.broken(Fault::Bad, LogPosition { segment, offset: at })
                 }
@@ -520,6 +521,17 @@ impl Replay {
         if self.flushed_seq < batch.seq {
             apply(changes, &mut self.memtable, &mut self.serial, &[]);
         }
+    }
+
+    /// Handles a segment that ends inside the next batch. A file gets its full length before any record, so a crash
+    /// explains that only if the segment has never been synced.
+    fn cut_short(&mut self, at: LogPosition, durable_seq: u64) {
+        let was_synced =
+            self.segments.get(&at.segment).is_some_and(|it| it.first_seq <= durable_seq);
+        if was_synced && self.fault.is_none() {
+            self.durable_seq = self.durable_seq.max(self.last_seq + 1);
+        }
+        self.broken(Fault::Short, at);
     }
 
     /// Records a fault. Only the first one counts.

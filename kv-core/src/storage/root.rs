@@ -86,6 +86,8 @@ pub(super) struct Edit {
     /// A range of keys that was repaired, from the first up to but not including the second.
     pub(super) repaired: Option<(Bytes, Bytes)>,
     pub(super) flushed: Option<Flushed>,
+    /// A batch of the log that is durable.
+    pub(super) durable_seq: Option<u64>,
 }
 
 /// What the tables contain after a flush.
@@ -102,6 +104,10 @@ pub(super) const LEVELS: usize = 7;
 
 /// The version of the format that this release writes, and the only one that it reads.
 const FORMAT: u32 = 3;
+
+/// The stream whose position is the batch with which the node's own log ended at its last clean stop. No shard has this
+/// number, and earlier releases carry the entry along without reading it.
+const OWN_LOG: u64 = u64::MAX;
 
 const MAGIC: &[u8; 8] = b"kv root\n";
 
@@ -125,6 +131,11 @@ impl Root {
             && self.next_table < FileId::FOREIGN
             && segment.kind() == Some(FileKind::Log)
             && segment.number() < FileId::FOREIGN
+    }
+
+    /// The newest batch that is known to have been durable. Only durable batches are flushed to tables.
+    pub(super) fn durable_seq(&self) -> u64 {
+        self.flushed_seq.max(self.stream_positions.get(&OWN_LOG).copied().unwrap_or(0))
     }
 
     /// All tables, each with its level.
@@ -187,6 +198,7 @@ impl Root {
             self.damaged = kept;
             garbage.extend::<Vec<FileId>>(released);
         }
+        self.stream_positions.extend(edit.durable_seq.map(|seq| (OWN_LOG, seq)));
         if let Some(flushed) = edit.flushed {
             self.log_start = flushed.log_start;
             self.flushed_seq = flushed.seq;

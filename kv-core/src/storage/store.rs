@@ -284,6 +284,24 @@ impl Store {
         self.log.durable
     }
 
+    /// The sequence number of the newest batch.
+    #[must_use]
+    pub fn last_seq(&self) -> u64 {
+        self.log.last_seq
+    }
+
+    /// The sequence number of the newest batch that contains changes.
+    #[must_use]
+    pub fn last_change_seq(&self) -> u64 {
+        self.log.last_change_seq
+    }
+
+    /// The sequence number of the newest batch that is known to be durable.
+    #[must_use]
+    pub fn durable_seq(&self) -> u64 {
+        self.log.durable_seq
+    }
+
     /// The bytes in the log that are not known to be durable.
     #[must_use]
     pub fn unsynced_bytes(&self) -> u64 {
@@ -296,7 +314,7 @@ impl Store {
     }
 
     /// If the whole log is durable but no record says so yet, appends a record that does. It needs a sync
-    /// like any other record. Call this when the node is idle and before it stops: afterwards, damage to
+    /// like any other record. Call this when the node is idle: afterwards, damage to
     /// the log cannot be mistaken for a torn end.
     pub fn mark_durable(
         &mut self,

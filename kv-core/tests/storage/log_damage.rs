@@ -494,3 +494,32 @@ fn verification_reports_the_first_damaged_record() {
     }
     assert_eq!(verify_segment(&history.disk, FileId::log(99), 1), Err(DiskError::NotFound));
 }
+
+#[test]
+fn a_synced_file_that_ends_inside_a_record_is_not_torn() {
+    let (mut history, mut rng) = (log(100_000), Rng::new(3));
+    for _ in 0..20 {
+        history.step(&Step::Batch(any_changes(&mut rng, 'k'))).unwrap();
+        history.step(&Step::Sync).unwrap();
+    }
+    let (mut image, start) = (image_of(&history.disk), history.ends[10]);
+    image.get_mut(&start.segment).unwrap().truncate(start.offset as usize + 20);
+    assert_eq!(damage(&image), Damage { fault: Fault::Short, at: start, lost: vec![(11, 11)] });
+}
+
+#[test]
+fn after_a_clean_stop_the_loss_of_whole_records_is_noticed() {
+    let mut history = closed_log(100_000, 20);
+    let (store, disk) = (&mut history.store, &mut history.disk);
+    store.record_end();
+    while let Some((id, job)) = store.next_job() {
+        store.job_done(id, job.run(disk), disk);
+    }
+    assert!(!store.is_recording_end());
+    Store::open(LOG, &mut disk.clone()).unwrap();
+    for start in &history.ends[1..20] {
+        let mut image = image_of(&history.disk);
+        image.get_mut(&start.segment).unwrap()[start.offset as usize..].fill(0);
+        assert_eq!(damage(&image).at, *start);
+    }
+}

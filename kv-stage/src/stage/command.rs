@@ -4,7 +4,7 @@ use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
 use kv_sim::action::command::{node_of, number, words};
 use kv_sim::config::refuse;
-use kv_sim::{Action, ActionRefused, ClientOperation};
+use kv_sim::{Action, ActionRefused, ClientOperation, World};
 
 use super::{Client, Extra, FRAME, Knob, Stage};
 use crate::diagram::View;
@@ -57,7 +57,11 @@ impl Stage {
     pub(super) fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.members.before(&self.world, &action);
         self.remember_log(&action);
+        let has_old_files =
+            |world: &World| action.node().and_then(|it| world.outdated_files(it)).is_some();
+        let had_old_files = has_old_files(&self.world);
         self.world.act(action.clone())?;
+        let begins_anew = has_old_files(&self.world) && !had_old_files;
         match action {
             Action::Crash { node } => self.tell_of_node(node, "off", "lost power"),
             Action::Pause { node } => self.tell_of_node(node, "frozen", "froze"),
@@ -66,6 +70,10 @@ impl Stage {
             _ => {}
         }
         let (label, clause) = match action {
+            Action::Restart { node } if begins_anew => (
+                "begins anew",
+                format!("{} found its files damaged, and set them aside", name(node)),
+            ),
             Action::Restart { node } => match self.world.failure(node) {
                 Some(reason) => ("cannot start", format!("{} cannot start: {reason}", name(node))),
                 None => return Ok(()),

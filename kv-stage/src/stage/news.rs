@@ -122,6 +122,11 @@ impl Stage {
                 (Tone::Failed, "is full", "could not extend its log, and now refuses writes".into())
             }
             EventKind::DiskFreed => (Tone::Plain, "has room", "accepts writes again".into()),
+            EventKind::Outdated { .. } => {
+                let predicate =
+                    "learned that its disk has gone back in time, and set its files aside";
+                (Tone::Failed, "begins anew", predicate.into())
+            }
             EventKind::Halted { .. } => {
                 let predicate = "halted, because it no longer knows what is on its disk";
                 (Tone::Failed, "halts", predicate.into())

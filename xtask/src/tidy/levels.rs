@@ -48,7 +48,7 @@ const CORE: [Level; 9] = [
     Ordered(&["storage"]),
     Ordered(&["io", "outbox", "pins"]),
     Ordered(&["raft"]),
-    Independent(&["gossip", "cluster", "eventual", "strong", "causal"]),
+    Independent(&["witness", "gossip", "cluster", "eventual", "strong", "causal"]),
     Ordered(&["backup", "node"]),
 ];
 

@@ -59,6 +59,15 @@ impl fmt::Display for Action {
             Self::Flip { node, file, offset, bit } => {
                 format!("flip {} file={} offset={offset} bit={bit}", name(*node), file.0)
             }
+            Self::TakeImage { node } => format!("image {}", name(*node)),
+            Self::Revert { node, file: None } => format!("revert {}", name(*node)),
+            Self::Revert { node, file: Some(file) } => {
+                format!("revert {} file={}", name(*node), file.0)
+            }
+            Self::Shorten { node, file, offset, zeros } => {
+                let command = if *zeros { "zero" } else { "truncate" };
+                format!("{command} {} file={} offset={offset}", name(*node), file.0)
+            }
             Self::FailSync { node } => format!("failsync {}", name(*node)),
             Self::Misread { node } => format!("misread {}", name(*node)),
             Self::Drift { node, ppm } => {
@@ -219,6 +228,17 @@ fn other_command(
             file: FileId(number(file)?),
             offset: number(offset)?,
             bit: number(bit)?,
+        },
+        ("image", [node], []) => Action::TakeImage { node: node_of(node)? },
+        ("revert", [node], []) => Action::Revert { node: node_of(node)?, file: None },
+        ("revert", [node], [("file", file)]) => {
+            Action::Revert { node: node_of(node)?, file: Some(FileId(number(file)?)) }
+        }
+        ("truncate" | "zero", [node], [("file", file), ("offset", offset)]) => Action::Shorten {
+            node: node_of(node)?,
+            file: FileId(number(file)?),
+            offset: number(offset)?,
+            zeros: name == "zero",
         },
         ("failsync", [node], []) => Action::FailSync { node: node_of(node)? },
         ("misread", [node], []) => Action::Misread { node: node_of(node)? },
@@ -554,6 +574,11 @@ mod tests {
         };
         let actions = [
             Action::Flip { node: 2, file: FileId::table(7), offset: 9, bit: 3 },
+            Action::TakeImage { node: 1 },
+            Action::Revert { node: 1, file: None },
+            Action::Revert { node: 1, file: Some(FileId::log(2)) },
+            Action::Shorten { node: 1, file: FileId::log(2), offset: 9, zeros: false },
+            Action::Shorten { node: 1, file: FileId::log(2), offset: 9, zeros: true },
             Action::Misread { node: 0 },
             Action::Workload(Workload { keys: 3, ..Workload::default() }),
             Action::Client {

@@ -89,7 +89,7 @@ pub(super) fn deposed_survivor(cluster: &mut Cluster) -> Verdict {
     }
 }
 
-/// Each node has a damaged log, so none starts. An operator recovers one, and empties the others.
+/// Each node has a damaged log, so none can go on. An operator recovers one, and empties the others.
 pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
     let (nodes, node) = (cluster.running(), voters_of(cluster, SHARD.group())?[0]);
     let kept = write_keys(cluster, 0)?;
@@ -106,12 +106,9 @@ pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
     let (file, offset) = (intact.segment, intact.offset);
     let is_damaged = cluster.act(Action::Flip { node, file, offset, bit: 0 }).is_ok();
     cluster.act(Action::Restart { node })?;
-    let is_refused =
-        cluster.world.failure(node).is_some_and(|reason| reason.contains("kv recover"));
-    require!(is_refused || cluster.world.is_up(node), "the error does not name the way out");
-    if cluster.world.is_up(node) {
-        cluster.act(Action::Crash { node })?;
-    }
+    let is_refused = cluster.world.outdated_files(node).is_some();
+    cluster.act(Action::Crash { node })?;
+    cluster.world.put_back(node);
     recover(cluster, node, &Set::new())?;
     let is_renewed = cluster.world.view(node).map(|view| view.incarnation) != incarnation;
     require!(

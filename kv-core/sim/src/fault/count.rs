@@ -52,11 +52,15 @@ pub enum Kind {
     FullQueue,
     DormantLink,
     LoweredLimits,
+    RevertedFolder,
+    RevertedFile,
+    TruncatedFile,
+    ZeroedFile,
 }
 
 impl Kind {
     /// All kinds, in the order of reports.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 39] = [
         Self::Crash,
         Self::TornWrite,
         Self::LostWrite,
@@ -92,6 +96,10 @@ impl Kind {
         Self::FullQueue,
         Self::DormantLink,
         Self::LoweredLimits,
+        Self::RevertedFolder,
+        Self::RevertedFile,
+        Self::TruncatedFile,
+        Self::ZeroedFile,
     ];
 
     /// The name of this kind in reports.
@@ -133,6 +141,10 @@ impl Kind {
             Self::FullQueue => "full queue of a link",
             Self::DormantLink => "message for a dead node on a dormant link",
             Self::LoweredLimits => "lowered limits",
+            Self::RevertedFolder => "folder returned to an earlier image",
+            Self::RevertedFile => "file returned to an earlier image",
+            Self::TruncatedFile => "file cut short",
+            Self::ZeroedFile => "end of a file zeroed",
         }
     }
 }
@@ -222,6 +234,10 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         Action::Exhaust { .. } => Kind::NoDescriptors,
         Action::FailSync { .. } => Kind::FailedSync,
         Action::Flip { .. } => Kind::FlippedBit,
+        Action::Revert { file: None, .. } => Kind::RevertedFolder,
+        Action::Revert { .. } => Kind::RevertedFile,
+        Action::Shorten { zeros: false, .. } => Kind::TruncatedFile,
+        Action::Shorten { .. } => Kind::ZeroedFile,
         Action::Misread { .. } => Kind::MisdirectedRead,
         Action::Drift { .. } => Kind::ClockDrift,
         Action::Jump { .. } => Kind::ClockJump,
@@ -241,6 +257,7 @@ fn count_one(action: &Action, count: &mut impl FnMut(Kind, u64)) {
         | Action::Add
         | Action::Arrange(_)
         | Action::MixedClients(_)
+        | Action::TakeImage { .. }
         | Action::WorstCrashes
         | Action::Bandwidth { per_second: 0, .. }
         | Action::Client { .. } => return,

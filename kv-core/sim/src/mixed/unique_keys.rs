@@ -241,8 +241,7 @@ impl UniqueKeys {
         let clocks_are_right = !has_done(
             |it| matches!(it, Action::Jump { by: ..=-1 | 1.., .. } | Action::Drift { ppm: ..=-1 | 1.., .. }),
         );
-        let disks_are_intact = world.disk_losses.is_empty()
-            && !has_done(|it| matches!(it, Action::Flip { .. } | Action::Misread { .. }));
+        let disks_are_intact = world.disk_losses.is_empty() && !has_done(Action::damages_table);
         // One replica of `causal` is enough for a write, or for a scan that is not complete.
         let sees_all = self.keyspace != Keyspace::Causal
             || scan.coverage == Coverage::Complete && disks_are_intact;

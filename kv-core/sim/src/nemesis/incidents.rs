@@ -11,7 +11,7 @@ use crate::{Action, NetworkConfig, SimConfig, World};
 const HUNG: Micros = SimConfig::DELAY_MAX;
 
 /// Removes the limit on bandwidth.
-const UNLIMITED: Action = Action::Bandwidth { per_second: 0, queue: 0 };
+pub(super) const UNLIMITED: Action = Action::Bandwidth { per_second: 0, queue: 0 };
 
 /// Draws the actions of a round, if it has any.
 pub(super) fn draw(rng: &mut Rng, world: &World) -> Vec<Action> {

@@ -158,9 +158,22 @@ pub(super) fn repaired(world: &World) -> Result<(), String> {
 
 /// Whether the tables of any node were damaged.
 pub(super) fn is_damaged(world: &World) -> bool {
-    let damages =
-        |timed: &TimedAction| matches!(timed.action, Action::Flip { .. } | Action::Misread { .. });
-    world.actions().iter().any(damages)
+    world.actions().iter().any(|timed| timed.action.damages_table())
+}
+
+/// Checks that no node has set its files aside although its disk has lost nothing.
+pub(super) fn renewals_are_needed(world: &World) -> Result<(), String> {
+    let has_lost = |node| {
+        world.actions().iter().map(|timed| &timed.action).any(|action| {
+            matches!(action, Action::Flip { .. } | Action::Revert { .. } | Action::Shorten { .. })
+                && action.node() == Some(node)
+        })
+    };
+    match (0..world.nodes()).find(|node| world.outdated_files(*node).is_some() && !has_lost(*node))
+    {
+        Some(node) => Err(format!("n{} takes its intact folder for outdated", node + 1)),
+        None => Ok(()),
+    }
 }
 
 /// Checks that all owners of each key store the same values. A deleted key may still have a tombstone.
@@ -197,9 +210,11 @@ pub(super) fn could_not_answer(world: &World, record: &OperationRecord) -> bool 
     let end = record.outcome.as_ref().map_or_else(|| world.now(), |(at, _)| *at);
     let change = |timed: &TimedAction| match &timed.action {
         Action::Pause { node } => Some((timed.at, *node, true)),
-        Action::Resume { node } | Action::Crash { node } | Action::Wipe { node } => {
-            Some((timed.at, *node, false))
-        }
+        Action::Resume { node }
+        | Action::Crash { node }
+        | Action::Wipe { node }
+        | Action::Revert { node, .. }
+        | Action::Shorten { node, .. } => Some((timed.at, *node, false)),
         _ => None,
     };
     let mut paused = false;

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::health::observations::Observations;
 use crate::health::words::{count, size, span};
-use crate::health::{Finding, MemberReport, Problem};
+use crate::health::{Finding, MemberReport, OutdatedFolder, Problem};
 
 /// A disk is nearly full if less than this percentage is free.
 const FREE_PERCENT_MIN: u64 = 10;
@@ -23,7 +23,7 @@ pub(super) fn findings(
     member: u16,
     report: &MemberReport,
 ) -> impl Iterator<Item = Finding> {
-    let found = [hung_disk, slow_disk, full_disk, damage, clock, certificate, stop]
+    let found = [hung_disk, slow_disk, full_disk, damage, outdated, clock, certificate, stop]
         .map(|check| check(report));
     found
         .into_iter()
@@ -106,6 +106,19 @@ fn damage(MemberReport { name, damaged_ranges, .. }: &MemberReport) -> Option<Fi
             [format!("{name} cannot read {} of keys.", count(*damaged_ranges, "range"))],
         )
     })
+}
+
+fn outdated(MemberReport { name, outdated, .. }: &MemberReport) -> Option<Finding> {
+    let OutdatedFolder { path, reason } = outdated.as_ref()?;
+    Some(finding(
+        Problem::OutdatedFolder,
+        format!("{name} has lost data that it had acknowledged, and has begun anew."),
+        "It gets its data from the other replicas. Writes that only it had are lost. If it served requests before the loss was found, others may be lost too.",
+        &format!(
+            "Find out why its disk lost data, and see \"Outdated folder\" in the runbook. Then delete {path}."
+        ),
+        [format!("{name} has set its files aside in {path}, because {reason}.")],
+    ))
 }
 
 fn lag(

@@ -53,6 +53,10 @@ impl EventKind {
             }
             Self::ClockWrong { ahead_ms } => describe_wrong_clock(*ahead_ms),
             Self::ClockRight => "its clock agrees with those of the other members again".into(),
+            Self::Outdated { by } => describe_outdated("its data folder", &name(*by)),
+            Self::PeerOutdated(node) => {
+                describe_outdated(&format!("the data folder of {}", name(*node)), "this node")
+            }
             Self::Repaired { .. }
             | Self::HintsDelivered { .. }
             | Self::UnownedRemoved { .. }
@@ -151,8 +155,7 @@ impl EventKind {
                 format!("opened folder {incarnation}, boot {}, {records} records read", boot.0)
             }
             Self::LogCut { at, bytes } => format!(
-                "removed {bytes} bytes that a crash left incomplete in segment {} at offset {}; no \
-                 acknowledged write was lost",
+                "removed {bytes} bytes that a crash left incomplete in segment {} at offset {}",
                 at.segment.0, at.offset
             ),
             Self::DiskFull => String::from(
@@ -196,6 +199,10 @@ fn describe_auth(users: u64, enabled: bool) -> String {
         }
         false => "users or roles changed; clients need not authenticate".into(),
     }
+}
+
+fn describe_outdated(folder: &str, witness: &str) -> String {
+    format!("{folder} is outdated: it lacks writes that {witness} knows it once had")
 }
 
 fn describe_wrong_clock(ahead_ms: i64) -> String {

@@ -76,6 +76,8 @@ pub enum DropReason {
     Impostor,
     /// It asks for a vote while there is a leader.
     LeaderIsThere,
+    /// Its sender counts on entries that this replica has acknowledged, but does not have.
+    EntriesLost,
 }
 
 impl DropReason {
@@ -86,6 +88,7 @@ impl DropReason {
             Self::FutureTerm => "its term is impossibly high",
             Self::Impostor => "it claims to come from this replica itself",
             Self::LeaderIsThere => "it asks for a vote while there is a leader",
+            Self::EntriesLost => "it counts on acknowledged entries that this replica lacks",
         }
     }
 }
@@ -158,6 +161,7 @@ impl RaftEvent {
                 DropReason::FutureTerm => "raft_dropped_future_term",
                 DropReason::Impostor => "raft_dropped_impostor",
                 DropReason::LeaderIsThere => "raft_dropped_leader_is_there",
+                DropReason::EntriesLost => "raft_dropped_entries_lost",
             },
         }
     }

@@ -61,7 +61,7 @@ struct Faults {
     sync: bool,
     /// Whether the next read of a table returns bytes from the wrong place.
     misread: Cell<bool>,
-    /// Whether any bit was ever flipped.
+    /// Whether any bit was ever flipped, or a table has lost bytes.
     flipped: bool,
     /// Sectors that cannot be read, by file and sector number.
     unreadable: Set<(FileId, u64)>,
@@ -188,7 +188,39 @@ impl MemoryDisk {
         Ok(())
     }
 
-    /// Whether any bit of this disk was ever flipped.
+    /// Durably returns one file, or all, to an earlier clone of the disk. Files that did not exist then are removed.
+    pub fn revert(&mut self, only: Option<FileId>, image: &Self) {
+        let all: Set<FileId> = self.files.keys().chain(image.files.keys()).copied().collect();
+        let flipped = self.faults.flipped || image.faults.flipped;
+        for file in all.into_iter().filter(|file| only.is_none_or(|only| only == *file)) {
+            self.replace(file, image.files.get(&file).map(|file| file.now().clone()));
+        }
+        if only.is_none() {
+            self.faults.flipped = flipped;
+        }
+    }
+
+    /// Durably loses the bytes of a file from an offset on. With `zeros`, it keeps its length.
+    pub fn lose_end(&mut self, file: FileId, offset: u64, zeros: bool) {
+        let Some(mut content) = self.files.get(&file).map(|file| file.now().clone()) else {
+            return;
+        };
+        let length = content.len();
+        content.truncate(offset.min(length));
+        content.grow(if zeros { length } else { 0 });
+        self.replace(file, Some(content));
+    }
+
+    fn replace(&mut self, id: FileId, content: Option<Content>) {
+        self.files.remove(&id);
+        self.removed.remove(&id);
+        self.files.extend(content.map(|content| (id, File::after_crash(content))));
+        self.used = self.files.values().map(|file| file.now().len()).sum();
+        self.durable_version += 1;
+        self.faults.flipped |= id.kind() == Some(FileKind::Table);
+    }
+
+    /// Whether any bit of this disk was ever flipped, or a table has lost bytes.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         self.faults.flipped

@@ -241,6 +241,19 @@ impl Store {
         });
     }
 
+    /// Records the newest batch in the root, once it is durable. The log cannot prove by itself that its end is
+    /// missing. Call this before the node stops.
+    pub fn record_end(&mut self) {
+        let edit = Edit { durable_seq: Some(self.log.last_seq), ..Edit::default() };
+        self.work.pending.push_back(Pending { edit, after: self.log.end, compaction: false });
+    }
+
+    /// Whether the root still lacks what [`Self::record_end`] has asked for.
+    #[must_use]
+    pub fn is_recording_end(&self) -> bool {
+        self.work.pending.iter().any(|pending| pending.edit.durable_seq.is_some())
+    }
+
     /// A cheap check that no job can be due, which is the case after almost every input.
     fn has_no_work(&self) -> bool {
         let work = &self.work;

@@ -100,6 +100,7 @@ fn drop_reason(reason: DropReason) -> &'static str {
         DropReason::ProtocolViolation => "protocol_violation",
         DropReason::FutureTerm => "future term",
         DropReason::Impostor => "impostor",
+        DropReason::EntriesLost => "entries lost",
         DropReason::LeaderIsThere => "leader is there",
     }
 }

@@ -1,0 +1,341 @@
+//! Finds outdated data folders: those that lack something which their node has acknowledged or announced.
+//!
+//! A snapshot of a machine, or a disk that lies about a sync, takes a folder back in time. The folder alone cannot show
+//! that, but the other nodes can. The id of every message says how far its sender's log was durable, and the receiver
+//! remembers that as a *mark* ([`Record`]). On a new link, each node sends its own past and its mark of the other. Both
+//! then know whether either folder is outdated, and the protocols get the link only if neither is.
+//!
+//! A member that starts first waits for the checks of all other members, but only briefly: they may be down.
+//!
+//! As in Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), a node does not decide alone
+//! that what it lacks was never promised. Left out: restoring only the lost part. The node begins again as a new
+//! incarnation instead.
+
+mod record;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+pub use self::record::Record;
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::event::{DropReason, EventKind};
+use crate::model::id::{BootCount, Epoch, LogPosition, NodeId, Replica};
+use crate::model::message::folder::{FolderCheck, Mark};
+use crate::model::message::{Envelope, Hello, Lane, Message};
+use crate::model::release::ClusterVersion;
+use crate::model::request::Request;
+use crate::model::request::admin::AdminRequest;
+use crate::model::ring::layout::Layout;
+use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::timers::TimerTable;
+
+/// How long a member that starts waits for the checks of the others.
+const START_WAIT: Micros = Micros::from_millis(300);
+
+/// How long a node waits for a check before it asks for one.
+const ASK_AGAIN: Micros = Micros::from_millis(400);
+
+/// How long a changed mark may stay unsaved while its link is up.
+const SAVE_DELAY: Micros = Micros::from_millis(5_000);
+
+/// The slots of the timers for these three.
+const START_TIMER: usize = 0;
+const ASK_TIMER: usize = 1;
+const SAVE_TIMER: usize = 2;
+
+/// What the machine needs from its node.
+pub struct Env<'a> {
+    /// The time of the input.
+    pub now: Mono,
+    /// How this node introduces itself.
+    pub me: &'a Hello,
+    /// The layout that it knows.
+    pub layout: Option<&'a Layout>,
+    /// Its store.
+    pub store: &'a mut Store,
+    /// Takes messages and events.
+    pub out: &'a mut Outbox,
+}
+
+/// The machine that checks folders on one node.
+#[derive(Clone, Debug)]
+pub struct Witness {
+    record: Record,
+    phase: Phase,
+    links: Map<NodeId, (Hello, LinkState)>,
+    /// The links that the protocols may use, but do not know yet.
+    admitted: Vec<NodeId>,
+    timers: TimerTable<3>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The folder is being opened. That may take long, and does not count as waiting.
+    Opening,
+    /// The node waits for the checks of the other members.
+    Waiting,
+    Running,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LinkState {
+    /// The peer's check has not arrived.
+    Unchecked,
+    /// The peer's folder is outdated.
+    Outdated,
+    /// Both folders have passed, but the peer is still starting.
+    Starting,
+    /// Both folders have passed, but this node is still starting.
+    Passed,
+    /// The protocols use the link.
+    Open,
+}
+
+impl Witness {
+    /// Creates the machine of a node that has just been opened.
+    #[must_use]
+    pub fn new(record: Record, now: Mono, me: &Hello, layout: Option<&Layout>) -> Self {
+        let has_others =
+            layout.is_some_and(|layout| layout.members.keys().any(|it| *it != me.node));
+        let (mut phase, mut timers) = (Phase::Running, TimerTable::default());
+        if has_others && checks_folders(me) {
+            phase = Phase::Opening;
+            timers.set(START_TIMER, now);
+        }
+        Self { record, phase, links: Map::new(), admitted: Vec::new(), timers }
+    }
+
+    /// The starts and marks that this node knows.
+    #[must_use]
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+
+    /// Whether a request must wait for checks: any request while the node starts, and one that needs a new link.
+    #[must_use]
+    pub fn holds_up(&self, request: &Request) -> bool {
+        let is_being_checked = |peer| {
+            let state = self.links.get(peer).map(|(_, state)| state);
+            state.is_some_and(|state| !matches!(state, LinkState::Open | LinkState::Outdated))
+        };
+        self.is_starting()
+            || matches!(request, Request::Admin(AdminRequest::AddPeer { peer }) if is_being_checked(peer))
+    }
+
+    /// When [`Self::on_timer`] is due.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.timers.next()
+    }
+
+    /// Begins the check of a new link. Two new folders need none, because they have no past.
+    pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: Hello) {
+        let (node, can_check) = (peer.node, checks_folders(env.me) && checks_folders(&peer));
+        let is_unknown = is_new(&peer) && self.record.mark(peer.replica()).is_none();
+        if can_check && is_unknown {
+            let mark = Mark { boot: peer.boot, start: peer.incarnation.0, seq: 0 };
+            self.record.set_mark(peer.replica(), mark);
+        }
+        self.links.insert(node, (peer, LinkState::Unchecked));
+        if can_check && !(is_unknown && is_new(env.me)) {
+            self.send_check(env, node, false);
+        }
+        if can_check && !is_unknown {
+            self.timers.set_by(ASK_TIMER, env.now + ASK_AGAIN);
+        } else {
+            self.open(node);
+            self.end_start_if_checked(env);
+        }
+    }
+
+    /// Saves the marks at once: the peer may have lost power, and this node may be next.
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, node: NodeId, disk: &mut impl Disk) {
+        self.links.remove(&node);
+        self.save(env, disk);
+    }
+
+    /// Whether the protocols may handle a message. If so, this remembers how far its sender has got.
+    pub fn accepts(&mut self, now: Mono, envelope: &Envelope) -> bool {
+        match self.links.get(&envelope.from) {
+            Some((peer, LinkState::Open)) if checks_folders(peer) => {
+                let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
+                self.record.raise_mark(sender, envelope.id.durable_seq());
+                self.save_later(now);
+                true
+            }
+            Some((_, LinkState::Open)) | None => true,
+            Some(_) => false,
+        }
+    }
+
+    /// Handles a check. Returns whether it proves that this node's own folder is outdated.
+    #[must_use]
+    pub fn on_check(&mut self, env: &mut Env<'_>, from: Replica, check: &FolderCheck) -> bool {
+        let link = self.links.get(&from.node).filter(|(peer, _)| peer.replica() == from);
+        let (Some(&(_, state)), Some(start)) = (link, check.past.starts.last()) else {
+            env.out.dropped(from.node, DropReason::ProtocolViolation);
+            return false;
+        };
+        // After a recovery without its majority, a node owes nothing to the members that were removed.
+        let is_relevant = env.layout.is_none_or(|layout| {
+            layout.is_member(from.node, from.incarnation) || layout.epoch < check.epoch
+        });
+        let believes = !is_injected(Bug::MarksIgnored);
+        let lacks = |mark| believes && !self.record.past(env.store).includes(mark);
+        if is_relevant && check.mark.is_some_and(lacks) {
+            return true;
+        }
+        if check.answer && check.lane == Lane::Urgent {
+            self.send_check(env, from.node, false);
+        }
+        if matches!(state, LinkState::Passed | LinkState::Open) {
+            return false;
+        }
+        let mark = self.record.mark(from);
+        if believes && mark.is_some_and(|mark| !check.past.includes(mark)) {
+            if state != LinkState::Outdated {
+                env.out.event(EventKind::PeerOutdated(from.node));
+            }
+            self.set_state(from.node, LinkState::Outdated);
+        } else if check.is_starting {
+            self.set_state(from.node, LinkState::Starting);
+        } else {
+            let seq = mark.map_or(0, |mark| mark.seq);
+            self.record.set_mark(from, Mark { boot: start.boot, start: start.id, seq });
+            self.save_later(env.now);
+            match self.phase {
+                Phase::Running => self.open(from.node),
+                Phase::Opening | Phase::Waiting => self.set_state(from.node, LinkState::Passed),
+            }
+        }
+        self.end_start_if_checked(env);
+        false
+    }
+
+    /// Takes the next link that the protocols may use from now on.
+    pub fn next_link(&mut self) -> Option<Hello> {
+        core::iter::from_fn(|| self.admitted.pop())
+            .find_map(|node| self.links.get(&node).map(|(peer, _)| peer.clone()))
+    }
+
+    /// Ends the wait of a start, asks for missing checks, and saves marks, as far as these are due.
+    pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+        if self.timers.take_due(START_TIMER, env.now) {
+            if self.phase == Phase::Opening {
+                self.phase = Phase::Waiting;
+                self.timers.set(START_TIMER, env.now + START_WAIT);
+            } else {
+                self.end_start(env);
+            }
+        }
+        if self.timers.take_due(ASK_TIMER, env.now) {
+            for node in self.nodes(|state| !matches!(state, LinkState::Passed | LinkState::Open)) {
+                self.send_check(env, node, true);
+                self.timers.set(ASK_TIMER, env.now + ASK_AGAIN);
+            }
+        }
+        if self.timers.take_due(SAVE_TIMER, env.now) {
+            self.save(env, disk);
+        }
+    }
+
+    /// Writes changed marks to the log, if the cluster version allows that.
+    pub fn save(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+        let (layout, links) = (env.layout, &self.links);
+        self.record.retain_marks(|of| {
+            links.contains_key(&of.node)
+                || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
+        });
+        self.timers.stop(SAVE_TIMER);
+        if may_store(layout) {
+            self.record.save(env.store, disk);
+            self.save_later(env.now);
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        self.phase != Phase::Running
+    }
+
+    fn save_later(&mut self, now: Mono) {
+        if !self.record.is_saved() {
+            self.timers.set_by(SAVE_TIMER, now + SAVE_DELAY);
+        }
+    }
+
+    fn end_start_if_checked(&mut self, env: &mut Env<'_>) {
+        let has_checked = |node: &NodeId| {
+            *node == env.me.node
+                || self.links.get(node).is_some_and(|(_, state)| *state != LinkState::Unchecked)
+        };
+        if self.is_starting() && env.layout.is_none_or(|it| it.members.keys().all(has_checked)) {
+            self.end_start(env);
+        }
+    }
+
+    fn end_start(&mut self, env: &mut Env<'_>) {
+        self.phase = Phase::Running;
+        self.timers.stop(START_TIMER);
+        for node in self.nodes(|_| true) {
+            if self.links.get(&node).is_some_and(|(peer, _)| checks_folders(peer)) {
+                self.send_check(env, node, false);
+            }
+        }
+        self.nodes(|state| state == LinkState::Passed).into_iter().for_each(|node| self.open(node));
+    }
+
+    fn send_check(&self, env: &mut Env<'_>, to: NodeId, answer: bool) {
+        let Some((peer, _)) = self.links.get(&to) else { return };
+        for lane in [Lane::Urgent, Lane::Bulk] {
+            let check = FolderCheck {
+                lane,
+                epoch: env.layout.map_or(Epoch(0), |layout| layout.epoch),
+                past: self.record.past(env.store),
+                mark: self.record.mark(peer.replica()),
+                is_starting: self.is_starting(),
+                answer,
+            };
+            env.out.send_unordered(to, LogPosition::START, Message::Folder(Box::new(check)));
+        }
+    }
+
+    fn open(&mut self, node: NodeId) {
+        self.set_state(node, LinkState::Open);
+        self.admitted.push(node);
+    }
+
+    fn set_state(&mut self, node: NodeId, new: LinkState) {
+        if let Some((_, state)) = self.links.get_mut(&node) {
+            *state = new;
+        }
+    }
+
+    fn nodes(&self, is_wanted: impl Fn(LinkState) -> bool) -> Vec<NodeId> {
+        self.links
+            .iter()
+            .filter(|(_, (_, state))| is_wanted(*state))
+            .map(|(node, _)| *node)
+            .collect()
+    }
+}
+
+/// Whether the cluster version allows a [`Record`] in the store. Until then, a restart forgets the marks.
+#[must_use]
+pub fn may_store(layout: Option<&Layout>) -> bool {
+    layout.is_some_and(|layout| ClusterVersion::CROSS_CHECKS <= layout.version)
+}
+
+/// Whether a node's release takes part. Checks go only to those that do, so they work during an upgrade.
+#[must_use]
+pub fn checks_folders(node: &Hello) -> bool {
+    ClusterVersion::CROSS_CHECKS <= node.release.newest
+}
+
+/// Whether a node runs on its folder for the first time, and is in no cluster yet.
+fn is_new(node: &Hello) -> bool {
+    node.boot == BootCount(1) && node.cluster.is_none()
+}

@@ -1,0 +1,152 @@
+//! What a node knows about the past of data folders: the starts on its own, and a mark for each of the others.
+//!
+//! Saving marks makes the log grow. If that raised this node's own mark, the others would save in turn, for ever. So
+//! the batches that only save marks are never announced.
+
+use alloc::vec::Vec;
+
+use crate::collections::Map;
+use crate::format::keys::PAST;
+use crate::format::node::Pasts;
+use crate::model::id::{Incarnation, NodeId, Replica};
+use crate::model::message::folder::{Mark, Past, Start};
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
+
+/// How many of its starts a node remembers.
+const STARTS_MAX: usize = 32;
+
+/// The starts and marks of one node.
+#[derive(Clone, Debug)]
+pub struct Record {
+    starts: Vec<Start>,
+    marks: Map<NodeId, (Incarnation, Mark)>,
+    is_saved: bool,
+    /// The sequence number of the last batch that saved this record, and that of the last other change before it.
+    last_save: (u64, u64),
+}
+
+impl Record {
+    /// Continues what was stored, if anything, with a new start.
+    #[must_use]
+    pub fn new(stored: Option<Pasts>, start: Start) -> Self {
+        let Pasts { mut starts, marks } = stored.unwrap_or_default();
+        starts.drain(..starts.len().saturating_sub(STARTS_MAX - 1));
+        starts.push(start);
+        Self { starts, marks, is_saved: false, last_save: (0, 0) }
+    }
+
+    /// The past of this node's folder.
+    #[must_use]
+    pub fn past(&self, store: &Store) -> Past {
+        Past { starts: self.starts.clone(), seq: store.last_seq() }
+    }
+
+    /// The newest batch on which anything that the node sends now may depend.
+    #[must_use]
+    pub fn announced(&self, store: &Store) -> u64 {
+        self.last_other_change(store).min(store.durable_seq())
+    }
+
+    /// How far another folder is known to have got.
+    #[must_use]
+    pub fn mark(&self, of: Replica) -> Option<Mark> {
+        let (incarnation, mark) = self.marks.get(&of.node)?;
+        (*incarnation == of.incarnation).then_some(*mark)
+    }
+
+    /// Replaces the mark of a folder by one that includes it.
+    pub(super) fn set_mark(&mut self, of: Replica, mark: Mark) {
+        let new = (of.incarnation, mark);
+        self.is_saved &= self.marks.insert(of.node, new) == Some(new);
+    }
+
+    /// Notes that a running node has made this batch durable.
+    pub(super) fn raise_mark(&mut self, of: Replica, seq: u64) {
+        if let Some((incarnation, mark)) = self.marks.get_mut(&of.node)
+            && *incarnation == of.incarnation
+            && mark.seq < seq
+        {
+            (mark.seq, self.is_saved) = (seq, false);
+        }
+    }
+
+    /// Forgets the marks of all other folders.
+    pub(super) fn retain_marks(&mut self, keep: impl Fn(Replica) -> bool) {
+        self.marks.retain(|node, (incarnation, _)| {
+            keep(Replica { node: *node, incarnation: *incarnation })
+        });
+    }
+
+    /// Whether the log has the whole record.
+    pub(super) fn is_saved(&self) -> bool {
+        self.is_saved
+    }
+
+    /// Adds the record to a batch that the caller writes.
+    pub fn add_to(&mut self, batch: &mut Batch) {
+        batch.put_record(PAST, &Pasts { starts: self.starts.clone(), marks: self.marks.clone() });
+        self.is_saved = true;
+    }
+
+    /// Writes the record to the log, unless it is there already or the disk is full.
+    pub(super) fn save(&mut self, store: &mut Store, disk: &mut impl Disk) {
+        if self.is_saved {
+            return;
+        }
+        let (before, mut batch) = (self.last_other_change(store), Batch::default());
+        self.add_to(&mut batch);
+        self.is_saved = store.apply(&batch, disk).is_ok();
+        if self.is_saved {
+            self.last_save = (store.last_change_seq(), before);
+        }
+    }
+
+    fn last_other_change(&self, store: &Store) -> u64 {
+        let (save, before) = self.last_save;
+        if store.last_change_seq() == save { before } else { store.last_change_seq() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format;
+    use crate::model::id::BootCount;
+    use crate::storage::StoreOptions;
+    use crate::storage::disk::memory::MemoryDisk;
+
+    const PEER: Replica = Replica { node: NodeId(2), incarnation: Incarnation(2) };
+
+    fn start(boot: u64) -> Start {
+        Start { boot: BootCount(boot), id: boot, found: 0 }
+    }
+
+    #[test]
+    fn saved_marks_survive_restarts_and_are_not_announced() {
+        let mut disk = MemoryDisk::default();
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let mut batch = Batch::default();
+        batch.put("key", "value");
+        store.apply(&batch, &mut disk).unwrap();
+        let mut record = Record::new(None, start(1));
+        assert_eq!(record.announced(&store), 0, "nothing is durable yet");
+        record.set_mark(PEER, Mark { boot: BootCount(1), start: 7, seq: 0 });
+        for seq in [5, 9, 8] {
+            record.raise_mark(PEER, seq);
+            record.save(&mut store, &mut disk);
+            store.synced(store.end());
+            assert_eq!(record.announced(&store), 1);
+        }
+        assert_eq!(store.last_seq(), 3, "an unchanged record is not saved again");
+
+        for boot in 2..40 {
+            let stored = format::decode(&store.peek(PAST, &disk).unwrap().unwrap()).unwrap();
+            record = Record::new(Some(stored), start(boot));
+            record.save(&mut store, &mut disk);
+        }
+        assert_eq!(record.mark(PEER).map(|mark| mark.seq), Some(9));
+        assert_eq!(record.mark(Replica { incarnation: Incarnation(3), ..PEER }), None);
+        assert_eq!(record.past(&store).starts, (8..40).map(start).collect::<Vec<_>>());
+    }
+}
