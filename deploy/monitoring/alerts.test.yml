@@ -36,6 +36,8 @@ tests:
       - { series: 'kv_storage_full{job="kv",instance="good"}', values: 0x30 }
       - { series: 'kv_storage_suspects{job="kv",instance="bad"}', values: 1x30 }
       - { series: 'kv_storage_suspects{job="kv",instance="good"}', values: 1 1 0x28 }
+      - { series: 'kv_storage_outdated{job="kv",instance="bad"}', values: 1x30 }
+      - { series: 'kv_storage_outdated{job="kv",instance="good"}', values: 0x30 }
       - { series: 'kv_clock_error_seconds{job="kv",instance="bad"}', values: -3600x30 }
       - { series: 'kv_clock_error_seconds{job="kv",instance="good"}', values: 0x30 }
       - { series: 'kv_certificate_expiry_timestamp_seconds{job="kv",instance="bad"}', values: 86400x30 }
@@ -118,6 +120,13 @@ tests:
             exp_annotations:
               summary: bad has damaged data that other replicas have not repaired.
               runbook_url: docs/runbook.md#damaged-disk
+      - alertname: KvFolderOutdated
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: kv, instance: bad, severity: warning }
+            exp_annotations:
+              summary: bad has lost data that it had acknowledged, and has begun anew.
+              runbook_url: docs/runbook.md#outdated-folder
       - alertname: KvClockWrong
         eval_time: 20m
         exp_alerts:

@@ -80,6 +80,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged data that other replicas have not repaired."
           runbook_url: docs/runbook.md#damaged-disk
+      - alert: KvFolderOutdated
+        expr: kv_storage_outdated == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has lost data that it had acknowledged, and has begun anew."
+          runbook_url: docs/runbook.md#outdated-folder
       - alert: KvClockWrong
         expr: abs(kv_clock_error_seconds) > 1
         for: 5m

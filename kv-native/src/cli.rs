@@ -7,6 +7,7 @@ mod check;
 mod client;
 mod exit;
 mod mgmt;
+mod outdated;
 mod output;
 mod play;
 mod probe;

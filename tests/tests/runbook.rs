@@ -3,6 +3,7 @@
 mod backups;
 mod disks;
 mod losses;
+pub(crate) mod rollback;
 mod upgrade;
 
 use std::collections::VecDeque;
@@ -134,6 +135,7 @@ fn every_section_with_commands_has_a_test() {
         include_str!("runbook/backups.rs"),
         include_str!("runbook/disks.rs"),
         include_str!("runbook/losses.rs"),
+        include_str!("runbook/rollback.rs"),
         include_str!("runbook/upgrade.rs"),
     ]
     .concat();

@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::serve::{allow_many_files, keep_files_private, random};
 use super::{Exit, Kind, ask, confirm, probe, tell};
-use crate::server::disk::{FileDisk, FolderError};
+use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
 
 /// The options of `kv recover`.
 #[derive(Args, Debug)]
@@ -49,15 +49,15 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     // This creates no folder if the path is wrong.
     check_owner(&args.dir, &FileDisk::open_to_read(&args.dir).map_err(unusable)?)?;
     let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
-    let survivor =
-        Survivor::read(StoreOptions::SERVER, &Release::default(), &disk).map_err(failed)?;
+    let (survivor, outdated) = match set_aside(&args.dir, &disk) {
+        Some((survivor, files)) => (survivor, Some(files)),
+        None => (read(&disk).map_err(failed)?, None),
+    };
     let (name, mut keep) =
         (survivor.layout.name_of(survivor.me.node), members_named(&survivor.layout, &args.keep)?);
     keep.insert(survivor.me.node);
     let lost: Vec<String> = names(&survivor.layout, |node| !keep.contains(&node));
-    if survivor.damage.is_none()
-        && lost.is_empty()
-        && survivor.membership.is_sole_voter(survivor.me)
+    if !survivor.is_outdated() && lost.is_empty() && survivor.membership.is_sole_voter(survivor.me)
     {
         let message = format!(
             "{name} needs no recovery, or was recovered before; nothing was changed. Start it"
@@ -69,15 +69,41 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     survivor.plan(&keep, entropy).map_err(failed)?;
     losses(&survivor, &keep, &lost).iter().for_each(|line| tell(line));
     ask("Accept the loss?", args.yes)?;
-    let copy = copy::save(&args.dir, &disk).map_err(|error| {
-        Exit::failed(format!("{folder} cannot be copied: {error}; nothing was changed. Free some space, and try again"))
-    })?;
-    survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
+    let no_copy = |error| {
+        Exit::failed(format!(
+            "{folder} cannot be copied: {error}; nothing was lost. Free some space, and try again"
+        ))
+    };
+    let copy = if let Some(files) = outdated {
+        copy::put_back(&files.path, &args.dir, &mut disk).map_err(no_copy)?;
+        drop(disk);
+        let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
+        survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
+        copy::name(&files.path, &args.dir).map_err(no_copy)?
+    } else {
+        let copy = copy::save(&args.dir, &disk).map_err(no_copy)?;
+        survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
+        copy
+    };
     let message = format!(
         "recovered {name}; start it, and the members that you have kept. Its earlier state is in {}, which you can delete once the cluster works",
         copy.display()
     );
     confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
+}
+
+fn read(disk: &impl Disk) -> Result<Survivor, RecoveryError> {
+    Survivor::read(StoreOptions::SERVER, &Release::default(), disk)
+}
+
+/// What the node has set aside, unless it has joined its cluster again since.
+fn set_aside(folder: &Path, disk: &impl Disk) -> Option<(Survivor, OutdatedFiles)> {
+    let files = OutdatedFiles::latest(folder)?;
+    let mut survivor = read(&FileDisk::open_to_read(&files.path).ok()?).ok()?;
+    survivor.mark_outdated();
+    // An interrupted recovery may have put the same files back.
+    let has_joined = read(disk).is_ok_and(|current| current.me != survivor.me);
+    (!has_joined).then_some((survivor, files))
 }
 
 /// Refuses to create files that the node could not read.
@@ -122,7 +148,7 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
     let mut found = probe::members_at(others.map(|(_, member)| member.address.as_str()));
     found.retain(|it| layout.members.contains_key(&NodeId::of_name(&it.name)));
     let running: Set<NodeId> = found.iter().map(|it| NodeId::of_name(&it.name)).collect();
-    let usable = running.iter().copied().chain(survivor.damage.is_none().then_some(me)).collect();
+    let usable = running.iter().copied().chain((!survivor.is_outdated()).then_some(me)).collect();
     let listed = |is_wanted: &dyn Fn(NodeId) -> bool| {
         names(layout, |node| running.contains(&node) && is_wanted(node)).join(",")
     };
@@ -139,9 +165,9 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
             "{name} belongs to another cluster, which does not have the keys in this folder; nothing was changed. Nodes with empty folders may have founded it. Stop its nodes, and try again"
         )
     } else if survivor.is_majority(&usable) && !running.is_empty() {
-        let next = match survivor.damage {
-            Some(_) => "Move this folder away, and start the node with an empty one",
-            None => "Start this node, and remove lost members with kv members remove --force",
+        let next = match survivor.is_outdated() {
+            true => "Start this node; it then joins as a new incarnation",
+            false => "Start this node, and remove lost members with kv members remove --force",
         };
         format!(
             "the metadata group has its majority, because these members answer: {}; nothing was changed. {next}",
@@ -187,6 +213,9 @@ fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<Strin
         lines.push(format!(
             "{damage}. The log will be cut there, which loses {count} durable batches"
         ));
+    }
+    if survivor.is_outdated() && survivor.damage.is_none() {
+        lines.push("its files are outdated: they lack writes that it has acknowledged. Prefer a member whose folder is intact".into());
     }
     if !lost.is_empty() {
         lines.push(format!(

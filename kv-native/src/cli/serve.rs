@@ -13,7 +13,7 @@ use kv_core::io::{Boot, Founding};
 use kv_core::model::auth::Hidden;
 use kv_core::model::limit::Scale;
 use kv_core::model::release::Release;
-use kv_core::node::Node;
+use kv_core::node::{Node, OpenError};
 use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
@@ -23,14 +23,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::{Exit, backup};
+use super::{Exit, backup, outdated};
 use crate::api;
 use crate::api::http::app::App;
 use crate::api::http::files::PageFiles;
 use crate::server::clock::Clock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
-use crate::server::disk::{FileDisk, FolderError};
+use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
 use crate::server::driver::{Control, Ending, Handle};
 use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
@@ -151,11 +151,11 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let shared = Shared {
         transport: transport.clone(),
         security: Arc::clone(&security),
-        own_addresses: setup.own_addresses,
+        own_addresses: setup.own_addresses.clone(),
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
         counts: Counts::default(),
-        monitor: MonitorState::new(recorder),
+        monitor: MonitorState::new(recorder, setup.data.clone()),
     };
     let service = start_service(&handle, shared);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
@@ -175,7 +175,13 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     closing.send_replace(true);
     servers.wait().await;
     handle.control(Control::Stop);
-    finish(if let Some(ending) = ending { ending } else { ended.await })
+    let is_asked_to_stop = ending.is_none();
+    match if let Some(ending) = ending { ending } else { ended.await } {
+        Ok(Ending::Outdated(reason)) if !is_asked_to_stop => {
+            Err(outdated::renew(&setup.data, &reason))
+        }
+        ending => finish(ending, &setup.data),
+    }
 }
 
 /// Starts the tasks that use the service on behalf of the node itself.
@@ -230,10 +236,19 @@ fn open(
     } else if let Some(backup) = backup {
         backup::restore(backup, (&boot, peers), clock.now().wall, (data, &mut disk))?;
     }
-    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| {
+    let outdated = OutdatedFiles::latest(data);
+    if outdated.is_some() {
+        // This node's cluster exists. With other such nodes, it could found an empty one beside it.
+        boot.founding = Founding::Join;
+    }
+    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| match error {
+        OpenError::Outdated(reason) => outdated::renew(data, &reason),
         // The error names a segment by its number, which is also the name of its file.
-        Exit::failed(format!("the data folder {} cannot be used: {error}", data.display()))
+        _ => Exit::failed(format!("the data folder {} cannot be used: {error}", data.display())),
     })?;
+    if let Some(files) = outdated.filter(|_| node.layout().is_none()) {
+        outdated::explain(data, &files);
+    }
     if let Some(restorer) = restorer {
         // With its old data, this node would keep the old cluster alive.
         if node.layout().is_some() {
@@ -281,8 +296,12 @@ fn warn_about_overruled_options(config: NodeConfig, handle: &Handle) {
     });
 }
 
-fn finish(ending: Result<Ending, tokio::sync::oneshot::error::RecvError>) -> Result<(), Exit> {
+fn finish(
+    ending: Result<Ending, tokio::sync::oneshot::error::RecvError>,
+    data: &Path,
+) -> Result<(), Exit> {
     match ending {
+        Ok(Ending::Outdated(reason)) => outdated::announce(data, &reason),
         Ok(Ending::Stopped) => {
             info!("stopped; every acknowledged write is on disk");
             Ok(())

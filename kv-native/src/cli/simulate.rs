@@ -32,7 +32,7 @@ pub(crate) struct SimArgs {
     /// Client operations per second of simulated time [default: drawn from the seed]
     #[arg(long, value_name = "PER_SECOND")]
     ops: Option<u32>,
-    /// Kinds of faults: crash, pause, wipe, cut, loss, disk, drift, settings, members [default: all]
+    /// Kinds of faults: crash, pause, wipe, cut, loss, disk, drift, settings, members, rollback [default: all]
     #[arg(long, value_name = "KIND,KIND")]
     faults: Option<Faults>,
     /// Number of attack rounds in each run; in most of them, a fault begins or ends

@@ -216,7 +216,7 @@ fn describe(report: &FileReport) -> String {
         }
         Checked::Valid(parts) => format!("valid, {parts} sections"),
         Checked::Torn(cut) => format!(
-            "incomplete after offset {} of {}; the rest was never acknowledged and will be discarded on startup",
+            "incomplete after offset {} of {}; as after a crash, the rest will be discarded on startup",
             cut.at.offset,
             cut.at.segment.name()
         ),

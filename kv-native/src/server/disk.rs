@@ -9,6 +9,7 @@
 
 mod file;
 mod folder;
+mod outdated;
 
 use std::io;
 use std::path::Path;
@@ -21,6 +22,7 @@ use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 use folder::Folder;
 pub use folder::FolderError;
 pub(crate) use folder::{make_folder, sync_folder};
+pub(crate) use outdated::OutdatedFiles;
 
 /// The files of one node.
 #[derive(Debug)]

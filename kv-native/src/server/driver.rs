@@ -48,7 +48,7 @@ use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Hello;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::node::Node;
+use kv_core::node::{Halt, Node};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::warn;
@@ -83,6 +83,8 @@ pub(crate) enum Ending {
     Halted(String),
     /// The node must not serve, for this reason.
     Refused(&'static str),
+    /// The data folder is outdated, for this reason.
+    Outdated(String),
 }
 
 /// The node, and everything that connects it to the outside.
@@ -114,7 +116,7 @@ pub(crate) struct Driver {
     handed_over: Option<oneshot::Sender<()>>,
     stop_at: Option<Instant>,
     /// Why the node must not serve; `None` if it may.
-    refused: Option<&'static str>,
+    refused: Option<Ending>,
     /// Whether the clean stop has been recorded in the log.
     stop_recorded: bool,
 }
@@ -288,7 +290,7 @@ impl Driver {
                 self.first_dials.end();
                 self.stop_at = Some(Instant::now() + STOP_WAIT);
             }
-            Control::Refuse(reason) => self.refused = Some(reason),
+            Control::Refuse(ending) => self.refused = Some(ending),
         }
     }
 
@@ -456,31 +458,28 @@ impl Driver {
         }
     }
 
-    /// Whether and why the driver ends now. A clean stop first answers open requests, then records in the
-    /// log that everything is durable.
+    /// Whether and why the driver ends now. A clean stop first answers open requests, then records where
+    /// the log ends.
     fn ending(&mut self) -> Option<Ending> {
-        if self.node.is_too_old() {
-            return Some(Ending::Refused(
-                "the cluster was upgraded, and this release is too old for it; nothing was changed. Start the node with the release that the other members run",
-            ));
+        if let Some((cause, reason)) = self.node.halt_cause().zip(self.node.halted()) {
+            return Some(match cause {
+                Halt::Disk => Ending::Halted(reason.to_owned()),
+                Halt::Outdated => Ending::Outdated(reason.to_owned()),
+                Halt::TooOld => Ending::Refused(
+                    "the cluster was upgraded, and this release is too old for it; nothing was changed. Start the node with the release that the other members run",
+                ),
+            });
         }
-        if let Some(reason) = self.node.halted() {
-            return Some(Ending::Halted(reason.to_owned()));
-        }
-        if let Some(reason) = self.refused {
-            return Some(Ending::Refused(reason));
+        if self.refused.is_some() {
+            return self.refused.take();
         }
         let stop_at = self.stop_at?;
-        if self.clients.is_empty() && self.syncing.is_none() {
-            if !std::mem::replace(&mut self.stop_recorded, true) {
-                self.node.prepare_stop(&mut self.disk);
-                self.deliver();
-            }
-            if self.syncing.is_none() {
-                return Some(Ending::Stopped);
-            }
+        if self.clients.is_empty() && !std::mem::replace(&mut self.stop_recorded, true) {
+            self.node.prepare_stop(self.clock.now(), &mut self.disk);
+            self.deliver();
         }
-        (stop_at <= Instant::now()).then_some(Ending::Stopped)
+        let is_recorded = self.stop_recorded && self.node.has_recorded_stop();
+        (is_recorded || stop_at <= Instant::now()).then_some(Ending::Stopped)
     }
 }
 

@@ -37,7 +37,7 @@ use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;
 use tracing::{debug, warn};
 
-use super::driver::{Arrival, Connection, ConnectionId, Control, Handle, Verdict};
+use super::driver::{Arrival, Connection, ConnectionId, Control, Ending, Handle, Verdict};
 use super::secure::{Key, Security};
 use crate::server::link::{CloseReason, FRAME_MESSAGES_MAX, Gathered, Pings, Process, weight_of};
 
@@ -293,8 +293,14 @@ impl Transport {
             }
             ConnectionError::Refused(reason) => {
                 warn!(who, "connection closed: {error}");
-                if let Some(reason) = reason.reason_to_stop().filter(|_| *trust != Trust::None) {
-                    self.handle.control(Control::Refuse(reason));
+                let ending = match reason {
+                    CloseReason::Outdated => Some(Ending::Outdated(format!(
+                        "its data folder is outdated: {who} has seen a later start of it"
+                    ))),
+                    _ => reason.reason_to_stop().map(Ending::Refused),
+                };
+                if let Some(ending) = ending.filter(|_| *trust != Trust::None) {
+                    self.handle.control(Control::Refuse(ending));
                 }
             }
             ConnectionError::SecretRetired => warn!(who, "connection closed: {error}"),

@@ -13,11 +13,12 @@ mod report;
 mod trace;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use kv_core::health::{MemberReport, Topology, Vitals};
+use kv_core::health::{MemberReport, OutdatedFolder, Topology, Vitals};
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::layout::Layout;
 use serde::de::DeserializeOwned;
@@ -29,6 +30,7 @@ pub(crate) use self::recording::Recording;
 pub(crate) use self::report::ClusterReport;
 pub(crate) use self::trace::Trace;
 use super::{Error, Service};
+use crate::server::disk::OutdatedFiles;
 use crate::server::driver::{Inquiry, Target, Timings};
 use crate::server::meter::Totals;
 use crate::server::recorder::{INTERVAL_MS, Record, Recorder};
@@ -43,6 +45,8 @@ pub(crate) struct Monitor<'a>(pub(super) &'a Service);
 /// What the monitor keeps between calls.
 pub(crate) struct MonitorState {
     pub(super) recorder: Recorder,
+    /// The node's data folder.
+    pub(super) data: PathBuf,
     pub(super) started: SystemTime,
     /// The totals at the last two records, from which the vitals are computed.
     baselines: Mutex<[(Instant, Totals); 2]>,
@@ -68,10 +72,11 @@ enum Question {
 }
 
 impl MonitorState {
-    pub(crate) fn new(recorder: Recorder) -> Self {
+    pub(crate) fn new(recorder: Recorder, data: PathBuf) -> Self {
         let baselines = Mutex::new([(); 2].map(|()| (Instant::now(), Totals::default())));
         Self {
             recorder,
+            data,
             started: SystemTime::now(),
             baselines,
             round: Mutex::default(),
@@ -161,7 +166,20 @@ impl<'a> Monitor<'a> {
             certificate_left_s: expires
                 .map(|at| at as i64 - (now_ms(report.clock_error_ms) / 1_000) as i64),
         };
-        Ok((MemberReport { vitals: Some(vitals), ..report }, layout))
+        let outdated = self.outdated_folder().await;
+        Ok((MemberReport { vitals: Some(vitals), outdated, ..report }, layout))
+    }
+
+    /// The files that this node has set aside, if they are still there.
+    async fn outdated_folder(self) -> Option<OutdatedFolder> {
+        let data = self.state().data.clone();
+        let look = move || {
+            let files = OutdatedFiles::latest(&data)?;
+            let path = std::path::absolute(&files.path).ok()?.display().to_string();
+            Some(OutdatedFolder { path, reason: files.reason() })
+        };
+        // A disk that hangs must not hold up the report that says so.
+        timeout(Duration::from_millis(200), tokio::task::spawn_blocking(look)).await.ok()?.ok()?
     }
 
     /// The answer of a member, unless it has none that this release understands. The caller sets the time limit.

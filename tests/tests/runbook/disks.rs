@@ -9,6 +9,7 @@ use kv_native::server::disk::FileDisk;
 use kv_tests::cluster::Cluster;
 use kv_tests::process::{NodeProcess, eventually};
 
+use super::rollback::wait_until_renewed;
 use super::{Section, fill, has_keys, refuses, start_empty};
 
 /// Mounts a small disk for one process.
@@ -62,12 +63,13 @@ fn one_of_three_damaged_logs_is_saved() {
         node.stop("TERM");
         let log = fs::File::options().write(true).open(node.data.join(end.segment.name())).unwrap();
         log.write_all_at(&[0x55; 40], end.offset).unwrap();
-        let (code, message) = node.fails_to_start();
-        assert!(code == Some(1) && message.contains("kv recover"), "{message}");
     }
 
+    assert_eq!(section.try_run(&cluster.nodes[1]).0, Some(11));
     let node = &mut cluster.nodes[1];
-    assert_eq!(section.try_run(node).0, Some(11));
+    wait_until_renewed(node.start());
+    assert!(node.log().contains("kv recover"), "{}", node.log_tail());
+    node.stop("TERM");
     let printed = section.run(node);
     assert!(printed.contains("The log will be cut there"), "{printed}");
     assert_eq!(section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).0, Some(11));

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kv_core::ClusterVersion;
 use kv_tests::cluster::Cluster;
 use kv_tests::process::{NodeProcess, eventually, kv};
 
@@ -37,7 +38,11 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
         balancer.wait_for_writes();
     });
     for node in &cluster.nodes {
-        eventually("what the new release adds can be used", || node.get("/v1/recovery").is(200));
+        eventually("what the new release adds can be used", || {
+            let metrics = node.get("/metrics").text();
+            let newest = format!("\nkv_cluster_version {}\n", ClusterVersion::NEWEST);
+            metrics.contains(&newest).then_some(()).ok_or(metrics)
+        });
     }
     has_keys(&cluster.nodes[2]);
     if differs {

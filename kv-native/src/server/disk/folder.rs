@@ -19,6 +19,7 @@ use kv_core::storage::disk::DiskError;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
 
+use super::OutdatedFiles;
 use super::file::{OpenFile, lock, wait_for_device};
 
 const LOCK_FILE: &str = "lock";
@@ -53,6 +54,7 @@ impl Folder {
             .open(path.join(LOCK_FILE))
             .map_err(failed)?;
         check_lock(path, lock.try_lock())?;
+        OutdatedFiles::finish(path).map_err(failed)?;
         let files = open_files(path, OpenOptions::new().read(true).write(true)).map_err(failed)?;
         Self::of(path, files, Some(lock)).map_err(failed)
     }
@@ -218,7 +220,7 @@ fn is_log(file: FileId) -> bool {
 }
 
 /// The file with this name; `None` if no file of a node has it.
-fn id_of(name: &str) -> Option<FileId> {
+pub(super) fn id_of(name: &str) -> Option<FileId> {
     let (stem, ending) = name.split_once('.').unwrap_or((name, ""));
     let number = || stem.parse().ok().filter(|number| *number < FileId::NUMBERS);
     let file = match (stem, ending) {

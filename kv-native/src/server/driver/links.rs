@@ -6,8 +6,10 @@
 //!
 //! A data folder belongs to one process. If another process claims the folder of a linked one, either the
 //! old process has ended, or the folder was copied. If the old process answers a ping that was
-//! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]). A folder
-//! with a lower boot count than seen before is an old copy, and is refused as well.
+//! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]).
+//!
+//! The core finds [outdated folders](kv_core::witness). A node of an earlier release takes no part in that, so it is
+//! refused here if its boot count is lower than before.
 
 mod dormant;
 mod sending;
@@ -20,6 +22,7 @@ use std::time::{Duration, Instant};
 use kv_core::io::Input;
 use kv_core::model::id::{BootCount, Incarnation, NodeId};
 use kv_core::model::message::{Envelope, Hello};
+use kv_core::witness::checks_folders;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
@@ -109,7 +112,9 @@ impl Links {
     pub(crate) fn admit(&mut self, new: Connection, own: NodeId) -> (Verdict, Vec<Input>) {
         let mut inputs = Vec::new();
         let Hello { node, incarnation, boot, .. } = new.peer;
-        if self.seen.get(&node).is_some_and(|seen| seen.0 == incarnation && boot < seen.1) {
+        let is_old =
+            self.seen.get(&node).is_some_and(|seen| seen.0 == incarnation && boot < seen.1);
+        if is_old && !checks_folders(&new.peer) {
             return (Verdict::Refused(CloseReason::Outdated), inputs);
         }
         if let Some(link) = self.dormant.remove(&node) {
@@ -299,11 +304,13 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_folder_with_a_lower_boot_count_is_an_old_copy() {
+    fn an_earlier_release_with_a_lower_boot_count_is_refused() {
         let mut links = Links::default();
         links.admit(connection(1, 9, 7, false), NodeId(1));
         links.remove(1);
-        let verdict = links.admit(connection(2, 9, 6, true), NodeId(1)).0;
+        let mut old = connection(2, 9, 6, true);
+        old.peer.release.newest = ClusterVersion::RECOVERY;
+        let verdict = links.admit(old, NodeId(1)).0;
         assert_eq!(verdict, Verdict::Refused(CloseReason::Outdated));
     }
 

@@ -40,7 +40,7 @@ pub(crate) enum Control {
     /// Stop once everything open is done.
     Stop,
     /// Stop at once: the node must not serve, for this reason.
-    Refuse(&'static str),
+    Refuse(super::Ending),
 }
 
 /// What arrives from other nodes.

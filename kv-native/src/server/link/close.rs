@@ -40,10 +40,7 @@ impl CloseReason {
             Self::Copied => Some(
                 "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
             ),
-            Self::Outdated => Some(
-                "this data folder is an old copy: other nodes have seen a newer one. This node must not serve requests, because it would reuse the versions of existing writes. Start it with an empty data folder; it then copies its data from the other nodes",
-            ),
-            Self::Unused | Self::SameName => None,
+            Self::Unused | Self::Outdated | Self::SameName => None,
         }
     }
 }

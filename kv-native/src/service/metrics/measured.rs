@@ -10,6 +10,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use rustix::process::{Resource, getrlimit};
 
 use super::Families;
+use crate::server::disk::OutdatedFiles;
 use crate::server::meter::{BOUNDS_US, Histogram, KEYSPACES, OPERATIONS, OUTCOMES, Totals};
 use crate::service::Service;
 use crate::service::status::Status;
@@ -22,6 +23,7 @@ pub(crate) struct NodeMetrics {
     space: (u64, u64),
     certificate_expires: Option<u64>,
     started_s: u64,
+    has_outdated_files: bool,
 }
 
 impl Service {
@@ -33,6 +35,7 @@ impl Service {
             totals: self.handle.meter().totals(),
             space: monitor.recorder.space(),
             certificate_expires: self.shared.security.certificate_expires(),
+            has_outdated_files: OutdatedFiles::latest(&monitor.data).is_some(),
             started_s: monitor.started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
         }
     }
@@ -59,6 +62,8 @@ impl Collector for NodeMetrics {
             "Size of the file system with the data folder.",
             self.space.1,
         )?;
+        let help = "1 while the data folder has outdated files that the node has set aside.";
+        out.gauge("kv_storage_outdated", help, u64::from(self.has_outdated_files))?;
         let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
         out.gauge(
             "kv_certificate_expiry_timestamp_seconds",

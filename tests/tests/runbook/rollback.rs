@@ -1,0 +1,163 @@
+//! Data folders that go back in time.
+
+use std::fs;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, eventually};
+
+use super::{Section, fill, has_keys};
+use crate::founding::copy;
+
+const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
+
+#[test]
+fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
+    let (mut cluster, mut section) = (Cluster::start(&[0, 1, 2]), Section::of("Outdated folder"));
+    write(&cluster.nodes[2], &KEYSPACES, 0..20);
+    let snapshot = take_snapshot(&cluster.nodes[2]);
+    write(&cluster.nodes[2], &KEYSPACES, 20..40);
+    read(&cluster.nodes[0], &KEYSPACES, 0..40);
+    restore(&mut cluster.nodes[2], &snapshot).start();
+
+    wait_until_renewed(&cluster.nodes[2]);
+    cluster.wait_settled(3);
+    write(&cluster.nodes[2], &KEYSPACES, 40..50);
+    cluster.nodes.iter().for_each(|node| read(node, &KEYSPACES, 0..50));
+    let finding = |node: &NodeProcess| node.get("/v1/cluster?timeout_ms=10000").text();
+    eventually("the finding names the old files", || {
+        let text = finding(&cluster.nodes[0]);
+        (text.contains("outdated_folder") && text.contains("n3/outdated-1"))
+            .then_some(())
+            .ok_or(text)
+    });
+    assert!(cluster.nodes[2].get("/metrics").text().contains("\nkv_storage_outdated 1\n"));
+
+    section.run(&cluster.nodes[2]);
+    eventually("the finding ends", || {
+        let text = finding(&cluster.nodes[0]);
+        (!text.contains("outdated_folder")).then_some(()).ok_or(text)
+    });
+}
+
+#[test]
+fn a_log_that_loses_its_end_loses_no_strong_write_while_another_node_is_behind() {
+    let truncate = |log: &fs::File, end: u64| log.set_len(end * 2 / 3).unwrap();
+    let zero = |log: &fs::File, end: u64| log.write_all_at(&[0; 1 << 20], end * 2 / 3).unwrap();
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    for (round, damage) in [&truncate as &dyn Fn(&fs::File, u64), &zero].into_iter().enumerate() {
+        let (keys, victim, behind) = (50 * round..50 * round + 50, 1 + round, 2 - round);
+        cluster.nodes[behind].stop("TERM");
+        write(&cluster.nodes[0], &["strong"], keys.clone());
+        let status = cluster.nodes[victim].get("/v1/status").json();
+        let end = status["storage"]["log_end"]["offset"].as_u64().unwrap();
+        cluster.nodes[victim].stop("TERM");
+        cluster.nodes[0].stop("TERM");
+        let files = fs::read_dir(&cluster.nodes[victim].data).unwrap().map(|it| it.unwrap().path());
+        let log =
+            files.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
+        damage(&fs::File::options().write(true).open(log).unwrap(), end);
+        let (code, printed) =
+            Section::empty().shell("kv storage verify $DATA", &cluster.nodes[victim]);
+        assert_eq!(code, Some(11), "{printed}");
+
+        wait_until_renewed(cluster.nodes[victim].start());
+        let answer = cluster.nodes[behind]
+            .start()
+            .wait_healthy()
+            .put("/v1/strong/keys/x?timeout_ms=500", b"y");
+        assert_ne!(answer.status, 200, "the only node with the writes is down");
+        cluster.nodes[0].start();
+        cluster.nodes[victim].wait_healthy();
+        cluster.wait_settled(3);
+        cluster.nodes.iter().for_each(|node| read(node, &["strong"], 0..keys.end));
+    }
+}
+
+#[test]
+fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    cluster.nodes[1].stop("TERM");
+    write(&cluster.nodes[2], &KEYSPACES, 0..5);
+    let snapshot = take_snapshot(&cluster.nodes[2]);
+    write(&cluster.nodes[2], &["eventual"], 5..25);
+    cluster.nodes[0].stop("TERM");
+
+    let alone = restore(&mut cluster.nodes[2], &snapshot).start().wait_healthy();
+    eventually("a node serves alone", || alone.get("/v1/eventual/keys/r0?r=1").is(200));
+    cluster.nodes[1].start();
+    write(&cluster.nodes[2], &["eventual"], 25..30);
+    assert!(!cluster.nodes[2].data.join("outdated-1").exists());
+    cluster.nodes[0].start();
+    wait_until_renewed(&cluster.nodes[2]);
+    cluster.nodes[2].wait_healthy();
+    cluster.wait_settled(3);
+    cluster.nodes.iter().for_each(|node| read(node, &["eventual"], 0..30));
+}
+
+#[test]
+fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    fill(&cluster);
+    let snapshots = [1, 2].map(|index| take_snapshot(&cluster.nodes[index]));
+    write(&cluster.nodes[0], &["strong"], 0..3);
+    for (node, snapshot) in cluster.nodes[1..].iter_mut().zip(&snapshots) {
+        node.put("/v1/eventual/keys/last?w=1", b"v");
+        node.stop("TERM");
+        restore(node, snapshot);
+    }
+    // The first node has admitted neither of them when it is lost, because it has no majority.
+    cluster.nodes[1..].iter_mut().for_each(|node| _ = node.start());
+    cluster.nodes[1..].iter().for_each(wait_until_renewed);
+    cluster.nodes[0].kill();
+    cluster.nodes[1].stop("TERM");
+    let (code, printed) = Section::empty().shell("kv recover $DATA --yes", &cluster.nodes[1]);
+    assert!(code == Some(0) && printed.contains("its files are outdated"), "{printed}");
+    has_keys(cluster.nodes[1].start());
+    has_keys(cluster.nodes[2].wait_healthy());
+    assert!(!cluster.nodes[2].log().contains("founded cluster"));
+}
+
+/// Copies the folder of a running node as it is at one moment.
+fn take_snapshot(node: &NodeProcess) -> PathBuf {
+    let snapshot = node.data.with_extension("snapshot");
+    node.pause();
+    copy(&node.data, &snapshot);
+    node.resume();
+    snapshot
+}
+
+fn restore<'a>(node: &'a mut NodeProcess, snapshot: &Path) -> &'a mut NodeProcess {
+    node.kill();
+    fs::remove_dir_all(&node.data).unwrap();
+    fs::rename(snapshot, &node.data).unwrap();
+    node
+}
+
+/// Waits until a node has set its files aside, and has said so.
+pub(crate) fn wait_until_renewed(node: &NodeProcess) {
+    eventually("the node begins anew", || {
+        node.log().contains("Its old files are in").then_some(()).ok_or_else(|| node.log_tail())
+    });
+    assert!(node.data.join("outdated-1/reason.txt").exists());
+}
+
+fn paths(keyspaces: &[&str], numbers: Range<usize>) -> Vec<String> {
+    let of =
+        |number| keyspaces.iter().map(move |keyspace| format!("/v1/{keyspace}/keys/r{number}"));
+    numbers.flat_map(of).collect()
+}
+
+fn write(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
+    for path in paths(keyspaces, numbers) {
+        eventually("a write succeeds", || node.put(&path, path.as_bytes()).is(200));
+    }
+}
+
+fn read(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
+    for path in paths(keyspaces, numbers) {
+        eventually(&format!("{} has {path}", node.name), || node.get(&path).is(200));
+    }
+}
