@@ -5,6 +5,9 @@
 //!
 //! A request that does not fit may wait. That absorbs bursts. But if a client's queue does not drain, it sends more
 //! than can be done, and its further requests are refused at once (after Nichols and Jacobson's `CoDel`, 2012).
+//!
+//! Requests that fit may pass one that waits, but not for ever: they would take whatever the others give back, and a
+//! large request would never find enough.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -20,6 +23,9 @@ use super::lock;
 /// A waiting request passes those of its client that are this many times as large. A client may be a proxy, and the
 /// large requests of one of its users must not shut out the others.
 const PASSING_RATIO: u64 = 16;
+
+/// A waiting request is overdue once those that have passed it add up to its amount divided by this.
+const OVERDUE_RATIO: u64 = 4;
 
 /// Who uses a pool.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +71,8 @@ struct Waiter {
     amount: u64,
     own: u64,
     since: Instant,
+    /// What later requests have taken while this one was the first of its client.
+    passed: u64,
     grant: oneshot::Sender<Permit>,
 }
 
@@ -93,7 +101,7 @@ impl Pool {
         amount: u64,
         own: u64,
     ) -> Option<Permit> {
-        let is_taken = lock(&self.0).take(client, amount, own);
+        let is_taken = lock(&self.0).take(client, amount, own, usize::MAX);
         is_taken.then(|| self.permit(client, amount))
     }
 
@@ -108,7 +116,7 @@ impl Pool {
     ) -> Option<Permit> {
         let granted = {
             let mut state = lock(&self.0);
-            if state.take(client, amount, own) {
+            if state.take(client, amount, own, usize::MAX) {
                 return Some(self.permit(client, amount));
             }
             state.enqueue(client, amount, own, patience / 4)?
@@ -157,23 +165,50 @@ impl Pool {
 }
 
 impl State {
-    fn take(&mut self, client: &Client, amount: u64, own: u64) -> bool {
+    /// Takes an amount if it fits, and if it may pass the first `ahead` queues.
+    fn take(&mut self, client: &Client, amount: u64, own: u64, ahead: usize) -> bool {
         let Some(left) = self.capacity.checked_sub(self.used + amount) else { return false };
-        // With more than a quarter standing, the only request could leave nothing for the others.
-        let standing = || self.standing.get(client).filter(|it| **it <= self.capacity / 4);
-        let is_only =
-            |held: u64| held <= own || standing().is_some_and(|it| held.saturating_sub(own) <= *it);
-        match self.held.get_mut(client) {
-            Some(held) if *held + amount > left && !is_only(*held) => return false,
-            Some(held) => *held += amount,
-            None => drop(self.held.insert(client.clone(), amount)),
+        let exceeds_share = self.held.get(client).is_some_and(|held| held + amount > left);
+        if exceeds_share && !self.is_only(client, own) {
+            return false;
         }
-        self.used += amount;
+        // A request that has begun must go on, because it holds what the others wait for.
+        if own == 0 && self.must_yield(client, amount, ahead) {
+            return false;
+        }
+        for first in self.queues.iter_mut().take(ahead).filter_map(|(_, queue)| queue.front_mut()) {
+            first.passed += amount;
+        }
+        self.add(client, amount);
         true
     }
 
+    /// Whether a request that holds `own` is the only one of its client that holds anything.
+    fn is_only(&self, client: &Client, own: u64) -> bool {
+        let others = self.held.get(client).map_or(0, |held| held.saturating_sub(own));
+        // With more than a quarter standing, the only request could leave nothing for the others.
+        let standing = self.standing.get(client).filter(|it| **it <= self.capacity / 4);
+        others <= standing.copied().unwrap_or(0)
+    }
+
+    /// Whether a new request must wait for an overdue one in the first `ahead` queues. That holds up other clients only
+    /// if its own client has nothing to give back, so nobody gains from asking for more than its share.
+    fn must_yield(&self, client: &Client, amount: u64, ahead: usize) -> bool {
+        self.queues.iter().take(ahead).any(|(waiting, queue)| {
+            queue.front().filter(|first| first.is_overdue()).is_some_and(|first| {
+                match waiting == client {
+                    true => !first.lets_pass(amount),
+                    false => self.is_only(waiting, first.own),
+                }
+            })
+        })
+    }
+
     fn add(&mut self, client: &Client, amount: u64) {
-        *self.held.entry(client.clone()).or_default() += amount;
+        match self.held.get_mut(client) {
+            Some(held) => *held += amount,
+            None => drop(self.held.insert(client.clone(), amount)),
+        }
         self.used += amount;
     }
 
@@ -202,18 +237,18 @@ impl State {
         let queue = &mut self.queues[at].1;
         while queue.pop_front_if(|waiter| waiter.grant.is_closed()).is_some() {}
         let ((grant, granted), since) = (oneshot::channel(), Instant::now());
+        let waiter = Waiter { amount, own, since, passed: 0, grant };
         if own > 0 {
             // It has begun, and gives back what it holds only once it is done.
-            queue.push_front(Waiter { amount, own, since, grant });
+            queue.push_front(waiter);
             return Some(granted);
         }
-        let is_passed =
-            |waiter: &Waiter| waiter.own == 0 && amount <= waiter.amount / PASSING_RATIO;
+        let is_passed = |earlier: &Waiter| earlier.lets_pass(amount);
         if queue.front().is_some_and(|first| !is_passed(first) && first.since + standing < since) {
             return None;
         }
         let at = queue.iter().position(is_passed).unwrap_or(queue.len());
-        queue.insert(at, Waiter { amount, own, since, grant });
+        queue.insert(at, waiter);
         Some(granted)
     }
 
@@ -222,7 +257,7 @@ impl State {
         let (mut served, mut at) = (Vec::new(), 0);
         while let Some((client, mut queue)) = self.queues.remove(at) {
             while queue.pop_front_if(|waiter| waiter.grant.is_closed()).is_some() {}
-            match queue.pop_front_if(|waiter| self.take(&client, waiter.amount, waiter.own)) {
+            match queue.pop_front_if(|waiter| self.take(&client, waiter.amount, waiter.own, at)) {
                 Some(waiter) => {
                     served.push((client.clone(), waiter));
                     self.queues.push_back((client, queue));
@@ -235,6 +270,17 @@ impl State {
             }
         }
         served
+    }
+}
+
+impl Waiter {
+    /// Whether a new request of the same client goes first.
+    fn lets_pass(&self, amount: u64) -> bool {
+        self.own == 0 && amount <= self.amount / PASSING_RATIO
+    }
+
+    fn is_overdue(&self) -> bool {
+        self.amount <= self.passed.saturating_mul(OVERDUE_RATIO) && !self.grant.is_closed()
     }
 }
 
@@ -294,6 +340,7 @@ impl fmt::Display for Client {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use futures_util::future::maybe_done;
 
     use super::*;
 
@@ -354,6 +401,55 @@ mod tests {
         drop(permit);
         assert_eq!(small.now_or_never().unwrap().unwrap().amount(), 1);
         assert!(large.await.is_some());
+    }
+
+    /// Lets a request for 24 of 56 wait while each of `senders` has one for 4 open, and replaces it as soon as it has
+    /// ended. Returns how many of them end before the large one is served.
+    fn ended_before_a_large_request(senders: &[&str]) -> Option<usize> {
+        let (pool, large) = (Pool::new(56), user("large"));
+        let senders: Vec<Client> = senders.iter().copied().map(user).collect();
+        let send = |client| maybe_done(pool.take(client, 4, 0, LONG).boxed());
+        let mut open: Vec<_> = senders.iter().map(send).collect();
+        assert!(open.iter_mut().all(|request| request.now_or_never().is_some()));
+        let mut waiting = Box::pin(pool.take(&large, 24, 0, LONG));
+        (0..1_000).find(|turn| {
+            let is_served = (&mut waiting).now_or_never().is_some_and(|permit| permit.is_some());
+            let at = turn % open.len();
+            if (&mut open[at]).now_or_never().is_some() {
+                open[at] = send(&senders[at]);
+                (&mut open[at]).now_or_never();
+            }
+            is_served
+        })
+    }
+
+    #[tokio::test]
+    async fn a_stream_of_smaller_requests_does_not_starve_a_large_one() {
+        let machines = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+        assert_eq!(ended_before_a_large_request(&machines), Some(4));
+        assert_eq!(ended_before_a_large_request(&["large"; 4]), Some(5), "of the same client");
+    }
+
+    #[tokio::test]
+    async fn a_request_that_waits_for_the_share_of_its_client_holds_up_nobody_else() {
+        let (pool, greedy) = (Pool::new(56), user("greedy"));
+        let _held = pool.try_take(&greedy, 24, 0);
+        let mut waiting = Box::pin(pool.take(&greedy, 24, 0, LONG));
+        assert!((&mut waiting).now_or_never().is_none());
+        assert!((0..100).all(|_| pool.try_take(&user("other"), 4, 0).is_some()));
+    }
+
+    #[tokio::test]
+    async fn a_waiting_request_holds_up_none_that_has_begun_and_none_after_it_has_ended() {
+        let (pool, large, other) = (Pool::new(56), user("large"), user("other"));
+        let _held = pool.try_take(&user("slow"), 40, 0);
+        let mut waiting = Box::pin(pool.take(&large, 24, 0, LONG));
+        assert!((&mut waiting).now_or_never().is_none());
+        let begun = pool.try_take(&other, 6, 0).expect("the first one may pass");
+        assert!(pool.try_take(&user("third"), 1, 0).is_none());
+        assert!(pool.try_take(&other, 1, begun.amount()).is_some());
+        drop(waiting);
+        assert!(pool.try_take(&user("third"), 1, 0).is_some());
     }
 
     #[test]
