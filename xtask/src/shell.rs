@@ -5,7 +5,7 @@
 
 mod steps;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::env;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -22,7 +22,13 @@ pub(crate) use steps::{print_times, step};
 thread_local! {
     /// The file that gets the output of this thread's commands. Without one, the user sees the output.
     static LOG: RefCell<Option<File>> = const { RefCell::new(None) };
+    /// How many cores the commands of this thread may use. Without a limit, they use all.
+    static CORES: Cell<Option<usize>> = const { Cell::new(None) };
 }
+
+/// The variables that limit the threads of Cargo, of Rust's tests, of Vitest and of the page's bundler.
+const THREAD_LIMITS: [&str; 4] =
+    ["CARGO_BUILD_JOBS", "RUST_TEST_THREADS", "VITEST_MAX_WORKERS", "RAYON_NUM_THREADS"];
 
 /// Runs a command to its end.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
@@ -65,6 +71,11 @@ pub(crate) fn log_to(path: &Path) -> Result<()> {
     let file = File::create(path).with_context(|| format!("cannot create {}", path.display()))?;
     LOG.set(Some(file));
     Ok(())
+}
+
+/// Limits the builds and tests that this thread runs to a number of cores.
+pub(crate) fn limit_cores(cores: usize) {
+    CORES.set(Some(cores));
 }
 
 /// The same command with a low priority: it gets the processor time that others leave.
@@ -115,6 +126,9 @@ fn start(command: &mut Command) -> Result<Child> {
         }
         None => println!("    $ {}", text(command)),
     }
+    if let Some(cores) = CORES.get() {
+        command.envs(THREAD_LIMITS.map(|name| (name, cores.to_string())));
+    }
     let child = command.stdin(Stdio::null()).spawn();
     child.with_context(|| format!("`{}` cannot be started", text(command)))
 }
@@ -147,6 +161,15 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(error.contains("was still running after"), "{error}");
+    }
+
+    #[test]
+    fn a_limit_on_cores_reaches_builds_and_tests_in_the_background() {
+        let script = r#"[ "$CARGO_BUILD_JOBS $RUST_TEST_THREADS" = "77 77" ]"#;
+        let check = || run(&mut in_background(Command::new("sh").args(["-c", script])));
+        assert!(check().is_err());
+        limit_cores(77);
+        check().unwrap();
     }
 
     #[test]

@@ -1,14 +1,15 @@
-//! `cargo xtask test`: runs the tests of all areas side by side.
+//! `cargo xtask test`: runs the tests of all areas, but no more at once than the machine has cores for.
 //!
-//! Tests of real nodes and of the page wait most of the time, but must not be kept waiting. Simulations only
-//! compute. So these run in the background, and the processor is always busy. Each area has a log in
-//! `target/test-logs`, which is printed if the area fails.
+//! Tests of real nodes and of the page have real time limits, and fail if they wait too long for the processor. So the
+//! native programs are built first, on all cores. Then the areas share the cores ([`schedule`]). Each area has a log
+//! in `target/test-logs`, which is printed if the area fails.
 
 mod artifacts;
 mod native;
+mod schedule;
 mod web;
 
-use std::panic::resume_unwind;
+use std::num::NonZero;
 use std::path::Path;
 use std::{fs, thread};
 
@@ -49,6 +50,34 @@ pub(crate) enum Area {
     Browser,
 }
 
+impl Area {
+    /// When the area starts. The longest come first, so that all cores are busy until the end. The other areas that
+    /// need the page come long after `browser`, which builds it.
+    fn turn(self) -> u8 {
+        match self {
+            Self::Nodes => 0,
+            Self::Browser => 1,
+            Self::Sim => 2,
+            Self::Core => 3,
+            Self::Wasm => 4,
+            Self::Stage => 5,
+            Self::Unit => 6,
+            Self::Page => 7,
+        }
+    }
+
+    /// How many of a machine's cores the area can keep busy.
+    fn most_cores(self, cores: usize) -> usize {
+        match self {
+            // These tests mostly wait. On average, each uses a third of a core.
+            Self::Nodes => native::clusters_at_once(cores).div_ceil(2),
+            // Only their builds have more than one thread.
+            Self::Browser | Self::Wasm | Self::Page => cores.div_ceil(4),
+            Self::Unit | Self::Core | Self::Sim | Self::Stage => cores,
+        }
+    }
+}
+
 /// The tests to run.
 pub(crate) struct Selection<'a> {
     pub(crate) areas: &'a [Area],
@@ -73,15 +102,18 @@ impl Selection<'_> {
         }
         let logs = &workspace::target_folder()?.join("test-logs");
         fs::create_dir_all(logs)?;
-        println!("The areas run side by side. Their output is in {}.", logs.display());
-        let failures: Vec<String> = thread::scope(|scope| {
-            let start = |&area| scope.spawn(move || self.test_with_log(area, artifacts, logs));
-            let threads: Vec<_> = self.areas.iter().map(start).collect();
-            let results = threads.into_iter().map(|thread| thread.join());
-            let errors =
-                results.filter_map(|end| end.unwrap_or_else(|panic| resume_unwind(panic)).err());
-            errors.map(|error| format!("  {error:#}")).collect()
+        artifacts.prepare();
+        let cores = cores();
+        println!("The areas share {cores} cores. Their output is in {}.", logs.display());
+        let mut areas = self.areas.to_vec();
+        areas.sort_by_key(|area| area.turn());
+        let jobs = areas.into_iter().map(|area| (area, area.most_cores(cores)));
+        let results = schedule::run(cores, jobs, |area, cores| {
+            shell::limit_cores(cores);
+            self.test_with_log(area, artifacts, logs)
         });
+        let errors = results.into_iter().filter_map(Result::err);
+        let failures: Vec<String> = errors.map(|error| format!("  {error:#}")).collect();
         let command = if self.is_soak { "soak" } else { "test" };
         ensure!(
             failures.is_empty(),
@@ -125,6 +157,11 @@ impl Selection<'_> {
     fn size(&self) -> Option<(&'static str, &'static str)> {
         self.is_soak.then_some(("KV_SOAK", "1"))
     }
+}
+
+/// How many cores this process may use.
+fn cores() -> usize {
+    thread::available_parallelism().map_or(1, NonZero::get)
 }
 
 /// Whether a line of a log is the total of a test program that has tests, or a test's warning.

@@ -69,7 +69,7 @@ fn attack_all(seeds: Vec<u64>) -> BTreeMap<u64, Report> {
         }
     };
     thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+        for _ in 0..crate::threads() {
             scope.spawn(work);
         }
     });

@@ -66,7 +66,7 @@ fn search(
         }
     };
     thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+        for _ in 0..crate::threads() {
             scope.spawn(work);
         }
     });

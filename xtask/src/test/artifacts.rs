@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
+use std::thread;
 
 use anyhow::{Result, anyhow};
 
@@ -14,9 +15,16 @@ use crate::setup::{self, Browser, Wasm};
 pub(super) struct Artifacts<'a> {
     areas: &'a [Area],
     programs: OnceLock<Result<()>>,
+    node_tools: OnceLock<Result<NodeTools>>,
     wasm: OnceLock<Result<Wasm>>,
     page: OnceLock<Result<PathBuf>>,
     browser: OnceLock<Result<Browser>>,
+}
+
+/// What the tests of real nodes run besides `kv`.
+pub(super) struct NodeTools {
+    pub(super) python: PathBuf,
+    pub(super) prometheus: PathBuf,
 }
 
 impl<'a> Artifacts<'a> {
@@ -25,9 +33,34 @@ impl<'a> Artifacts<'a> {
         Self { areas, ..Self::default() }
     }
 
+    /// Builds the native programs, and meanwhile downloads tools, which mostly waits for the network. If any of
+    /// this fails, the areas that need it report that.
+    pub(super) fn prepare(&self) {
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                if self.areas.contains(&Area::Nodes) {
+                    let _ = self.node_tools();
+                }
+                if self.areas.contains(&Area::Browser) {
+                    let _ = self.browser();
+                }
+            });
+            let _ = self.programs();
+        });
+    }
+
     /// Builds the native programs that the areas need.
     pub(super) fn programs(&self) -> Result<()> {
         once(&self.programs, || native::build(self.areas)).copied()
+    }
+
+    /// The tools for the tests of real nodes.
+    pub(super) fn node_tools(&self) -> Result<&NodeTools> {
+        once(&self.node_tools, || {
+            let python = setup::ensure_python()?;
+            setup::ensure_system_tools()?;
+            Ok(NodeTools { python, prometheus: setup::ensure_prometheus()? })
+        })
     }
 
     /// The tools that build WebAssembly.

@@ -7,12 +7,18 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::{Area, Artifacts, Selection};
+use super::artifacts::NodeTools;
+use super::{Area, Artifacts, Selection, cores};
 use crate::page::{self, Profile};
-use crate::{setup, shell, workspace};
+use crate::{shell, workspace};
 
-/// How many tests of real nodes run at once. They mostly wait, so two cores are enough for these.
-const CLUSTERS_AT_ONCE: &str = "3";
+/// The most tests of real nodes that run at once, however many cores there are. They share one disk.
+const CLUSTERS_MAX: usize = 6;
+
+/// How many tests of real nodes run at once on a machine with this many cores.
+pub(super) fn clusters_at_once(cores: usize) -> usize {
+    cores.min(CLUSTERS_MAX)
+}
 
 /// Builds the programs of these areas.
 pub(super) fn build(areas: &[Area]) -> Result<()> {
@@ -72,15 +78,13 @@ pub(super) fn stage(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Res
 
 /// Runs the tests in `tests/tests`.
 pub(super) fn nodes(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    let python = setup::ensure_python()?;
-    setup::ensure_system_tools()?;
-    let prometheus = setup::ensure_prometheus()?;
+    let NodeTools { python, prometheus } = artifacts.node_tools()?;
     artifacts.programs()?;
     shell::step("test real nodes", "processes, files and the command line", || {
         let mut cargo = cargo_test(selection, &["--test=nodes"])?;
         cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_PYTHON", python);
         cargo.env("KV_PROMETHEUS", prometheus);
-        shell::run(cargo.args(["--test-threads", CLUSTERS_AT_ONCE]))
+        shell::run(cargo.arg(format!("--test-threads={}", clusters_at_once(cores()))))
     })
 }
 

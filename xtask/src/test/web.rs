@@ -23,7 +23,7 @@ pub(super) fn wasm(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
         let mut command = wasm.command("wasm-pack")?;
         command.args(["test", "--headless", "--chrome", "--chromedriver"]).arg(&browser.driver);
         command.args(["--mode", "no-install", "kv-wasm"]);
-        // The default of 20 s is too short while other areas use the processor.
+        // The default of 20 s is for all tests together, which need much longer.
         command.env("WASM_BINDGEN_TEST_TIMEOUT", "900");
         shell::run(command.envs(selection.size()))
     })
