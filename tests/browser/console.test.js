@@ -194,7 +194,7 @@ test('the console replaces a dead member, marks old data, and opens its report o
   await expect(async () => {
     await field(page, 'Time').press('ArrowLeft');
     expect(await page.locator('h1').textContent()).toMatch(/db3 .* silent/);
-  }).toPass({ intervals: [0], timeout: 30_000 });
+  }).toPass({ intervals: [0] });
   await expect(page.getByRole('status')).toContainText('as it was at');
 });
 

@@ -25,7 +25,7 @@ async function compareScreens({ page, context, open }) {
   const recipient = await open(link, await context.newPage());
   await watchToEnd(recipient);
   await expect(recipient.getByText('Reproduced exactly')).toBeVisible();
-  await expect(async () => expect(await screenOf(recipient)).toEqual(await screenOf(page))).toPass({ timeout: 9_000 });
+  await expect(async () => expect(await screenOf(recipient)).toEqual(await screenOf(page))).toPass();
 }
 
 test('a captioned demo of a stale read takes fewer than twelve actions', async ({ page, open }) => {

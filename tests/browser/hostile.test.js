@@ -7,21 +7,17 @@ import { join } from 'node:path';
 import { chromium, expect, test as base } from '@playwright/test';
 import { LAUNCH } from './browser.js';
 
-/** Returns an unused port. */
-async function freePort() {
-  const server = createServer();
-  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
+const LISTENING = /listening on (\S+);/;
 
 const test = base.extend({
   /** A node on this machine, with a secret value. */
   node: async ({}, use) => {
     const folder = mkdtempSync(join(tmpdir(), 'kv-test-'));
-    const address = `127.0.0.1:${await freePort()}`;
-    const node = spawn(process.env.KV_BIN, ['node', '--listen', address, '--data', join(folder, 'data')]);
+    const node = spawn(process.env.KV_BIN, ['node', '--listen', '127.0.0.1:0', '--data', join(folder, 'data')]);
+    let log = '';
+    node.stderr.on('data', (text) => (log += text));
+    await expect.poll(() => log).toMatch(LISTENING);
+    const address = LISTENING.exec(log)[1];
     const url = `http://${address}`;
     await expect.poll(async () => (await fetch(`${url}/health`).catch(() => ({}))).status).toBe(200);
     await fetch(`${url}/v1/eventual/keys/secret`, { method: 'PUT', body: 'alert("read")' });

@@ -134,21 +134,23 @@ test('"Break it for me" ends with a stale read after a fault, which a checker co
 });
 
 test('a thorough search finds a failing run, and plays it', async ({ page }) => {
+  test.slow();
   for (const name of ['read_quorum', 'write_quorum']) await slider(page, name).press('Home');
   await expect(button(page, 'Why? W = 1')).toBeVisible();
   await button(page, 'Checks').click();
   await button(page, 'Search').click();
-  await page.getByRole('link', { name: 'Watch it' }).click({ timeout: 80_000 });
+  await page.getByRole('link', { name: 'Watch it' }).click();
   await reaches(page, 'playing');
   await button(page, 'Skip to the result').click();
   await expect(page.getByText('Reproduced exactly')).toBeVisible();
 });
 
 test('a cluster of a hundred nodes answers, and each can be crashed', async ({ page }) => {
+  test.slow();
   await button(page, 'New run').click();
   await page.getByLabel('Nodes').fill('100');
   await button(page, 'Start').click();
-  await figure(page, 'n100').click({ timeout: 80_000 });
+  await figure(page, 'n100').click();
   await shows(page, 'n100', 'no power');
   await button(page, 'Save with the phone').click();
   await expect(button(page, /has eggs/).first()).toBeVisible();

@@ -6,7 +6,7 @@ export default defineConfig({
   testMatch: '*.test.js',
   outputDir: 'results',
   timeout: 120_000,
-  expect: { timeout: 30_000 },
+  expect: { timeout: 30_000, toPass: { timeout: 30_000 } },
   workers: 1,
   reporter: 'list',
   use: {

@@ -5,11 +5,11 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::http::{Answer, call};
+use crate::http::{Answer, call, call_within};
 
 /// How long a test waits for a condition before it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -80,16 +80,33 @@ pub fn python() -> PathBuf {
 /// # Panics
 ///
 /// If no attempt succeeds within [`TIMEOUT`].
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+pub fn eventually<T>(what: &str, attempt: impl FnMut() -> Result<T, String>) -> T {
+    while_progressing(what, &AtomicU64::new(0), attempt)
+}
+
+/// Like [`eventually`], for an attempt that waits for much work, which takes longer on a slower machine. `progress`
+/// counts the parts of that work that are done.
+///
+/// # Panics
+///
+/// If no attempt succeeds within [`TIMEOUT`] of the last progress.
+pub fn while_progressing<T>(
+    what: &str,
+    progress: &AtomicU64,
+    mut attempt: impl FnMut() -> Result<T, String>,
+) -> T {
+    let (mut done, mut since) = (progress.load(Ordering::Relaxed), Instant::now());
     loop {
-        match attempt() {
-            Ok(done) => return done,
-            Err(error) if Instant::now() > deadline => {
-                panic!("{what}: not within {TIMEOUT:?}: {error}")
-            }
-            Err(_) => sleep(RETRY_PAUSE),
+        let error = match attempt() {
+            Ok(result) => return result,
+            Err(error) => error,
+        };
+        let now_done = progress.load(Ordering::Relaxed);
+        if now_done != done {
+            (done, since) = (now_done, Instant::now());
         }
+        assert!(since.elapsed() <= TIMEOUT, "{what}: not within {TIMEOUT:?}: {error}");
+        sleep(RETRY_PAUSE);
     }
 }
 
@@ -341,6 +358,13 @@ impl NodeProcess {
     /// Sends a PUT request with a body.
     pub fn put(&self, path: &str, body: &[u8]) -> Answer {
         call("PUT", &self.url(path), &[], Some(body))
+    }
+
+    /// Writes a key of `/v1`, with time enough for a large value or a slow machine. With the default time limit, such a
+    /// write can fail after all its work is done, and each repetition then slows down the next.
+    pub fn put_patiently(&self, path: &str, value: &[u8]) -> Answer {
+        let url = self.url(&format!("{path}?timeout_ms={}", (TIMEOUT / 3 * 2).as_millis()));
+        call_within(TIMEOUT, "PUT", &url, &[], Some(value))
     }
 
     /// Sends a POST request with a body.

@@ -53,7 +53,7 @@ fn invalid_keyspaces_keys_and_values_are_refused() {
     let large = vec![b'x'; (8 << 20) + 1];
     let error = node.put("/v1/eventual/keys/large", &large).is(413).unwrap().text();
     assert!(error.contains("value_bytes_max (8388608 bytes)"), "{error}");
-    node.put("/v1/eventual/keys/large", &large[1..]).is(200).unwrap();
+    node.put_patiently("/v1/eventual/keys/large", &large[1..]).is(200).unwrap();
     assert_eq!(node.get("/v1/eventual/keys/large").body.len(), 8 << 20);
 
     node.put("/config", b"{\"value_bytes_max\": 10}").is(200).unwrap();

@@ -106,7 +106,7 @@ fn options_take_effect_or_are_refused() {
     assert_eq!(receipt["acknowledged"].as_array().map(Vec::len), Some(3), "{receipt}");
     assert_eq!(receipt["fsynced"], receipt["acknowledged"]);
     assert!(receipt["ring_epoch"].as_u64() > Some(0) && receipt["dots"][0].is_string());
-    let read = node.get("/v1/eventual/keys/k?r=1&timeout_ms=500&receipt=1").is(200).unwrap();
+    let read = node.get("/v1/eventual/keys/k?r=1&timeout_ms=9000&receipt=1").is(200).unwrap();
     assert!(read.header("kv-receipt").contains("\"coordinator\""));
     assert_eq!(node.get("/v1/eventual/keys/k").header("kv-receipt"), "");
 

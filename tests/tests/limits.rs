@@ -230,7 +230,7 @@ fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
 #[test]
 fn idle_connections_are_closed() {
     let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
-    node.put("/v1/eventual/keys/large", &vec![b'x'; LARGE]).is(200).unwrap();
+    node.put_patiently("/v1/eventual/keys/large", &vec![b'x'; LARGE]).is(200).unwrap();
     let silent = connect(&node);
     let mut half = connect(&node);
     half.write_all(b"GET /health HTTP/1.1\r\nHost: localhost").unwrap();

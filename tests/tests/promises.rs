@@ -25,7 +25,7 @@ fn a_backup_has_every_acknowledged_write_or_names_the_missing_member() {
     let folder = |name| cluster.folder.path().join(name).to_str().unwrap().to_owned();
     let [refused, stale, complete] = ["refused", "stale", "complete"].map(folder);
     eventually("causal has begun", || cluster.nodes[0].put("/v1/causal/keys/k0", b"v").is(200));
-    assert_eq!(kv(&cluster.nodes[0], &["settings", "request_timeout_ms", "300"]).0, Some(0));
+    set_request_timeout(&cluster.nodes[0], "300");
     cluster.nodes[2].kill();
     for number in 0..100 {
         for keyspace in ["eventual", "causal"] {
@@ -42,7 +42,7 @@ fn a_backup_has_every_acknowledged_write_or_names_the_missing_member() {
     assert_eq!(manifest(&stale)["stale"], true);
 
     // This node has missed all writes, and is asked as soon as it is back.
-    assert_eq!(kv(&cluster.nodes[0], &["settings", "request_timeout_ms", "5000"]).0, Some(0));
+    set_request_timeout(&cluster.nodes[0], "5000");
     cluster.nodes[2].start().wait_healthy();
     let (code, message) = kv(&cluster.nodes[2], &["backup", &complete]);
     assert!(
@@ -50,6 +50,16 @@ fn a_backup_has_every_acknowledged_write_or_names_the_missing_member() {
         "{message}"
     );
     assert_eq!(manifest(&complete)["stale"], false);
+}
+
+/// The change itself has the old time limit, which may be too short for one attempt.
+fn set_request_timeout(node: &NodeProcess, ms: &str) {
+    eventually("the time limit changes", || {
+        match kv(node, &["settings", "request_timeout_ms", ms]) {
+            (Some(0), _) => Ok(()),
+            (_, message) => Err(message),
+        }
+    });
 }
 
 fn manifest(folder: &str) -> Value {

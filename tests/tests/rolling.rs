@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use kv_core::model::id::NodeId;
 use kv_tests::cluster::Cluster;
 use kv_tests::http::Client;
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::process::{NodeProcess, command, eventually, while_progressing};
 use tungstenite::Message as Frame;
 
 use crate::test_or_soak;
@@ -123,7 +123,7 @@ impl Balancer {
 
     pub(crate) fn wait_for_writes(&self) {
         let wanted = self.writes.load(Relaxed) + 60;
-        eventually("clients have written", || {
+        while_progressing("clients have written", &self.writes, || {
             (self.writes.load(Relaxed) >= wanted).then_some(()).ok_or_else(String::new)
         });
     }

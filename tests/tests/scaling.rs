@@ -46,9 +46,7 @@ fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
     wait_until_dormant(&cluster);
     cluster.nodes[13].kill();
     for (number, node) in cluster.nodes[..13].iter().cycle().take(260).enumerate() {
-        node.put(&format!("/v1/eventual/keys/other{number}?timeout_ms=20000"), b"value")
-            .is(200)
-            .unwrap();
+        node.put_patiently(&format!("/v1/eventual/keys/other{number}"), b"value").is(200).unwrap();
     }
 }
 

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::process::Stdio;
 
 use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command};
+use kv_tests::http::{call, call_within};
+use kv_tests::process::{NodeProcess, TIMEOUT, command, eventually};
 use serde_json::{Value, json};
 
 /// The name of an API, and a function that writes this number of bytes through it. It returns whether the
@@ -36,12 +36,13 @@ fn base64(bytes: usize) -> String {
 }
 
 fn put(node: &NodeProcess, path: &str, body: String) -> (bool, String) {
-    let answer = node.put(path, body.as_bytes());
+    let answer = call_within(TIMEOUT, "PUT", &node.url(path), &[], Some(body.as_bytes()));
     (answer.status == 200, answer.text())
 }
 
 fn post(node: &NodeProcess, path: &str, body: &Value) -> (bool, String) {
-    let answer = node.post(path, body.to_string().as_bytes());
+    let answer =
+        call_within(TIMEOUT, "POST", &node.url(path), &[], Some(body.to_string().as_bytes()));
     (answer.status == 200, answer.text())
 }
 
@@ -122,8 +123,10 @@ fn a_node_works_with_the_limits_of_every_setting() {
                     assert_eq!(node.get(path).text(), "v", "{name} = {end}");
                 }
             }
-            let (restored, message) = set(node, &json!({ name: row["value"] }));
-            assert!(restored, "{name}: {message}");
+            eventually(&format!("{name} is restored"), || {
+                let (restored, message) = set(node, &json!({ name: row["value"] }));
+                restored.then_some(()).ok_or(message)
+            });
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Clients write more than a link or a disk can take. They are slowed down or refused, and nothing else happens.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
 use kv_tests::cluster::Cluster;
 use kv_tests::http::Client;
-use kv_tests::process::eventually;
+use kv_tests::process::{eventually, while_progressing};
 use serde_json::json;
 
 use super::slow_links::{self, Link};
@@ -66,11 +66,12 @@ fn overload(
     keys: u32,
 ) -> u32 {
     let (value, next, refused) = (noise(256 << 10), Mutex::new(0..keys), AtomicU32::new(0));
+    let stored = AtomicU64::new(0);
     let write = || {
         let client = Client::new(Duration::from_secs(10));
         while let Some(number) = { next.lock().unwrap().next() } {
             let url = cluster.nodes[0].url(&format!("/v1/{keyspace}/keys/k{number}{options}"));
-            eventually("the write succeeds", || {
+            while_progressing("the write succeeds", &stored, || {
                 let answer = client.call("PUT", &url, &[], Some(&value));
                 if answer.status != 200 {
                     assert_eq!(
@@ -84,6 +85,7 @@ fn overload(
                 }
                 answer.is(200)
             });
+            stored.fetch_add(1, Relaxed);
         }
     };
     thread::scope(|scope| (0..clients).for_each(|_| drop(scope.spawn(write))));

@@ -17,7 +17,7 @@ fn fill_with_siblings(node: &NodeProcess, [first, second]: [u8; 2]) {
     let absent = node.get(&format!("{SIBLINGS}?r=1")).is(404).unwrap();
     let url = node.url(&format!("{SIBLINGS}?w=1&timeout_ms=20000"));
     let headers = [("kv-context", absent.header("kv-context"))];
-    let put = |value: &[u8]| call("PUT", &url, &headers, Some(value)).status;
+    let put = |value: &[u8]| call_within(TIMEOUT, "PUT", &url, &headers, Some(value)).status;
     assert_eq!(
         [put(&vec![first; LARGE / 2]), put(&vec![second; LARGE / 2]), put(b"x")],
         [200, 200, 409]
@@ -74,7 +74,7 @@ fn the_watches_of_a_client_leave_room_for_its_largest_values() {
     for keyspace in ["eventual", "strong"] {
         let mut watch = Events::open(&node, &format!("/v1/{keyspace}/watch"), &[]);
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("the value is stored", || node.put(&path, &vec![b'7'; LARGE]).is(200));
+        eventually("the value is stored", || node.put_patiently(&path, &vec![b'7'; LARGE]).is(200));
         let event = watch.next_data();
         assert!(event.name.is_empty(), "{}", event.data);
         drop(watch);
@@ -88,7 +88,9 @@ fn a_watch_without_memory_ends_and_can_resume() {
     let paths = ["eventual", "strong"].map(|keyspace| {
         let start = Events::open(&node, &format!("/v1/{keyspace}/watch"), &[]).next().unwrap().id;
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("the value is stored", || node.put(&path, &vec![b'7'; 7 * MIB]).is(200));
+        eventually("the value is stored", || {
+            node.put_patiently(&path, &vec![b'7'; 7 * MIB]).is(200)
+        });
         (format!("/v1/{keyspace}/watch"), start)
     });
     let set_timeout = |ms: u32| {

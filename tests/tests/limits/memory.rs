@@ -3,10 +3,11 @@
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 
 use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::process::{NodeProcess, eventually, while_progressing};
 use serde_json::{Value, json};
 
 use super::attacker::{self, Attack};
@@ -28,7 +29,7 @@ fn no_operation_lets_a_client_exceed_the_budget() {
     let value = vec![b'7'; VALUE_BYTES];
     let store = |keyspace: &str| {
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("a large value is stored", || node.put(&path, &value).is(200));
+        eventually("a large value is stored", || node.put_patiently(&path, &value).is(200));
     };
     KEYSPACES.into_iter().for_each(store);
     let is_served = || node.put("/v1/strong/keys/small", b"v").is(200).map(drop);
@@ -83,7 +84,7 @@ fn millions_of_empty_operations_in_one_message_take_little_memory() {
 #[test]
 fn a_proxy_stays_within_its_budget() {
     let (folder, node) = node(&[]);
-    node.put("/v1/eventual/keys/large", &vec![b'7'; test_or_soak(MIB, VALUE_BYTES)])
+    node.put_patiently("/v1/eventual/keys/large", &vec![b'7'; test_or_soak(MIB, VALUE_BYTES)])
         .is(200)
         .unwrap();
     let mut proxy = NodeProcess::proxy(folder.path(), &[&node.address]);
@@ -110,7 +111,7 @@ fn the_largest_value_is_served_while_another_machine_leaves_it_unread() {
     let (_folder, node) = node(&[BUDGET]);
     let value = vec![b'7'; LARGE];
     for path in KEYSPACES.map(|keyspace| format!("/v1/{keyspace}/keys/large")) {
-        eventually("the value is stored", || node.put(&path, &value).is(200));
+        eventually("the value is stored", || node.put_patiently(&path, &value).is(200));
         let attack = Attack::complete("GET", &path, b"");
         let is_served = || node.get(&path).is(200).map(|answer| assert!(answer.body == value));
         check(&node, &attack, is_served, attack.over_http_1(&node, 200));
@@ -123,7 +124,7 @@ fn the_largest_values_in_many_shards_stay_within_the_budget_and_can_be_listed() 
     let (value, keys) = (vec![b'7'; LARGE], test_or_soak(32, 200));
     for key in 0..keys {
         let path = format!("/v1/strong/keys/{key:03}");
-        eventually("the value is stored", || node.put(&path, &value).is(200));
+        eventually("the value is stored", || node.put_patiently(&path, &value).is(200));
     }
     let page =
         eventually("a page is listed", || node.get("/v1/strong/keys?after=009").is(200)).json();
@@ -136,11 +137,15 @@ fn concurrent_writes_of_the_largest_values_stay_within_the_budget() {
     let cluster = Cluster::start_with(&[0, 1, 2], &["--memory", BUDGET.1]);
     let value = &vec![b'7'; LARGE];
     for keyspace in KEYSPACES {
+        let stored = &AtomicU64::new(0);
         thread::scope(|scope| {
             for (key, node) in cluster.nodes.iter().cycle().take(9).enumerate() {
                 let path = format!("/v1/{keyspace}/keys/{key}");
                 scope.spawn(move || {
-                    eventually("the value is stored", || node.put(&path, value).is(200))
+                    // A node has memory for one of these at a time, and refuses those that wait too long.
+                    let put = || node.put_patiently(&path, value).is(200);
+                    while_progressing("the value is stored", stored, put);
+                    stored.fetch_add(1, Relaxed);
                 });
             }
         });

@@ -103,10 +103,11 @@ impl Links {
 
     /// The next change in the congestion of a link, as an input for the node.
     pub(crate) fn next_congestion(&mut self) -> Option<Input> {
-        if self.backed_up.is_empty() {
-            return None;
-        }
-        let (mut change, now) = (None, Instant::now());
+        if self.backed_up.is_empty() { None } else { self.congestion_at(Instant::now()) }
+    }
+
+    fn congestion_at(&mut self, now: Instant) -> Option<Input> {
+        let mut change = None;
         let bytes_max = self.bytes_max / 2 / self.backed_up.len() as u64;
         self.backed_up.retain(|peer, congested| {
             let backlog = self.links.get(peer).map(|link| &link.backlog).filter(|it| it.is_large());
@@ -197,9 +198,10 @@ mod tests {
         let (key, object) = (Bytes::from(vec![0; 3 << 20]), Object::default());
         let envelope =
             envelope(EventualMessage::Store { correlation: 1, epoch: Epoch(1), key, object });
-        let later = Instant::now() + Duration::from_secs(3_600);
+        let before = Instant::now();
+        let later = before + Duration::from_secs(3_600);
         assert_eq!(links.send(Lane::Bulk, &envelope), None);
-        assert_eq!(links.next_congestion(), Some(Input::Congested { peer, congested: true }));
+        assert_eq!(links.congestion_at(before), Some(Input::Congested { peer, congested: true }));
         assert_eq!(links.close_if_overfull(peer, later), None, "there is still room");
         let down =
             links.send(Lane::Bulk, &envelope).or_else(|| links.close_if_overfull(peer, later));
