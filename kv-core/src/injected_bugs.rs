@@ -205,6 +205,8 @@ pub enum Bug {
     MarksIgnored,
     /// After a start, a node claims to have seen all counters that it had reserved, without asking the other owners.
     LostWritesClaimed,
+    /// A node calls its users current although it may have missed a change.
+    OldUsersTrusted,
 }
 
 impl Bug {
@@ -287,7 +289,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 33] = [
+    pub const PROMISES: [Self; 34] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -321,6 +323,7 @@ impl Bug {
         Self::CutLinksIgnored,
         Self::MarksIgnored,
         Self::LostWritesClaimed,
+        Self::OldUsersTrusted,
     ];
 }
 

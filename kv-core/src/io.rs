@@ -128,6 +128,16 @@ pub enum Input {
         /// Whether the link is congested now.
         congested: bool,
     },
+    /// An attempt to open a link to a member has failed. Without this input, a starting node waits several seconds
+    /// for that member before it calls its users [current](crate::node::Node::users_current_until).
+    Unreachable {
+        /// The member.
+        peer: NodeId,
+    },
+    /// The users are no longer [current](crate::node::Node::users_current_until). The node refuses the requests that
+    /// still wait for a way to another node as [outdated](crate::error::Unavailable::UsersOutdated), so that the shell
+    /// can check their rights again.
+    Recall,
 }
 
 /// Something for the shell to do at once. The node itself holds messages and replies back until

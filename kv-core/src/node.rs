@@ -17,6 +17,7 @@ mod dispatch;
 mod export;
 mod groups;
 mod inspect;
+mod known_users;
 mod links;
 pub mod metadata;
 mod opening;
@@ -54,6 +55,7 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::Manifest;
 use crate::model::message::{CorrelationId, Hello, Message};
+use crate::model::request::admin::AdminRequest;
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::{Request, Room};
 use crate::model::ring::layout::Layout;
@@ -140,6 +142,7 @@ pub struct Node {
     metadata_snapshot: Option<(Manifest, Bytes)>,
     /// Whether the leader of the metadata group must review who votes in it.
     voters_due: bool,
+    known_users: known_users::KnownUsers,
     timers: TimerTable<7>,
     sync_outstanding: bool,
     full: bool,
@@ -179,6 +182,7 @@ impl Node {
             self.refuse(input);
             return;
         }
+        self.known_users.on_input(now.mono);
         let concerns_groups = concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
@@ -194,6 +198,9 @@ impl Node {
             Input::Timer => self.on_timer(now, disk),
             Input::Stopping => self.begin_stop(now),
             Input::Unsent(envelope) => self.on_unsent(now, *envelope, disk),
+            Input::Unreachable { peer } if self.cluster.linked().contains_key(&peer) => {}
+            Input::Unreachable { peer } => self.known_users.give_up(peer),
+            Input::Recall => self.recall(now, disk),
         }
         if self.halted.is_none() {
             self.continue_after_checks(now, disk);
@@ -220,6 +227,7 @@ impl Node {
             self.strong.next_deadline(),
             self.causal.next_deadline(),
             self.groups.next_deadline(),
+            self.known_users.next_deadline(),
             self.timers.next(),
         ];
         deadlines.into_iter().fold(None, earliest)
@@ -446,7 +454,7 @@ impl Node {
             self.transfer_to_first_listed(now);
             self.review_exports(now);
             self.review_surveys(now, disk);
-            self.timers.set(REVIEW_TIMER, now.mono + self.review_interval());
+            self.set_review_timer(now.mono + self.review_interval());
         }
         self.groups.tick(now.mono);
         if self.timers.take_due(SCRUB_TIMER, now.mono) {
@@ -481,6 +489,7 @@ impl Node {
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
     fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut impl Disk) {
         self.announce_condition(now);
+        self.confirm_users(now);
         loop {
             for change in self.causal.take_proposals() {
                 // A refused proposal is repeated.
@@ -507,6 +516,7 @@ impl Node {
             self.out.job(id, job);
         }
         self.answer_compactions();
+        self.answer_user_checks(now);
         if let Some(failure) = self.store.failure().cloned() {
             self.halt_with(Halt::Disk, &failure);
         } else if self.request_sync() {
@@ -557,6 +567,18 @@ impl Node {
         }
     }
 
+    /// Refuses the requests that have not begun, so that the shell checks their rights again.
+    fn recall(&mut self, now: Now, disk: &mut impl Disk) {
+        self.early_requests.retain(|(id, request, _)| {
+            let stays = matches!(request, Request::Admin(AdminRequest::CheckUsers(_)));
+            if !stays {
+                self.out.reply(*id, LogPosition::START, Err(Unavailable::UsersOutdated.into()));
+            }
+            stays
+        });
+        self.with_strong(now, disk, |strong, env| strong.recall(env));
+    }
+
     fn on_cancel(&mut self, id: RequestId) {
         self.early_requests.retain(|(early, ..)| *early != id);
         self.cluster.forget_change(id);
@@ -564,6 +586,7 @@ impl Node {
         self.causal.cancel(id);
         self.eventual.cancel(id);
         self.compactions.remove(&id);
+        self.known_users.cancel(id);
         self.surveys.retain(|_, survey| !survey.is_for(id));
     }
 
@@ -638,10 +661,10 @@ fn cause_of(input: &Input) -> Cause {
         Input::Message(envelope) => Cause::Message { from: envelope.from, id: envelope.id },
         Input::Request { id, .. } | Input::Cancel { id } => Cause::Request(*id),
         Input::Link { peer, .. } => Cause::Link(peer.node),
-        Input::Congested { peer, .. } => Cause::Link(*peer),
+        Input::Congested { peer, .. } | Input::Unreachable { peer } => Cause::Link(*peer),
         Input::Unsent(envelope) => Cause::Link(envelope.to),
         Input::Synced { upto, .. } => Cause::Synced(*upto),
         Input::JobDone { id, .. } => Cause::Job(*id),
-        Input::Timer | Input::Stopping => Cause::Timer,
+        Input::Timer | Input::Stopping | Input::Recall => Cause::Timer,
     }
 }

@@ -23,36 +23,37 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue};
 use kv_core::model::error::Code;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api::http::error::Failure;
+use crate::api::http::names::{PROXY, REMOTE};
 use crate::server::connections::{Connections, Handler};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use placement::Placement;
 use server::Server;
 
-/// Marks requests of proxies, so that a proxy can refuse to be the server of another one, or of itself.
-const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
-
 /// How long requests wait until the first server has said where keys are.
 const START_WAIT: Duration = Duration::from_secs(2);
 
 /// Starts to follow the servers at these addresses, and returns the handler of the proxy.
 ///
-/// `authorization` is for the proxy's own requests, and `hosts` are the names by which browsers reach it.
+/// `authorization` is for the proxy's own requests, and `hosts` are the names by which browsers reach it. `is_open`
+/// says that it serves other machines.
 pub(crate) fn start(
     servers: Vec<String>,
+    is_open: bool,
     authorization: Option<HeaderValue>,
     hosts: Vec<String>,
     connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
 ) -> Handler {
-    let mut headers = HeaderMap::from_iter([(PROXY, HeaderValue::from_static("1"))]);
+    let is_unprotected = is_open && authorization.is_none();
+    let mut headers = mark(is_open);
     headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
     let servers = servers.into_iter().map(|address| Arc::new(Server::new(address))).collect();
     let waiting = "no server has answered yet; nothing was changed. Try again shortly";
@@ -61,7 +62,25 @@ pub(crate) fn start(
     let proxy =
         Arc::new(Proxy { headers, servers, placement, connections, security, audit_log, hosts });
     tokio::spawn(Arc::clone(&proxy).follow_servers());
+    if is_unprotected {
+        tokio::spawn(warn_if_served(proxy.placement.subscribe()));
+    }
     routes::handler(proxy)
+}
+
+/// The header of every request to a server. Without it, a server on this machine would take all clients for local ones.
+/// It also lets a proxy refuse to be the server of another one, or of itself.
+fn mark(is_remote: bool) -> HeaderMap {
+    HeaderMap::from_iter([(PROXY, HeaderValue::from_static(if is_remote { REMOTE } else { "1" }))])
+}
+
+/// Warns once the servers have answered a proxy that has no token, because they then serve its clients without one, too.
+async fn warn_if_served(mut placement: watch::Receiver<Arc<Placement>>) {
+    if placement.wait_for(|placement| !matches!(**placement, Placement::Unknown(_))).await.is_ok() {
+        tracing::warn!(
+            "other machines can read and change every pair through this proxy without a token; create users and run kv auth enable, or restrict access with a firewall"
+        );
+    }
 }
 
 /// What all requests share.

@@ -23,6 +23,7 @@ pub(crate) mod cluster;
 pub(crate) mod decimal;
 mod error;
 pub(crate) mod eventual;
+mod exposure;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod status;
@@ -60,6 +61,8 @@ pub(crate) struct Shared {
     pub(crate) security: Arc<Security>,
     /// The addresses that the node listens on and advertises, as `HOST:PORT`.
     pub(crate) own_addresses: Vec<String>,
+    /// Whether other machines can connect to any address that it listens on.
+    pub(crate) listens_to_others: bool,
     /// The shards of the `causal` keyspace that the node was started with.
     pub(crate) first_shards: Option<ShardingChange>,
     /// Becomes true when the node stops, which ends all watches.

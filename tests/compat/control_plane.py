@@ -4,9 +4,10 @@ import json
 import secrets
 import signal
 import ssl
+import urllib.error
 
 import tools
-from processes import fetch, fetch_json, free_port, output, say, wait_for
+from processes import check, fetch, fetch_json, free_port, output, say, wait_for
 from stores import Kv, kv_program
 
 USER = "kubernetes"
@@ -36,6 +37,12 @@ def start_secured_kv(processes):
     store.kv("auth", "user", "admin", "--role", "root", "--password", input=password)
     store.kv("auth", "login", "admin", folder / "admin.token", input=password)
     store.kv("auth", "enable", "--token-file", folder / "admin.token")
+    try:
+        store.call(store.names[0], "kv/range", {"key": "AA=="})
+    except urllib.error.HTTPError as refusal:
+        check(refusal.code == 400, f"a client without a certificate got status {refusal.code}")
+    else:
+        check(False, "the store serves a client without a certificate")
     store.token = (folder / "admin.token").read_text().strip()
     return store
 

@@ -1,5 +1,6 @@
 //! Clusters with users, roles and tokens.
 
+mod current;
 mod etcd;
 mod leases;
 mod secrets;
@@ -107,6 +108,11 @@ fn ask(node: &NodeProcess, token: &str, method: &str, path: &str, body: &str) ->
 
 /// Sends a request and returns the status, without waiting for the end of the response. Some have no end.
 fn status(node: &NodeProcess, token: &str, method: &str, path: &str, body: &str) -> u16 {
+    status_of(send(node, token, method, path, body))
+}
+
+/// Sends a request without waiting for its response.
+fn send(node: &NodeProcess, token: &str, method: &str, path: &str, body: &str) -> TcpStream {
     let mut stream = TcpStream::connect(&node.address).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (host, length) = (&node.address, body.len());
@@ -118,6 +124,10 @@ fn status(node: &NodeProcess, token: &str, method: &str, path: &str, body: &str)
         "{method} {path} HTTP/1.1\r\nHost: {host}\r\n{authorization}Content-Type: application/json\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
     );
     stream.write_all(request.as_bytes()).unwrap();
+    stream
+}
+
+fn status_of(stream: TcpStream) -> u16 {
     let mut first = String::new();
     BufReader::new(stream).read_line(&mut first).unwrap();
     first.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_default()

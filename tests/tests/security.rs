@@ -1,5 +1,8 @@
 //! Access to a node by other programs, other machines, and other users of the same machine.
 
+#[cfg(target_os = "linux")]
+mod recipes;
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -251,7 +254,12 @@ ip link add here type veth peer name there netns $other
 ip address add 10.77.0.1/24 dev here && ip link set here up
 other() { nsenter --target $other --net "$@"; }
 other ip address add 10.77.0.2/24 dev there && other ip link set there up
-"$@" > log 2>&1 &
+"#;
+
+/// Starts a node on the first machine, and requests its status from both.
+#[cfg(target_os = "linux")]
+const STATUS_FROM_BOTH: &str = r#"
+"$KV" node "$@" --name a --data data > log 2>&1 &
 node=$!
 until "$KV" status --addr 127.0.0.1:7101 > answer 2>&1; do
   kill -0 $node 2>/dev/null || { echo "not started: $(cat log)"; exit; }
@@ -262,17 +270,17 @@ link='exec 3<>/dev/tcp/10.77.0.1/7101; printf "GET /ws/peer HTTP/1.0\r\n\r\n" >&
 echo "link: $(other bash -c "$link")"
 "#;
 
-/// Starts a node on the first machine, and requests its status from both. Returns the output.
+/// Runs a script on the first machine. Returns the output.
 #[cfg(target_os = "linux")]
-fn from_two_machines(start: &[&str], variables: &[(&str, &str)]) -> String {
+fn on_two_machines(script: &str, arguments: &[&str], variables: &[(&str, &str)]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let is_root = fs::metadata("/proc/self").map(|it| std::os::unix::fs::MetadataExt::uid(&it));
     let mut unshare = Command::new("unshare");
     if !is_root.is_ok_and(|user| user == 0) {
         unshare.args(["--user", "--map-root-user"]);
     }
-    unshare.args(["--net", "sh", "-c", TWO_MACHINES, "sh"]).arg(kv()).arg("node").args(start);
-    unshare.args(["--name", "a", "--data", "data"]).current_dir(folder.path());
+    unshare.args(["--net", "sh", "-c", &format!("{TWO_MACHINES}{script}"), "sh"]);
+    unshare.args(arguments).current_dir(folder.path());
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("KV_")) {
         unshare.env_remove(name);
     }
@@ -313,7 +321,7 @@ fn other_machines_are_served_only_if_this_was_configured() {
             "not started: kv: 10.77.0.2:7101 is on another machine",
         ),
     ] {
-        let output = from_two_machines(start, variables);
+        let output = on_two_machines(STATUS_FROM_BOTH, start, variables);
         assert!(output.contains(expected), "{start:?} {variables:?}: {output}");
         // An option for clients opens no links.
         let has_links = start.contains(&"--insecure") || variables == private;

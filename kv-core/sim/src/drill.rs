@@ -14,6 +14,7 @@ mod copies;
 mod keyspace;
 mod progress;
 mod recovery;
+mod rights;
 mod rollback;
 mod safe_to_stop;
 mod status;
@@ -39,7 +40,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 33] = [
+pub const DRILLS: [Drill; 34] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -81,6 +82,7 @@ pub const DRILLS: [Drill; 33] = [
     Drill { promise: "clean-up", name: "causal tombstones", stage: cleanup::causal_tombstones },
     Drill { promise: "status", name: "catching up", stage: status::catching_up },
     Drill { promise: "status", name: "backup", stage: status::backup },
+    Drill { promise: "status", name: "missed users", stage: rights::missed_users },
     Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },
     Drill { promise: "time", name: "lifetime across leaders", stage: time::across_leaders },
     Drill { promise: "status", name: "safe to stop", stage: safe_to_stop::random_states },

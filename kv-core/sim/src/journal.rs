@@ -195,6 +195,8 @@ fn describe(step: &Step) -> String {
             Input::JobDone { id, .. } => format!("the end of job {}", id.0),
             Input::Timer => String::from("a deadline"),
             Input::Stopping => String::from("the request to stop"),
+            Input::Unreachable { peer } => format!("a failed attempt to reach {peer}"),
+            Input::Recall => String::from("the recall of waiting requests"),
             Input::Unsent(_) => String::from("a message that was not sent"),
             Input::Congested { peer, .. } => {
                 format!("a change of congestion on the link to {peer}")

@@ -119,6 +119,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::OwnWritesNotHandedOver => "delete after replacement",
         Bug::DeadDataKept => "mass delete",
         Bug::ReadyWhileBehind => "catching up",
+        Bug::OldUsersTrusted => "missed users",
         Bug::IncompleteScan => "backup",
         Bug::OwnClockTrusted => "wrong clock",
         Bug::LogClockLags => "lifetime across leaders",

@@ -95,6 +95,7 @@ pub enum Problem {
     MissedWrites,
     SettingsDiffer,
     Moving,
+    OpenAccess,
     StaleReads,
     SharedZone,
 }
@@ -232,7 +233,7 @@ fn headline(Diagnosis { services, findings, members, .. }: &Diagnosis) -> String
         }
         () => "Reads and writes work.",
     };
-    match (findings.first().filter(|it| it.problem < Problem::StaleReads), members.len()) {
+    match (findings.first().filter(|it| it.problem < Problem::OpenAccess), members.len()) {
         (Some(finding), _) => format!("{} {effect}", finding.summary),
         (None, 1) => format!("The only member is healthy. {effect}"),
         (None, count) => format!("All {count} members are healthy. {effect}"),

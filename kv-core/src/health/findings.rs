@@ -26,6 +26,7 @@ pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) 
         missed_writes(seen),
         settings(seen),
         moving(seen),
+        open_access(seen),
         stale_reads(seen),
         shared_zone(seen),
     ];
@@ -262,6 +263,22 @@ fn moving(seen: &Observations<'_>) -> Option<Finding> {
         advice: "Keep all members running until it has arrived.".into(),
         evidence: [format!("The layout of epoch {} has not settled.", seen.topology.epoch)].into(),
         members: Vec::new(),
+    })
+}
+
+fn open_access(seen: &Observations<'_>) -> Option<Finding> {
+    let exposure = |(member, report): (u16, &MemberReport)| {
+        let open_to = report.vitals.as_ref()?.open_to?;
+        Some((member, format!("{} serves {open_to}.", report.name)))
+    };
+    let (members, evidence): (Vec<u16>, Vec<String>) = seen.reports().filter_map(exposure).unzip();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::OpenAccess,
+        summary: format!("Clients on other machines need no token at {}.", seen.names(&members)),
+        consequence: "They can read and change everything.".into(),
+        advice: "Create users and run kv auth enable, or restrict access with a firewall.".into(),
+        evidence,
+        members,
     })
 }
 

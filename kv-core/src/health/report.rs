@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -99,6 +100,30 @@ pub struct Vitals {
     pub disk_free_bytes: u64,
     /// Seconds until its certificate expires, if it has one. Negative if it has expired.
     pub certificate_left_s: Option<i64>,
+    /// Who can read its keys from other machines without a token or a certificate, if anybody can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_to: Option<Exposure>,
+}
+
+/// The other machines whose clients need no token and no certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "snake_case")]
+pub enum Exposure {
+    /// Those with private addresses.
+    PrivateNetworks,
+    /// All that reach the port.
+    Everyone,
+}
+
+impl fmt::Display for Exposure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::PrivateNetworks => "every machine on a private network",
+            Self::Everyone => "every machine that reaches the port",
+        })
+    }
 }
 
 impl MemberReport {

@@ -80,6 +80,7 @@ pub enum Operation {
     Upgrade,
     Backup,
     Recover,
+    CheckUsers,
 }
 
 /// Why a message was dropped.

@@ -16,7 +16,7 @@ use crate::model::request::strong::StrongRequest;
 use crate::model::request::{Reply, Request};
 use crate::model::ring::layout::Shard;
 use crate::model::settings::{Setting, SettingsDocument};
-use crate::model::time::{Now, Stamp};
+use crate::model::time::{Micros, Now, Stamp};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
 
@@ -44,6 +44,12 @@ impl Node {
             }
             AdminRequest::ChangeAuth(change) => {
                 self.request_change(now, id, PendingChange::Auth(change))
+            }
+            AdminRequest::CheckUsers(certainty) => {
+                // An election may have to end first.
+                let election = 2 * self.settings.get(Setting::ElectionTimeoutMs);
+                let patience = election + self.settings.get(Setting::RequestTimeoutMs);
+                self.known_users.check(now.mono, id, certainty, Micros::from_millis(patience));
             }
             AdminRequest::FinalizeUpgrade => self.finalize_upgrade(now, id),
             AdminRequest::Compact => {
@@ -227,6 +233,7 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             AdminRequest::AddPeer { .. } => Operation::AddPeer,
             AdminRequest::RemoveMember { .. } => Operation::RemoveMember,
             AdminRequest::ChangeAuth(_) => Operation::ChangeAuth,
+            AdminRequest::CheckUsers(_) => Operation::CheckUsers,
             AdminRequest::Compact => Operation::Compact,
             AdminRequest::FinalizeUpgrade => Operation::Upgrade,
             AdminRequest::FindLostShards | AdminRequest::RecoverShards(_) => Operation::Recover,

@@ -49,7 +49,7 @@ impl Node {
         self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
             strong.insert_shards(env, shards, at);
         });
-        let layout = adoption.layout.clone();
+        let (layout, switched) = (adoption.layout.clone(), adoption.switched);
         let newcomers = self.newcomers(&layout);
         self.out.send_as_member_of(layout.cluster, at);
         if leaves {
@@ -65,9 +65,9 @@ impl Node {
         });
         self.report_changes(&layout);
         self.cluster.adopted(now, adoption, at, &mut self.out);
+        self.note_users(now, switched);
         for node in newcomers {
-            // Sent right behind the layout, so that the new member does not serve requests under other
-            // settings.
+            // Sent right behind the layout, so that the new member uses no other settings.
             self.gossip.send_settings(node, false, &mut self.out);
         }
         self.voters_due = true;

@@ -30,10 +30,12 @@ impl Node {
         if !is_accepted && !matches!(message, Message::Folder(_)) {
             return; // For the protocols, the link is not up yet.
         }
-        if let Message::Gossip(GossipMessage::Heartbeats { epoch, .. }) = message {
-            self.request_missing_layout(now, cluster, from, epoch);
-        }
         let sender = Replica { node: from, incarnation };
+        if let Message::Gossip(GossipMessage::Heartbeats { epoch, .. }) = message
+            && cluster == self.cluster.hello().cluster
+        {
+            self.on_epoch(now, sender, epoch);
+        }
         match message {
             Message::Folder(check) => {
                 if self.with_witness(now, |witness, env| witness.on_check(env, sender, &check)) {
@@ -145,10 +147,15 @@ impl Node {
                 && mine.eras != layout.eras
                 && mine.replaces(&layout, sender)
         });
+        let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
+        let (epoch, mut lacks_users) = (layout.epoch, false);
         if is_before_recovery {
             self.send_layout(sender.node);
         } else if let Some(adoption) = self.cluster.consider(layout) {
-            self.adopt(now, adoption, disk);
+            lacks_users = !self.adopt(now, adoption, disk) && !has_same_users;
+        }
+        if !lacks_users {
+            self.known_users.on_layout(sender.node, epoch);
         }
     }
 
@@ -165,19 +172,25 @@ impl Node {
         }
     }
 
-    /// Asks for the latest layout if this node was removed and admitted again, but missed the layout
-    /// that says so. It then receives heartbeats all the same, and its answer shows that it lags.
-    fn request_missing_layout(
-        &mut self,
-        now: Now,
-        cluster: Option<ClusterId>,
-        from: NodeId,
-        epoch: Epoch,
-    ) {
-        let removed = self.cluster.layout().filter(|_| self.cluster.membership().is_none());
-        if removed.is_some_and(|layout| Some(layout.cluster) == cluster && layout.epoch < epoch) {
-            self.gossip.send_heartbeats(now, from, self.epoch(), &self.settings, &mut self.out);
+    /// Takes in the epoch in the heartbeats of any node of this cluster.
+    ///
+    /// This node drops them if it has missed the layout that admits the sender, or that admits itself again. If
+    /// nobody else will send that layout, it answers all the same, and its answer shows that it lags.
+    fn on_epoch(&mut self, now: Now, sender: Replica, epoch: Epoch) {
+        let is_dropped = match self.cluster.membership() {
+            None => self.cluster.layout().is_some(),
+            Some(layout) => {
+                !layout.is_member(sender.node, sender.incarnation) && !self.is_in_touch()
+            }
+        };
+        let (from, mine) = (sender.node, self.epoch());
+        if is_dropped && mine < epoch {
+            self.gossip.send_heartbeats(now, from, mine, &self.settings, &mut self.out);
         }
+        if !is_dropped && !self.gossip.is_trusted(from) && !self.is_in_touch() {
+            self.known_users.on_return(now.mono, from);
+        }
+        self.known_users.on_epoch(now.mono, from, epoch);
     }
 
     fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut impl Disk) {

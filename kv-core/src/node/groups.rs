@@ -5,11 +5,11 @@
 use alloc::vec::Vec;
 
 use super::metadata::METADATA;
-use super::{Node, REVIEW};
+use super::{Node, REVIEW, REVIEW_TIMER};
 use crate::model::event::{EventKind, raft};
 use crate::model::id::Replica;
 use crate::model::message::raft::RaftMessage;
-use crate::model::time::{Micros, Now};
+use crate::model::time::{Micros, Mono, Now};
 use crate::raft::{Group, RaftEvent};
 use crate::storage::disk::Disk;
 
@@ -39,6 +39,12 @@ impl Node {
         }
     }
 
+    /// Sets the time of the next review. A node that misses it by far was paused.
+    pub(super) fn set_review_timer(&mut self, at: Mono) {
+        self.timers.set(REVIEW_TIMER, at);
+        self.known_users.expect_input(at);
+    }
+
     /// Whether the Raft groups have no work of their own.
     pub(super) fn groups_are_idle(&self) -> bool {
         self.groups.is_idle()
@@ -63,6 +69,7 @@ impl Node {
         self.report_group_events();
         let installed = self.install_metadata(now, disk);
         let applied = self.apply_metadata(now, disk);
+        self.finish_metadata_reads();
         self.with_strong(now, disk, |strong, env| strong.process_results(env));
         installed || applied
     }

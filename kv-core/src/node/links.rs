@@ -28,6 +28,7 @@ impl Node {
 
     pub(super) fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut impl Disk) {
         let node = peer.node;
+        self.doubt_users_at_link(now, &peer, up);
         if node == self.cluster.hello().node {
             self.out.dropped(node, DropReason::ProtocolViolation);
         } else if up {
@@ -55,6 +56,8 @@ impl Node {
 
     fn on_link_up(&mut self, now: Now, peer: Hello, disk: &mut impl Disk) {
         let node = peer.node;
+        // The check of the folders may have outlasted the wait for this node's epoch.
+        self.doubt_users_at_link(now, &peer, true);
         self.gossip.link(node, true);
         let member = self
             .cluster

@@ -6,6 +6,8 @@
 //!
 //! The log of the founder begins after an entry that no log contains, so every node that joins first
 //! receives a snapshot. A node that joins another cluster deletes the log of its previous one.
+//!
+//! The layout contains the users, so this is also where [`known_users`](super::known_users) gets its facts.
 
 use alloc::vec::Vec;
 
@@ -18,12 +20,14 @@ use crate::format::keys::LAYOUT;
 use crate::format::node::Proposal;
 use crate::hash;
 use crate::model::error::ReadFault;
-use crate::model::id::{GroupId, Index, Replica, Term};
+use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
 use crate::model::limit::Limit;
+use crate::model::message::Hello;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
+use crate::model::request::Reply;
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
-use crate::model::time::Now;
+use crate::model::time::{Mono, Now};
 use crate::raft::{Group, Limits, OpenError, Opened};
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -254,6 +258,78 @@ impl Node {
         {
             // The layout was written before these entries are removed, so it never lacks them.
             group.compact(now.mono, Index(u64::MAX), false);
+        }
+    }
+
+    /// Until when the users and roles of this node are current, unless an input changes that: no member that it can
+    /// reach has later ones. `None` while they are in doubt, or while it has no layout. A shell that checks rights
+    /// then waits with [`CheckUsers`](crate::request::admin::AdminRequest::CheckUsers).
+    #[must_use]
+    pub fn users_current_until(&self) -> Option<Mono> {
+        self.cluster.layout()?;
+        self.known_users.current_until()
+    }
+
+    /// Takes note of the users and members of a new layout, which may be the first since a start or a join.
+    pub(super) fn note_users(&mut self, now: Now, is_first: bool) {
+        let Some(layout) = self.cluster.layout() else { return };
+        let (me, has_users) = (self.cluster.hello().node, !layout.auth.users.is_empty());
+        let members = self.cluster.membership().into_iter().flat_map(|it| it.members.keys());
+        let others = members.copied().filter(|node| *node != me).collect();
+        match is_first {
+            true => self.known_users.begin(now.mono, layout.epoch, has_users, others),
+            false => self.known_users.adopt(now.mono, layout.epoch, has_users, others),
+        }
+    }
+
+    /// Whether new layouts reach this node: it reaches most members, and the leader among them.
+    pub(super) fn is_in_touch(&self) -> bool {
+        let (reachable, layout) = (self.gossip.reachable(), self.cluster.layout());
+        let leader = self.groups.get(METADATA).and_then(Group::leader);
+        leader.is_some_and(|leader| reachable.contains(&leader.node))
+            && layout.is_some_and(|layout| layout.members.len() < 2 * reachable.len())
+    }
+
+    /// Handles the change of a link, before gossip knows of it.
+    pub(super) fn doubt_users_at_link(&mut self, now: Now, peer: &Hello, up: bool) {
+        match up {
+            false => self.known_users.on_link_down(now.mono, peer.node),
+            true if peer.cluster != self.cluster.hello().cluster => {
+                self.known_users.give_up(peer.node)
+            }
+            true => self.known_users.on_link_up(now.mono, peer.node, self.is_in_touch()),
+        }
+    }
+
+    /// Begins a read, if a check of the users waits for one.
+    pub(super) fn confirm_users(&mut self, now: Now) {
+        if let Some(read) = self.known_users.next_read(now.mono)
+            && let Some(group) = self.groups.touch(METADATA)
+        {
+            group.read(now.mono, read);
+        }
+    }
+
+    /// Takes the finished reads. They count only if the layout contains all that the group has handed out.
+    pub(super) fn finish_metadata_reads(&mut self) {
+        let is_applied = self.groups.unapplied(METADATA) == 0;
+        if is_applied && self.groups.get(METADATA).is_some_and(Group::is_caught_up) {
+            self.known_users.on_caught_up();
+        }
+        while let Some((read, result)) = self.groups.next_read_of(METADATA) {
+            if is_applied && result.is_ok() {
+                self.known_users.on_read(read);
+            }
+        }
+    }
+
+    pub(super) fn answer_user_checks(&mut self, now: Now) {
+        for (id, result) in self.known_users.take_answers(now.mono) {
+            self.out.reply(
+                id,
+                LogPosition::START,
+                result.map(|()| Reply::Done).map_err(Into::into),
+            );
         }
     }
 

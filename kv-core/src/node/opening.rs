@@ -12,6 +12,7 @@ use core::fmt;
 use serde::de::DeserializeOwned;
 
 use super::Node;
+use super::known_users::KnownUsers;
 use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
@@ -212,6 +213,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
         groups: Groups::default(),
         metadata_snapshot: None,
         voters_due: false,
+        known_users: KnownUsers::default(),
         store,
         out,
         clock: HybridClock::default(),
@@ -236,7 +238,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
     }
     open_groups(&mut node, now, disk)?;
     node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
-    node.timers.set(super::REVIEW_TIMER, now.mono + super::REVIEW);
+    node.set_review_timer(now.mono + super::REVIEW);
     node.resume(now, at, disk).map(|()| node)
 }
 
@@ -336,6 +338,7 @@ impl Node {
         self.cluster.promise_read(promise, at);
         self.cluster.layout_read(at);
         self.gossip.document_written(at);
+        self.note_users(now, true);
         if let Some(layout) = self.cluster.membership().cloned() {
             self.gossip.adopt(now, &layout, &self.settings);
             self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));

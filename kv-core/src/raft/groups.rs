@@ -247,6 +247,12 @@ impl Groups {
         self.reads.pop_front()
     }
 
+    /// Like [`Self::next_read`], for one group.
+    pub fn next_read_of(&mut self, group: GroupId) -> Option<(ReadId, Result<Index, ReadError>)> {
+        let at = self.reads.iter().position(|(id, ..)| *id == group)?;
+        self.reads.remove(at).map(|(_, read, result)| (read, result))
+    }
+
     /// Returns the next event of any group.
     pub fn next_event(&mut self) -> Option<(GroupId, RaftEvent)> {
         self.events.pop_front()

@@ -265,6 +265,18 @@ impl Strong {
         }
     }
 
+    /// Refuses the requests of clients that wait for another attempt, and cannot have taken effect.
+    pub fn recall<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let waiting = self.operations.select(|operation| {
+            matches!((operation.origin, operation.phase), (Origin::Client(_), Phase::Waiting(_)))
+                && !operation.in_doubt
+        });
+        for correlation in waiting {
+            let refusal = StrongRefusal::Error(Unavailable::UsersOutdated.into());
+            self.finish(env, correlation, Err(refusal));
+        }
+    }
+
     /// Handles a failed attempt. If `is_unknown` is set, it may still take effect. `hint` is the node to
     /// ask next.
     pub(super) fn on_failed_attempt<D: Disk>(

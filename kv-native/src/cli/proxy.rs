@@ -105,6 +105,7 @@ async fn run_until_stopped(
     info!("listening on {listen}, number of servers: {}", servers.len());
     let handler = proxy::start(
         servers,
+        serve::listens_to_others(&listeners) && security.anonymous_from() > Reach::Loopback,
         authorization,
         args.clients.hosts(),
         Arc::clone(&connections),

@@ -152,6 +152,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         transport: transport.clone(),
         security: Arc::clone(&security),
         own_addresses: setup.own_addresses.clone(),
+        listens_to_others: listens_to_others(&listeners),
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
         counts: Counts::default(),
@@ -188,9 +189,9 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
 fn start_service(handle: &Handle, shared: Shared) -> Service {
     let service = Service::new(handle.clone(), shared);
     let node = service.as_node();
-    tokio::spawn(
-        async move { tokio::join!(node.monitor().run(), node.causal().choose_first_shards()) },
-    );
+    tokio::spawn(async move {
+        tokio::join!(node.monitor().run(), node.causal().choose_first_shards(), node.log_exposure())
+    });
     service
 }
 
@@ -411,6 +412,12 @@ pub(crate) async fn listen(addresses: &[Address]) -> Result<Vec<TcpListener>, Ex
         listeners.push(listener);
     }
     Ok(listeners)
+}
+
+/// Whether other machines can connect to any of these sockets.
+pub(crate) fn listens_to_others(listeners: &[TcpListener]) -> bool {
+    let mut addresses = listeners.iter().filter_map(|listener| listener.local_addr().ok());
+    addresses.any(|address| Reach::of(address.ip()) != Reach::Loopback)
 }
 
 pub(super) fn random<const BYTES: usize>() -> Result<[u8; BYTES], Exit> {

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts;
+use axum::extract::{ConnectInfo, FromRequestParts};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
+use axum::http::{HeaderMap, HeaderName, Method};
 use bytes::Bytes;
 
 use super::server::{Answer, Server};
-use super::{PROXY, Proxy};
+use super::{Proxy, mark};
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
+use crate::server::connections::Peer;
 use crate::server::limits::Reservation;
+use crate::server::secure::Reach;
 
 /// The pairs on all servers, for one request of a client.
 #[derive(Clone)]
@@ -30,7 +32,8 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, proxy: &Arc<Proxy>) -> Result<Self, Infallible> {
-        let mut headers = HeaderMap::from_iter([(PROXY, HeaderValue::from_static("1"))]);
+        let peer = parts.extensions.get::<ConnectInfo<Peer>>();
+        let mut headers = mark(peer.is_none_or(|peer| peer.reach > Reach::Loopback));
         for name in [AUTHORIZATION, HeaderName::from_static("token")] {
             if let Some(token) = parts.headers.get(&name) {
                 headers.insert(name, token.clone());

@@ -12,14 +12,15 @@ use bytes::Bytes;
 use kv_core::model::error::Code;
 use serde_json::{Value, json};
 
+use super::Proxy;
 use super::placement::Placement;
 use super::remote::RemotePairs;
-use super::{PROXY, Proxy};
 use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
 use crate::api::http::error::Failure;
 use crate::api::http::guard::Guarded;
+use crate::api::http::names::PROXY;
 use crate::server::connections::{Handler, Peer};
 use crate::server::limits::{Claim, Class, Client};
 use crate::server::log::AuditLog;

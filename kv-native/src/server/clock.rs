@@ -20,7 +20,12 @@ impl Clock {
     pub(crate) fn now(&self) -> Now {
         // A wall clock before 1970 reads as 1970; timestamps then advance by their counter alone.
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Now { mono: Mono(micros(self.origin.elapsed())), wall: Wall(micros(wall)) }
+        Now { mono: self.mono(), wall: Wall(micros(wall)) }
+    }
+
+    /// The monotonic clock alone.
+    pub(crate) fn mono(&self) -> Mono {
+        Mono(micros(self.origin.elapsed()))
     }
 
     /// The moment of a deadline, for the timers of the runtime.

@@ -28,6 +28,7 @@ mod inquiries;
 mod links;
 mod queues;
 mod tap;
+mod users;
 
 pub(crate) use admission::WATCH_BYTES;
 pub(crate) use caller::Caller;
@@ -62,6 +63,7 @@ use super::workers::Workers;
 use first_dials::FirstDials;
 use links::Links;
 use queues::{AnswerSender, ClientRequest, Queues};
+use users::CurrentUntil;
 
 /// The most items taken from one queue before the others get their turn.
 const TURN: usize = 256;
@@ -112,6 +114,9 @@ pub(crate) struct Driver {
     taps: Vec<Tap>,
     status: watch::Sender<Arc<PublishedState>>,
     status_stale: bool,
+    current_until: Arc<CurrentUntil>,
+    /// Whether the node's users were current after the last input.
+    had_current_users: bool,
     /// Who waits for the node to hand over its work.
     handed_over: Option<oneshot::Sender<()>>,
     stop_at: Option<Instant>,
@@ -132,7 +137,7 @@ pub(crate) fn start(
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let (status, status_seen) =
         watch::channel(Arc::new(PublishedState::of(&node, &Links::default(), clock.now().mono)));
-    let (handle, queues) = Handle::new(status_seen, limits);
+    let (handle, queues) = Handle::new(status_seen, limits, clock);
     let workers = Workers::start(&disk, handle.reporter())?;
     let mut driver = Driver {
         links: Links::new(limits.budget.outgoing()),
@@ -154,6 +159,8 @@ pub(crate) fn start(
         taps: Vec::new(),
         status,
         status_stale: false,
+        current_until: Arc::clone(&handle.shared.current_until),
+        had_current_users: false,
         handed_over: None,
         stop_at: None,
         refused: None,
@@ -268,6 +275,7 @@ impl Driver {
             Control::DialFailed(peer) => {
                 self.first_dials.failed(peer);
                 self.change_links(|links| links.dial_failed(peer));
+                self.handle(Input::Unreachable { peer });
             }
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::View(to) => {
@@ -376,7 +384,12 @@ impl Driver {
             let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
-        let ClientRequest { id, request, room, answer } = client;
+        let ClientRequest { id, request, checked_by, room, answer } = client;
+        if !checked_by.holds(&self.node, &self.clock) {
+            self.publish();
+            let _ = answer.send(Err(Unavailable::UsersOutdated.into()));
+            return;
+        }
         self.clients.insert(id, answer);
         self.handle(Input::Request { id, request: Box::new(request), room });
     }
@@ -410,6 +423,11 @@ impl Driver {
         self.taps.iter_mut().for_each(|tap| tap.input(now.mono, &input));
         self.node.handle(now, input, &mut self.disk);
         self.deliver();
+        let is_current = self.node.users_current_until().is_some();
+        if std::mem::replace(&mut self.had_current_users, is_current) && !is_current {
+            self.current_until.set(None);
+            self.step(Input::Recall);
+        }
     }
 
     fn deliver(&mut self) {
@@ -456,6 +474,7 @@ impl Driver {
             let now = self.clock.now().mono;
             self.status.send_replace(Arc::new(PublishedState::of(&self.node, &self.links, now)));
         }
+        self.current_until.set(self.node.users_current_until());
     }
 
     /// Whether and why the driver ends now. A clean stop first answers open requests, then records where

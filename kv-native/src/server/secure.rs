@@ -47,6 +47,8 @@ pub(crate) struct Security {
     key_ring: Option<watch::Receiver<Arc<KeyRing>>>,
     /// TLS for clients; `None` without a certificate.
     certificate: Option<watch::Receiver<Arc<certificate::ServerCertificate>>>,
+    /// Whether clients on other machines need a certificate or a token, even while the cluster requires none.
+    pub(crate) has_client_authorities: bool,
     audit_log: Arc<AuditLog>,
 }
 
@@ -76,7 +78,25 @@ impl Security {
             load_and_watch(move || certificate::read(&chain, &key, authorities.as_deref()))
         });
         let (key_ring, certificate) = (key_ring.transpose()?, certificate.transpose()?);
-        Ok(Self { plain_from, links_from, key_ring, certificate, audit_log })
+        let has_client_authorities = files.client_authorities.is_some();
+        Ok(Self {
+            plain_from,
+            links_from,
+            key_ring,
+            certificate,
+            has_client_authorities,
+            audit_log,
+        })
+    }
+
+    /// From where a client or a node gets in without any proof, while the cluster requires no tokens.
+    pub(crate) fn anonymous_from(&self) -> Reach {
+        let clients = match self.certificate {
+            _ if self.has_client_authorities => Reach::Loopback,
+            Some(_) => Reach::Any,
+            None => self.plain_from,
+        };
+        if self.key_ring.is_some() { clients } else { clients.max(self.links_from) }
     }
 
     /// The keys that are accepted now; `None` without a cluster secret.

@@ -1,15 +1,18 @@
 //! Backups: the pages of a cluster, one after the other. The node keeps nothing between two calls, so any member can
 //! continue a backup that another one has begun.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::backup::{Position, Progress};
 use kv_core::codec;
 use kv_core::format::backup::Part;
-use kv_core::model::error::Unavailable;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{NodeId, PartitionId};
 
 use super::{Error, Service};
+use crate::server::auth::new_key;
 
 impl Service {
     /// The page at a position, or the first one. With `stale`, no quorum is needed, and the page may come with a
@@ -20,13 +23,7 @@ impl Service {
         stale: bool,
     ) -> Result<(Progress, Option<String>), Error> {
         self.check_administrator()?;
-        let Some(mut position) = position else {
-            let view = self.view().await?;
-            return Ok((
-                Progress::first(&view.layout.ok_or(Unavailable::NotMember)?, &view.choices),
-                None,
-            ));
-        };
+        let Some(mut position) = position else { return self.first_page(stale).await };
         let shards = self.strong().shards()?.len() as u32;
         loop {
             match self.handle.request(position.request(stale)).await {
@@ -45,6 +42,25 @@ impl Service {
                 },
             }
         }
+    }
+
+    /// The first page has the keys that sign tokens, so it needs confirmed users, like a token. A stale backup that
+    /// cannot have them gets new keys instead.
+    async fn first_page(&self, stale: bool) -> Result<(Progress, Option<String>), Error> {
+        let is_confirmed = match self.users().confirm_administrator().await {
+            Err(RequestError::Unavailable(_)) if stale => false,
+            confirmed => confirmed.map(|()| true)?,
+        };
+        let view = self.view().await?;
+        self.check_administrator()?;
+        let (mut layout, mut gap) = (view.layout.ok_or(Unavailable::NotMember)?, None);
+        if !is_confirmed {
+            for user in Arc::make_mut(&mut layout.auth).users.values_mut() {
+                user.key = new_key().map_err(Error::System)?;
+                gap = Some("tokens (users must log in again)".into());
+            }
+        }
+        Ok((Progress::first(&layout, &view.choices), gap))
     }
 
     /// Describes what a stale backup must leave out of the part that begins here, because no replica can be reached.

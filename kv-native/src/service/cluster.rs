@@ -31,7 +31,7 @@ impl Cluster<'_> {
     /// Merges this node's cluster with that of the node at `HOST:PORT`. Returns the name of that node.
     pub(crate) async fn add_member(self, address: &str) -> Result<String, Error> {
         // Checked before dialling, so that nobody else can find out what runs where.
-        self.0.check_administrator()?;
+        self.0.users().confirm_administrator().await?;
         let known = || Error::AlreadyMember { address: address.to_owned() };
         let is_same = |other: &String| normalized(other) == normalized(address);
         if self.0.own_addresses().iter().any(is_same) {
@@ -78,6 +78,7 @@ impl Cluster<'_> {
         self,
         shards: Map<ShardId, Option<NodeId>>,
     ) -> Result<Vec<LostShard>, Error> {
+        self.0.users().confirm_administrator().await?;
         self.request_shards(AdminRequest::RecoverShards(shards)).await
     }
 
@@ -89,10 +90,13 @@ impl Cluster<'_> {
 
     /// Frees the disk space of deleted and replaced data on this node.
     pub(crate) async fn compact(self) -> Result<(), Error> {
-        self.request(AdminRequest::Compact).await.map(drop)
+        self.0.handle.request(AdminRequest::Compact.into()).await?;
+        Ok(())
     }
 
+    /// Changes the cluster, which needs confirmed users.
     pub(super) async fn request(self, request: AdminRequest) -> Result<Progress, Error> {
+        self.0.users().confirm_administrator().await?;
         Progress::of(self.0.handle.request(Request::Admin(request)).await?)
     }
 

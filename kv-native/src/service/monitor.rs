@@ -165,6 +165,7 @@ impl<'a> Monitor<'a> {
             disk_free_bytes,
             certificate_left_s: expires
                 .map(|at| at as i64 - (now_ms(report.clock_error_ms) / 1_000) as i64),
+            open_to: self.0.exposure(),
         };
         let outdated = self.outdated_folder().await;
         Ok((MemberReport { vitals: Some(vitals), outdated, ..report }, layout))

@@ -1,11 +1,14 @@
 //! Users, roles and tokens. Only administrators may make these calls, except for logging in.
+//!
+//! A token works on every node, and a change of the cluster reaches every node. So both need confirmed users: one node
+//! with old ones must not be enough to get back in.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use kv_core::model::auth::{Auth, AuthChange, Grant};
 use kv_core::model::error::RequestError;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::admin::{AdminRequest, Certainty};
 
 use super::{Error, Service};
 use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
@@ -16,8 +19,26 @@ use crate::server::limits::Cause;
 pub(crate) struct Users<'a>(pub(super) &'a Service);
 
 impl Users<'_> {
+    /// Whether no member that this node can reach has later users.
+    pub(crate) fn are_current(self) -> bool {
+        self.0.handle.users_are_current()
+    }
+
+    /// Waits until the users are current.
+    pub(crate) async fn catch_up(self) -> Result<(), RequestError> {
+        self.0.handle.await_users(Certainty::Current).await
+    }
+
+    /// Refuses callers who are no administrators by confirmed users.
+    pub(crate) async fn confirm_administrator(self) -> Result<(), RequestError> {
+        self.0.check_administrator()?;
+        self.confirm().await?;
+        self.0.check_administrator()
+    }
+
     /// Exchanges a password for a token that lasts for [`Lifetime::LOGIN`].
     pub(crate) async fn login(self, name: &str, password: String) -> Result<String, Error> {
+        self.confirm().await?;
         let (limits, client) = (self.0.handle.limits(), self.0.reservation().client());
         let Some(_turn) = limits.logins.turn(client).await else {
             limits.refusals.count(Cause::Overload, client);
@@ -38,15 +59,23 @@ impl Users<'_> {
     }
 
     /// Creates a token for any user. The caller needs a token even while the cluster requires none.
-    pub(crate) fn create_token(self, name: &str, lifetime: Lifetime) -> Result<String, Error> {
+    pub(crate) async fn create_token(
+        self,
+        name: &str,
+        lifetime: Lifetime,
+    ) -> Result<String, Error> {
+        self.0.handle.check_authenticated_administrator()?;
+        self.confirm().await?;
         self.0.handle.check_authenticated_administrator()?;
         Ok(sign(name, self.auth().users.get(name).ok_or(Error::UnknownUser)?, lifetime))
     }
 
     /// All users and roles. This includes keys and password hashes, which no client may see.
     pub(crate) fn list(self) -> Result<Arc<Auth>, Error> {
+        // Read first: the check is then by these users or by later ones.
+        let auth = self.auth();
         self.0.check_administrator()?;
-        Ok(self.auth())
+        Ok(auth)
     }
 
     /// Sets whether the cluster requires tokens.
@@ -94,6 +123,15 @@ impl Users<'_> {
             return Err(Error::UnknownRole);
         }
         self.change(AuthChange::Role { name, grants: None }).await
+    }
+
+    /// Without a secret, this node has no links to a cluster that requires tokens, so it cannot have missed that.
+    async fn confirm(self) -> Result<(), RequestError> {
+        self.catch_up().await?;
+        if self.0.shared.security.key_ring().is_none() && self.auth().users.is_empty() {
+            return Ok(());
+        }
+        self.0.handle.await_users(Certainty::Confirmed).await
     }
 
     async fn change(self, change: AuthChange) -> Result<(), Error> {

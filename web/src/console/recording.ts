@@ -92,12 +92,19 @@ export function momentOf({ at_ms, topology, diagnosis, reports }: Report): Momen
   return { at_ms, topology, diagnosis, members };
 }
 
+const HARMLESS = [
+  'unconfirmed',
+  'missed_writes',
+  'settings_differ',
+  'moving',
+  'open_access',
+  'stale_reads',
+  'shared_zone',
+];
+
 /** Whether something has failed. Choices of the operator and missing records do not count. */
 export function isTroubled({ findings }: Diagnosis): boolean {
-  return findings.some(
-    ({ problem }) =>
-      !['unconfirmed', 'missed_writes', 'settings_differ', 'moving', 'stale_reads', 'shared_zone'].includes(problem),
-  );
+  return findings.some(({ problem }) => !HARMLESS.includes(problem));
 }
 
 function fits(value: unknown, example: unknown, checked: Set<unknown>): boolean {

@@ -123,6 +123,19 @@ pub enum Unavailable {
          changed. Try again, or ask another node"
     )]
     SurveyUnanswered { member: Box<str> },
+    // These two never leave the node that has the client.
+    #[error(
+        "this node has not received the latest users and roles yet; nothing was changed. Try again \
+         shortly, or ask another node"
+    )]
+    UsersOutdated,
+    #[error(
+        "this node cannot confirm that its users and roles are the latest, because the leader of \
+         the metadata group does not answer; nothing was changed. Ask another node, and make sure \
+         that most of the group's voters are running. If they are permanently lost, run kv recover \
+         on a survivor"
+    )]
+    UsersUnconfirmed,
 }
 
 impl Unavailable {
@@ -141,8 +154,8 @@ impl Unavailable {
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
             Self::NoRoom { .. } => Code::Busy,
-            Self::JustRestarted { .. } => Code::CatchingUp,
-            Self::NoShards | Self::NoMetadataLeader => Code::NoLeader,
+            Self::JustRestarted { .. } | Self::UsersOutdated => Code::CatchingUp,
+            Self::NoShards | Self::NoMetadataLeader | Self::UsersUnconfirmed => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
             Self::MemberUnreachable
             | Self::PeerUnreachable

@@ -45,6 +45,19 @@ pub enum AdminRequest {
     /// the others had are lost. Refused unless each shard still has the given [source](LostShard::source). Answered with
     /// the shards that were recovered.
     RecoverShards(Map<ShardId, Option<NodeId>>),
+    /// Changes nothing, and is answered once the users and roles of this node are as certain as this. A shell makes
+    /// this request before it checks the rights of a client.
+    CheckUsers(Certainty),
+}
+
+/// How sure a node is that its users and roles are those of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Certainty {
+    /// No member that the node can reach has later ones.
+    Current,
+    /// They contain every change that was acknowledged before the check. In a cluster without users, it is enough
+    /// that they are current, and that the node has caught up with the metadata group once since its start.
+    Confirmed,
 }
 
 /// A shard of `strong` whose reachable replicas cannot elect a leader.

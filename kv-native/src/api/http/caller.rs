@@ -1,8 +1,10 @@
 //! The user behind a request, by its token or its certificate.
 //!
 //! Once a cluster has users, a request needs a token: `Authorization: Bearer TOKEN`, or `token` in the
-//! metadata of gRPC, as etcd clients send it. Without a token, a client certificate names the user.
-//! This module refuses only requests without a valid token. What
+//! metadata of gRPC, as etcd clients send it. Without a token, a client certificate names the user. With
+//! `--tls-client-ca`, a client on another machine always needs one of the two.
+//!
+//! A request waits until the users of this node are current. This module refuses only requests without a valid token. What
 //! a user may do is decided where the node is asked ([`Handle`](crate::server::driver::Handle)). All refusals are
 //! logged.
 
@@ -16,16 +18,17 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use futures_util::future::Either;
 use kv_core::model::auth::Auth;
-use kv_core::model::error::Code;
+use kv_core::model::error::{Code, RequestError};
 
 use super::app::App;
 use super::error::Failure;
+use super::names::{PROXY, REMOTE};
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;
 use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
-use crate::server::secure::Channel;
+use crate::server::secure::{Channel, Reach};
 
 /// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links prove their
 /// identity by other means.
@@ -85,54 +88,96 @@ impl FromRequestParts<Arc<Self>> for App {
 #[derive(Clone)]
 struct NoToken(&'static str);
 
-/// Marks a request that arrived before this node knew the users.
+/// Marks a request that arrived while the users of this node were not current.
 #[derive(Clone)]
 struct TooEarly;
 
 /// Identifies the user, and notes the result in the request.
 pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
-    let (status, path) = (app.service.status(), request.uri().path());
+    let path = request.uri().path();
     let class =
         if is_in(&PROBES, path) || is_in(&CONTROL, path) { Class::Control } else { Class::Data };
     let claim = Claim { client: Client::at(peer.address.ip()), class, is_known: path != LINK };
-    let auth = match &status.layout {
-        Some(layout) if layout.auth.users.is_empty() => return claim,
-        Some(layout) => &layout.auth,
-        None => {
-            request.extensions_mut().insert(TooEarly);
-            return claim;
+    let outsider = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
+    let is_early = !app.service.users().are_current();
+    let caller = caller(app, peer, request.headers());
+    let claim = match &caller {
+        Ok(Caller::User(user)) => Claim { client: Client::User(Arc::clone(&user.name)), ..claim },
+        // The token may be that of a user whom this node does not know yet.
+        Err(_) if !is_early || token(request.headers()).is_none() => {
+            Claim { class: outsider, is_known: false, ..claim }
         }
+        _ => claim,
     };
-    match user(auth, peer, request.headers()) {
-        Ok(user) => {
-            let client = Client::User(Arc::clone(&user.name));
-            request.extensions_mut().insert(Caller::User(user));
-            Claim { client, ..claim }
+    if is_early {
+        request.extensions_mut().insert(TooEarly);
+    } else {
+        note(caller, request);
+    }
+    claim
+}
+
+/// Who has sent a request, by the users that this node has now. The error says why the sender is refused.
+fn caller(app: &App, peer: &Peer, headers: &HeaderMap) -> Result<Caller, &'static str> {
+    let status = app.service.status();
+    let auth = status.layout.as_ref().map(|layout| &*layout.auth).filter(|it| !it.users.is_empty());
+    let user = auth.map(|auth| user(auth, peer, headers));
+    match user {
+        Some(user) if auth.is_some_and(|auth| auth.enabled) => user.map(Caller::User),
+        user if !needs_token(app, peer, headers) => {
+            Ok(user.and_then(Result::ok).map_or(Caller::Anonymous, Caller::User))
         }
-        Err(_) if !auth.enabled => claim,
-        Err(message) => {
-            let class = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
-            if !is_open(path) {
-                request.extensions_mut().insert(NoToken(message));
-            }
-            Claim { class, is_known: false, ..claim }
-        }
+        Some(user) if token(headers).is_some() => user.map(|user| Caller::User(user.required())),
+        _ => Err(
+            "this node requires a client certificate or a valid token from other machines; nothing was changed. Connect with a certificate from the authority in --tls-client-ca, or get a token with kv auth login NAME",
+        ),
     }
 }
 
-/// Refuses requests without a valid token once the cluster serves only users.
+/// Whether a client needs a token even while the cluster requires none.
+fn needs_token(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
+    app.security.has_client_authorities
+        && (peer.reach > Reach::Loopback || headers.get(PROXY).is_some_and(|it| it == REMOTE))
+        && !matches!(peer.connection.channel(), Channel::Client(Some(it)) if it.is_valid())
+}
+
+fn note(caller: Result<Caller, &'static str>, request: &mut Request) {
+    match caller {
+        Ok(Caller::Anonymous) => {}
+        Ok(caller) => drop(request.extensions_mut().insert(caller)),
+        Err(_) if is_open(request.uri().path()) => {}
+        Err(message) => drop(request.extensions_mut().insert(NoToken(message))),
+    }
+}
+
+/// Identifies the user of an early request, once that is possible. The body is not read yet, so a waiting request
+/// takes only its slot.
+async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result<(), RequestError> {
+    let needs_cluster = needs_cluster(request.method(), request.uri().path());
+    if needs_cluster {
+        app.service.cluster().when_member().await;
+    }
+    // A node without a cluster has nothing to show but itself, and cannot check a token.
+    let needs_users = app.service.status().layout.is_some()
+        || needs_token(app, peer, request.headers()) && token(request.headers()).is_some();
+    if needs_users && (needs_cluster || !is_open(request.uri().path())) {
+        app.service.users().catch_up().await?;
+    }
+    note(caller(app, peer, request.headers()), request);
+    Ok(())
+}
+
+/// Refuses requests that lack a required token or certificate.
 pub(crate) async fn authorize<F: Future<Output = Response>>(
     app: &App,
     peer: &Peer,
     mut request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    // Only a member knows the users. The body is not read yet, so a waiting request takes only its slot.
-    if request.extensions().get::<TooEarly>().is_some() {
-        if needs_cluster(request.method(), request.uri().path()) {
-            Box::pin(app.service.cluster().when_member()).await;
-        }
-        identify(app, peer, &mut request);
+    if request.extensions().get::<TooEarly>().is_some()
+        && let Err(error) = Box::pin(identify_later(app, peer, &mut request)).await
+    {
+        return Failure::from(error).into();
     }
     let from = peer.address.ip();
     if let Some(NoToken(message)) = request.extensions().get() {

@@ -24,5 +24,9 @@ pub(crate) const LAYOUT: HeaderName = HeaderName::from_static("kv-layout");
 pub(crate) const GAP: HeaderName = HeaderName::from_static("kv-gap");
 /// The cursor of the next page of a backup, if there is one.
 pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");
+/// Marks the requests of a proxy. Its value is [`REMOTE`] if the proxy asks for a client on another machine.
+pub(crate) const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
+/// A value of [`PROXY`]. It only takes rights away, so it needs no proof.
+pub(crate) const REMOTE: &str = "remote";
 /// In a request, asks for the times of its hops. The answer has them in the same header.
 pub(crate) const TRACE: HeaderName = HeaderName::from_static("kv-trace");

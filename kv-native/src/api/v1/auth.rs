@@ -175,6 +175,7 @@ async fn remove_role(
         (status = 400, description = "The body is malformed"),
         (status = 401, description = "Unknown user or wrong password"),
         (status = 429, description = "Too many logins from this address have failed lately"),
+        (status = 503, description = "The node cannot confirm that its users are the latest"),
     ),
 )]
 async fn login(
@@ -202,6 +203,7 @@ async fn login(
         (status = 200, body = IssuedToken, description = "The new token"),
         (status = 400, description = "The body is malformed"),
         (status = 404, description = "Unknown user"),
+        (status = 503, description = "The node cannot confirm that its users are the latest"),
     ),
 )]
 async fn token(
@@ -212,7 +214,7 @@ async fn token(
 ) -> Result<Json<IssuedToken>, Failure> {
     let TokenRequest { user: name, ttl_s } = parsed(&headers, body).await?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
-    Ok(token_answer(app.service.users().create_token(&name, lifetime)?, lifetime))
+    Ok(token_answer(app.service.users().create_token(&name, lifetime).await?, lifetime))
 }
 
 fn token_answer(token: String, lifetime: Lifetime) -> Json<IssuedToken> {

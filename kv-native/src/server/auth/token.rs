@@ -47,6 +47,8 @@ impl Lifetime {
 pub(crate) struct Identity {
     /// The name of the user.
     pub(crate) name: Arc<str>,
+    /// Whether the client needs the token even while the cluster requires none.
+    pub(crate) is_required: bool,
     /// The key that the token is signed with.
     key: Hidden<[u8; 32]>,
     /// When the token expires, in seconds since 1970.
@@ -57,7 +59,12 @@ impl Identity {
     /// The user whom a verified certificate names, if there is one and the certificate has not expired since.
     pub(crate) fn certified(name: &Arc<str>, expires: u64, auth: &Auth) -> Option<Self> {
         let key = auth.users.get(&**name)?.key.clone();
-        (now() < expires).then(|| Self { name: Arc::clone(name), key, expires })
+        (now() < expires).then(|| Self { name: Arc::clone(name), is_required: false, key, expires })
+    }
+
+    /// The same user, for a client that is refused without the token.
+    pub(crate) fn required(self) -> Self {
+        Self { is_required: true, ..self }
     }
 
     /// Whether the token is still valid.
@@ -106,7 +113,7 @@ pub(crate) fn user_of(token: &str, auth: &Auth) -> Result<Identity, &'static str
         let user = auth.users.get(&name)?;
         hmac::verify(&key_of(user), signed.as_bytes(), &code).ok()?;
         let expires = expiry.parse().ok()?;
-        Some(Identity { name: name.into(), key: user.key.clone(), expires })
+        Some(Identity { name: name.into(), is_required: false, key: user.key.clone(), expires })
     };
     let identity = parts().ok_or(INVALID)?;
     match now() < identity.expires {

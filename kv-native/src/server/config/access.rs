@@ -22,7 +22,8 @@ pub struct AccessArgs {
     /// How clients connect.
     #[command(flatten)]
     pub clients: ClientArgs,
-    /// PEM file with the authorities for client certificates, whose common name must be that of a user
+    /// PEM file with the authorities for client certificates, whose common name is that of a user; clients on
+    /// other machines then need a certificate or a token
     #[arg(long, env = "KV_TLS_CLIENT_CA", value_name = "FILE", requires = "tls_cert")]
     pub tls_client_ca: Option<PathBuf>,
 }
@@ -115,12 +116,21 @@ impl AccessArgs {
                 )));
             }
         };
+        let links_from = match documented && others.iter().any(is_in_network) {
+            true => default.max(Reach::Private),
+            false => default,
+        };
+        if self.tls_client_ca.is_some()
+            && self.secret_file.is_none()
+            && links_from > Reach::Loopback
+        {
+            return Err(Misuse(
+                "--tls-client-ca would protect nothing, because other machines could link to this node without a secret; start all nodes with --secret-file, and without --insecure".into(),
+            ));
+        }
         Ok(Access {
             plain_from: self.clients.plain_http_from.unwrap_or(default),
-            links_from: match documented && others.iter().any(is_in_network) {
-                true => default.max(Reach::Private),
-                false => default,
-            },
+            links_from,
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
                 certificate: self.clients.certificate(),
@@ -152,6 +162,8 @@ mod tests {
         let image = AccessArgs { clients: clients.clone(), ..AccessArgs::default() };
         let image_with_secret = AccessArgs { clients, ..secret.clone() };
         let none = AccessArgs::default();
+        let certified =
+            |args: &AccessArgs| AccessArgs { tls_client_ca: Some("ca".into()), ..args.clone() };
         let (own, private, public, name) = ("127.0.0.1:1", "10.0.0.1:1", "203.0.113.1:1", "db1:1");
         for (args, others, documented, expected) in [
             (&none, &[][..], false, Some(Reach::Loopback)),
@@ -164,6 +176,9 @@ mod tests {
             (&none, &[private, public], true, None),
             (&secret, &[private, public, name], false, Some(Reach::Loopback)),
             (&insecure, &[public], false, Some(Reach::Any)),
+            (&certified(&insecure), &[], false, None),
+            (&certified(&none), &[own, private], true, None),
+            (&certified(&secret), &[private], true, Some(Reach::Loopback)),
             (&image, &[], false, Some(Reach::Private)),
             (&image, &[name], false, None),
             (&image_with_secret, &[name], false, Some(Reach::Private)),

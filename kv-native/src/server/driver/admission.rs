@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::request::admin::Certainty;
 use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::strong::StrongRequest;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Handle;
 use super::handle::micros;
+use super::users::CheckedBy;
 use crate::server::limits::{Cause, Shortage, Window, with_copies};
 
 /// The least room of a read, in bytes.
@@ -62,15 +64,34 @@ enum Kind {
 }
 
 impl Handle {
-    /// Sends a request. It is repeated only while the node is busy, or needs more room for the reply.
+    /// Sends a request. It is repeated only while the node is busy, needs more room for the reply, or doubts its users.
     pub(crate) async fn request_once(&self, request: &Request) -> Result<Reply, RequestError> {
-        self.check(request)?;
+        loop {
+            let checked_by = self.checked(request)?;
+            let result = self.admit(request, &checked_by).await;
+            if result.is_ok() && matches!(classify(request), Some((_, Kind::Read | Kind::Scan, _)))
+            {
+                self.check_again(request, &checked_by).await?;
+            }
+            if !self.was_returned(&result).await? {
+                return result;
+            }
+        }
+    }
+
+    async fn admit(
+        &self,
+        request: &Request,
+        checked_by: &CheckedBy,
+    ) -> Result<Reply, RequestError> {
         let Some((keyspace, kind, timeout)) = classify(request) else {
-            return self.ask(&self.shared.clients, request, Room::ANY).await;
+            return self.ask(&self.shared.clients, (request, checked_by), Room::ANY).await;
         };
         let lane = &self.shared.admission.0[keyspace][kind as usize];
         if kind == Kind::Write {
-            let result = self.ask_in_window((&lane.window, kind), request, Room(0), timeout).await;
+            let result = self
+                .ask_in_window((&lane.window, kind), (request, checked_by), Room(0), timeout)
+                .await;
             return result.inspect_err(|error| self.count_overload(error));
         }
         let guess = lane.room.load(Relaxed);
@@ -81,8 +102,9 @@ impl Handle {
         let mut request = Cow::Borrowed(request);
         loop {
             let start = Instant::now();
-            let result =
-                self.ask_in_window((&lane.window, kind), &request, Room(room), timeout).await;
+            let result = self
+                .ask_in_window((&lane.window, kind), (&request, checked_by), Room(room), timeout)
+                .await;
             match self.settle(room, &result) {
                 // A page may have grown by the next attempt.
                 Some(needed) if kind == Kind::Scan => {
@@ -131,7 +153,7 @@ impl Handle {
     pub(crate) async fn watch(&self, request: &Request) -> Result<Reply, RequestError> {
         let (mut room, mut deadline) = (ROOM_MIN, None);
         loop {
-            self.check(request)?;
+            let checked_by = self.checked(request)?;
             if self.reservation.try_grow_for_reply(with_copies(room.into())).is_err() {
                 if *deadline.get_or_insert_with(|| self.watch_deadline()) < Instant::now() {
                     self.reservation.count_refusal();
@@ -140,11 +162,15 @@ impl Handle {
                 sleep(PAUSES.1).await;
                 continue;
             }
-            let result = self.ask(&self.shared.watches, request, Room(room)).await;
+            let result = self.ask(&self.shared.watches, (request, &checked_by), Room(room)).await;
             match self.settle(room, &result) {
                 Some(needed) => room = needed.max(room.saturating_mul(2).min(3 << 19)),
-                // The wait may have been long, and the caller's rights may have ended.
-                None => return self.check(request).and(result),
+                None if self.was_returned(&result).await? => {}
+                None => {
+                    // The wait may have been long, and the caller's rights may have ended.
+                    self.await_users(Certainty::Current).await?;
+                    return self.check(request).and(result);
+                }
             }
         }
     }
@@ -189,7 +215,7 @@ impl Handle {
     async fn ask_in_window(
         &self,
         (window, kind): (&Window, Kind),
-        request: &Request,
+        (request, checked_by): (&Request, &CheckedBy),
         room: Room,
         timeout: Option<Micros>,
     ) -> Result<Reply, RequestError> {
@@ -202,7 +228,8 @@ impl Handle {
         let (place, mut pause) = (window.enter(client, bytes, patience).await, PAUSES.0);
         let mut result = Err(RequestError::Busy);
         while place.is_some() {
-            let mut answer = std::pin::pin!(self.ask(&self.shared.clients, request, room));
+            let mut answer =
+                std::pin::pin!(self.ask(&self.shared.clients, (request, checked_by), room));
             result = if timeout <= usual {
                 answer.await
             } else if let Ok(result) = Box::pin(tokio::time::timeout(usual, &mut answer)).await {
@@ -270,6 +297,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
+    use crate::server::clock::Clock;
     use crate::server::driver::handle::PublishedState;
     use crate::server::driver::links::tests::connection;
     use crate::server::limits::{Budget, Limits, Program};
@@ -287,7 +315,7 @@ mod tests {
             first_shard: None,
         }));
         let limits = Limits::new(Budget { mib: 256, program: Program::Node }, 8, 0, Duration::MAX);
-        let (handle, mut queues) = Handle::new(state, &limits);
+        let (handle, mut queues) = Handle::new(state, &limits, Clock::new());
         let lane = &handle.shared.admission.0[0][Kind::Read as usize];
         let (client, large, mut places) = (handle.reservation.client(), 4 << 20, Vec::new());
         lane.room.store(large, Relaxed);

@@ -87,12 +87,15 @@ impl Handle {
 
     fn check_rights(&self, suffice: impl Fn(&Rights<'_>) -> bool) -> Result<(), RequestError> {
         let status = self.shared.status.borrow();
-        let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
+        let auth = status.layout.as_ref().map(|layout| &layout.auth);
         let (name, rights) = match (auth, &self.caller) {
             (None, _) | (_, Caller::Node) => return Ok(()),
-            (Some(auth), Caller::User(user)) if !user.is_valid(auth) => {
+            (Some(auth), Caller::User(user))
+                if (auth.enabled || user.is_required) && !user.is_valid(auth) =>
+            {
                 return Err(Denied::TokenEnded { user: (*user.name).into() }.into());
             }
+            (Some(auth), _) if !auth.enabled => return Ok(()),
             (Some(auth), Caller::User(user)) => (Some(&*user.name), auth.rights_of(&user.name)),
             (Some(_), Caller::Anonymous) => (None, Rights::none()),
         };
@@ -113,7 +116,7 @@ fn describe_change(request: &Request) -> Option<String> {
             }
             AdminRequest::Compact => Some("compact".into()),
             AdminRequest::FinalizeUpgrade => Some("finalize the upgrade".into()),
-            AdminRequest::FindLostShards => None,
+            AdminRequest::FindLostShards | AdminRequest::CheckUsers(_) => None,
             AdminRequest::RecoverShards(shards) => {
                 Some(format!("recover {} shards without their majority", shards.len()))
             }

@@ -24,6 +24,8 @@ use super::caller::Caller;
 use super::inquiries::Inquiries;
 use super::links::Links;
 use super::queues::{Arrival, ClientRequest, Control, Queues};
+use super::users::{CheckedBy, CurrentUntil};
+use crate::server::clock::Clock;
 use crate::server::limits::{Limits, Reservation};
 use crate::server::meter::Meter;
 
@@ -54,6 +56,7 @@ pub(super) struct Shared {
     pub(super) watches: Sender<ClientRequest>,
     next_request: AtomicU64,
     pub(super) status: watch::Receiver<Arc<PublishedState>>,
+    pub(super) current_until: Arc<CurrentUntil>,
     pub(super) admission: Admission,
     pub(super) inquiries: Inquiries,
     meter: Arc<Meter>,
@@ -123,6 +126,7 @@ impl Handle {
     pub(super) fn new(
         status: watch::Receiver<Arc<PublishedState>>,
         limits: &Arc<Limits>,
+        clock: Clock,
     ) -> (Self, Queues) {
         let (control, control_out) = mpsc::unbounded_channel();
         let (urgent, urgent_out) = mpsc::channel(QUEUE);
@@ -140,6 +144,7 @@ impl Handle {
             watches,
             next_request,
             status,
+            current_until: Arc::new(CurrentUntil::new(clock)),
             admission,
             inquiries,
             meter: Arc::default(),
@@ -242,13 +247,14 @@ impl Handle {
     pub(super) async fn ask(
         &self,
         queue: &Sender<ClientRequest>,
-        request: &Request,
+        (request, checked_by): (&Request, &CheckedBy),
         room: Room,
     ) -> Result<Reply, RequestError> {
         let id = RequestId(self.shared.next_request.fetch_add(1, Ordering::Relaxed));
         let (sender, answer) = oneshot::channel();
         let place = queue.reserve().await.map_err(|_| stopped())?;
-        place.send(ClientRequest { id, request: request.clone(), room, answer: sender });
+        let (request, checked_by) = (request.clone(), checked_by.clone());
+        place.send(ClientRequest { id, request, checked_by, room, answer: sender });
         let mut waiting = Waiting { handle: self, id, answer, done: false };
         let answer = (&mut waiting.answer).await;
         waiting.done = true;

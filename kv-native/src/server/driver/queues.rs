@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::Tap;
 use super::links::{Connection, ConnectionId, Verdict};
+use super::users::CheckedBy;
 
 /// Events that bypass the bounded queues.
 pub(crate) enum Control {
@@ -70,6 +71,8 @@ pub(super) struct ClientRequest {
     pub(super) id: RequestId,
     /// The caller's rights have been checked for it.
     pub(super) request: Request,
+    /// The users of that check.
+    pub(super) checked_by: CheckedBy,
     /// How large the reply may be.
     pub(super) room: Room,
     /// Where the answer goes.

@@ -36,6 +36,11 @@ impl ClientCertificate {
         let expires = certificate.validity().not_after.to_unix_duration().as_secs();
         Some(Self { name: str::from_utf8(name.value.value()).ok()?.into(), expires })
     }
+
+    /// Whether it is still valid. A connection can last longer.
+    pub(crate) fn is_valid(&self) -> bool {
+        UnixTime::now().as_secs() < self.expires
+    }
 }
 
 /// The certificate of this node.
@@ -99,7 +104,7 @@ pub(super) fn read(
     })
 }
 
-/// Accepts clients without a certificate, because they may have a token.
+/// Accepts clients without a certificate, because they may have a token. Their requests are refused if they have none.
 fn client_verifier(pem: &[u8]) -> Result<Arc<dyn ClientCertVerifier>, Box<dyn std::error::Error>> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(pem) {

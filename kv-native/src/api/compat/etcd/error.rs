@@ -63,6 +63,7 @@ impl Caller {
             _ if failure.status() == StatusCode::FORBIDDEN => {
                 Status::permission_denied(failure.message())
             }
+            _ if failure.status() == StatusCode::SERVICE_UNAVAILABLE => NO_LEADER.into(),
             _ => Status::invalid_argument(failure.message()),
         };
         if self.is_grpc { status.into_http() } else { json(status) }

@@ -1,0 +1,203 @@
+//! A node that has missed changes of the users: it was stopped, paused or cut off.
+
+use std::fs;
+use std::thread;
+
+use kv_tests::cluster::Cluster;
+use kv_tests::events::Events;
+use kv_tests::http::{Answer, call_within};
+use kv_tests::process::{NodeProcess, TIMEOUT, command, eventually};
+
+use super::{PASSWORD, SecuredCluster, ask, send, status_of, succeeds};
+
+/// A method, a path and a body.
+type Call = (&'static str, &'static str, &'static str);
+
+const TOKEN_OF_ANN: Call = ("POST", "/v1/auth/tokens", r#"{"user":"ann","ttl_s":600}"#);
+const LOGIN_OF_BOB: Call =
+    ("POST", "/v1/auth/login", r#"{"user":"bob","password":"correct horse"}"#);
+const SETTING: Call = ("PATCH", "/v1/settings", r#"{"read_quorum":1}"#);
+
+/// At least one call of each dialect, and of each kind of right.
+const WAYS_IN: [Call; 17] = [
+    ("PUT", "/v1/strong/keys/k", "v"),
+    ("PUT", "/v1/eventual/keys/k", "v"),
+    ("GET", "/v1/causal/keys/k", ""),
+    ("GET", "/v1/strong/watch", ""),
+    ("POST", "/v1/strong/leases", r#"{"ttl_ms":600000}"#),
+    ("GET", "/items/k", ""),
+    ("GET", "/v0/kv/key/aw==", ""),
+    ("GET", "/key-value-store/k", ""),
+    ("GET", "/fetch", ""),
+    ("POST", "/v3/auth/status", "{}"),
+    ("GET", "/v1/backup", ""),
+    ("GET", "/v1/status", ""),
+    ("GET", "/v1/cluster", ""),
+    ("GET", "/metrics", ""),
+    ("GET", "/v1/auth", ""),
+    SETTING,
+    TOKEN_OF_ANN,
+];
+
+/// Three nodes, with `bob` as a second administrator.
+fn with_bob() -> SecuredCluster {
+    let secured = SecuredCluster::new(3);
+    succeeds(&secured.auth(&["user", "bob", "--role", "root", "--password"], PASSWORD));
+    let file = secured.folder.path().join("bob").display().to_string();
+    succeeds(&secured.auth(&["token", "bob", &file], ""));
+    eventually("n3 knows bob", || secured.ask(2, "bob", "GET", "/v1/auth", "").is(200));
+    secured
+}
+
+fn remove_bob(secured: &SecuredCluster) {
+    eventually("bob is removed", || {
+        secured.ask(0, "ann", "DELETE", "/v1/auth/users/bob", "").is(404)
+    });
+}
+
+fn call(node: &NodeProcess, token: &str, (method, path, body): Call) -> Answer {
+    let bearer = format!("Bearer {token}");
+    let body = Some(body.as_bytes()).filter(|body| !body.is_empty());
+    call_within(TIMEOUT, method, &node.url(path), &[("authorization", &bearer)], body)
+}
+
+/// Starts a node, makes each call as soon as it listens, and returns those that it does not refuse.
+fn served_at_start(node: &mut NodeProcess, token: &str) -> Vec<(&'static str, u16)> {
+    node.start();
+    let node = &*node;
+    while std::net::TcpStream::connect(&node.address).is_err() {
+        assert!(!node.log_tail().contains("kv: "), "{}", node.log_tail());
+    }
+    let sent = WAYS_IN.map(|(method, path, body)| (path, send(node, token, method, path, body)));
+    // The API of etcd calls a missing token an invalid argument.
+    let is_refused = |path: &str, status| {
+        matches!(status, 401 | 503) || path.starts_with("/v3") && status == 400
+    };
+    let answers = sent.into_iter().map(|(path, stream)| (path, status_of(stream)));
+    answers.filter(|(path, status)| !is_refused(path, *status)).collect()
+}
+
+#[test]
+fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
+    let mut secured = with_bob();
+    let bob = secured.token("bob");
+    secured.cluster.nodes[2].stop("TERM");
+    remove_bob(&secured);
+    assert_eq!(served_at_start(&mut secured.cluster.nodes[2], &bob), [], "a removed user");
+
+    succeeds(&secured.auth(&["disable"], ""));
+    eventually("n3 needs no token", || secured.cluster.nodes[2].get("/v1/status").is(200));
+    secured.cluster.nodes[2].stop("TERM");
+    succeeds(&secured.auth(&["enable"], ""));
+    assert_eq!(served_at_start(&mut secured.cluster.nodes[2], ""), [], "no token");
+
+    let node = &mut secured.cluster.nodes[2];
+    node.stop("TERM");
+    fs::remove_dir_all(&node.data).unwrap();
+    let mut served = served_at_start(node, "");
+    // Until it has joined, it may describe itself.
+    served.retain(|(path, _)| path.ends_with("/k") || ["/v1/backup", SETTING.1].contains(path));
+    assert_eq!(served, [], "an empty folder");
+    secured.ask(0, "ann", "GET", "/v1/strong/keys/k", "").is(404).unwrap();
+}
+
+#[test]
+fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
+    let mut secured = with_bob();
+    let bob = secured.token("bob");
+    secured.cluster.nodes[2].stop("TERM");
+    remove_bob(&secured);
+    secured.cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    let node = secured.cluster.nodes[2].start();
+    let read = ("GET", "/v1/eventual/keys/k?r=1", "");
+    eventually("the node serves by the users that it has", || call(node, &bob, read).is(404));
+    let (node, bob) = (&*node, &bob);
+    thread::scope(|scope| {
+        for refused in [
+            TOKEN_OF_ANN,
+            LOGIN_OF_BOB,
+            SETTING,
+            ("POST", "/v1/members", r#"{"address":"127.0.0.1:1"}"#),
+            ("GET", "/v1/backup", ""),
+        ] {
+            scope.spawn(move || {
+                let answer = call(node, bob, refused);
+                assert!(answer.text().contains("cannot confirm"), "{refused:?}: {}", answer.text());
+                assert_eq!(answer.status, 503);
+            });
+        }
+        let stale = || call(node, bob, ("GET", "/v1/backup?stale=1", "")).is(200).unwrap();
+        let (first, second) = (scope.spawn(stale), stale());
+        assert!(second.header("kv-gap").contains("tokens"));
+        assert_ne!(first.join().unwrap().body, second.body, "each has new keys for tokens");
+    });
+}
+
+#[test]
+fn without_users_settings_change_during_an_outage_but_not_after_a_start_in_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let secret = folder.path().join("secret").display().to_string();
+    succeeds(&command(&["secret", &secret]).output().unwrap());
+    let mut cluster = Cluster::start_with(&[0, 1, 2], &["--secret-file", &secret]);
+    eventually("a setting changes", || call(&cluster.nodes[2], "", SETTING).is(200));
+    cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
+    let node = &mut cluster.nodes[2];
+    call(node, "", ("PATCH", "/v1/settings", r#"{"write_quorum":1}"#)).is(200).unwrap();
+    node.stop("TERM");
+    node.start();
+    eventually("the node serves", || node.put("/v1/eventual/keys/k", b"v").is(200));
+    call(node, "", SETTING).is(503).unwrap();
+}
+
+#[test]
+fn a_paused_node_catches_up_before_it_serves_requests_or_open_watches() {
+    let secured = with_bob();
+    let (bob, node) = (secured.token("bob"), &secured.cluster.nodes[2]);
+    let bearer = format!("Bearer {bob}");
+    let watch = Events::open(node, "/v1/strong/watch", &[("authorization", &bearer)]);
+    assert_eq!(watch.status, 200);
+    node.pause();
+    for other in 0..2 {
+        eventually("the link is given up, so the change will not wait in it", || {
+            let report = secured.ask(other, "view", "GET", "/v1/cluster", "").is(200)?.json();
+            let unlinked = &report["reports"][0]["unlinked"];
+            if unlinked[0] == "n3" { Ok(()) } else { Err(unlinked.to_string()) }
+        });
+    }
+    remove_bob(&secured);
+    eventually("a key is written", || {
+        secured.ask(0, "ann", "PUT", "/v1/strong/keys/new", "v").is(200)
+    });
+    let sent = WAYS_IN.map(|(method, path, body)| (path, send(node, &bob, method, path, body)));
+    node.resume();
+    let served = sent.map(|(path, stream)| (path, status_of(stream))).into_iter();
+    assert_eq!(served.filter(|(_, status)| *status != 401).collect::<Vec<_>>(), []);
+    let events: Vec<_> = watch.filter(|event| !event.data.is_null()).map(|it| it.data).collect();
+    assert!(
+        matches!(&events[..], [end] if end.to_string().contains("no longer valid")),
+        "{events:?}"
+    );
+}
+
+#[test]
+fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
+    let mut secured = with_bob();
+    let (bob, folder) = (secured.token("bob"), secured.folder.path());
+    // Another secret cuts a running node off.
+    let [right, wrong, own] = ["secret", "wrong", "own"].map(|name| folder.join(name));
+    succeeds(&command(&["secret", &wrong.display().to_string()]).output().unwrap());
+    fs::copy(&wrong, &own).unwrap();
+    let node = &mut secured.cluster.nodes[2];
+    node.stop("TERM");
+    node.drop_argument("--secret-file");
+    node.add_arguments(&["--secret-file", &own.display().to_string()]).start();
+    remove_bob(&secured);
+    let node = &secured.cluster.nodes[2];
+    eventually("the node serves bob", || ask(node, &bob, "GET", "/v1/status", "").is(200));
+    let waiting = [("PUT", "v"), ("GET", "")]
+        .map(|(method, body)| send(node, &bob, method, "/v1/strong/keys/k?timeout_ms=25000", body));
+    fs::copy(right, own).unwrap();
+    let statuses = waiting.map(status_of);
+    assert!(statuses.iter().all(|status| matches!(status, 401 | 403)), "{statuses:?}");
+    secured.ask(2, "ann", "GET", "/v1/strong/keys/k", "").is(404).unwrap();
+}

@@ -1,0 +1,141 @@
+//! Follows the manual's recipes for access from other machines. Each has a client that must be refused.
+
+use super::on_two_machines;
+
+const SECURITY: &str = include_str!("../../../docs/security.md");
+const FROM_ETCD: &str = include_str!("../../../docs/from-etcd.md");
+
+/// `kv` answers questions for a password, and leaves servers running. `ask NAME SCHEME PORT PATH OPTION…` prints the
+/// status that a client on the other machine gets.
+const TOOLS: &str = r#"
+cp "$CERTIFICATES"/* .
+kv() {
+  case $1 in
+  node) $machine "$KV" "$@" >> log 2>&1 & node="$node $!"; wait_for "${address:-127.0.0.1}:7101" ;;
+  proxy) "$KV" "$@" >> proxy.log 2>&1 & node="$node $!"; wait_for 127.0.0.1:8080 ;;
+  *) echo 'correct horse' | "$KV" "$@" > answer 2>&1 || { echo "kv $*: $(cat answer)"; exit; } ;;
+  esac
+}
+wait_for() {
+  curl -sf --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors -o answer "http://$1/health" ||
+    { cat ./*log; exit; }
+}
+ask() {
+  name=$1 url=$2://localhost:$3$4; shift 4
+  other curl -s --noproxy '*' --connect-to ::10.77.0.1: --cacert node.pem -o answer -w "$name %{http_code}\n" "$url" "$@"
+}
+warnings() {
+  echo "log $(grep -c 'without a token; create users' log)"
+  "$KV" status > answer
+  echo "finding $(grep -c 'need no token' answer)"
+}
+certificate='--cert reader.pem --key other.key'
+tls='--listen 0.0.0.0:7101 --tls-cert node.pem --tls-key node.key'
+"#;
+
+/// The blocks of commands under a heading.
+fn blocks(document: &'static str, heading: &str) -> Vec<&'static str> {
+    let (_, text) = document.split_once(&format!("# {heading}\n")).expect("the section exists");
+    text.split("\n#").next().unwrap().split("```\n").skip(1).step_by(2).collect()
+}
+
+fn follow(script: &str) -> Vec<String> {
+    let certificates = concat!(env!("CARGO_MANIFEST_DIR"), "/certificates");
+    let script = format!("{TOOLS}{}", script.replace("192.168.1.", "10.77.0."));
+    let output = on_two_machines(&script, &[], &[("CERTIFICATES", certificates)]);
+    output.lines().map(String::from).collect()
+}
+
+#[test]
+fn several_machines_serve_neither_clients_nor_nodes_without_the_secret() {
+    let lines: Vec<&str> = blocks(SECURITY, "Several machines")[0].lines().collect();
+    let [secret, first, second] = lines[..] else { panic!("{lines:?}") };
+    let output = follow(&format!(
+        r#"{secret}
+        {first}
+        machine="nsenter --target $other --net" address=10.77.0.2
+        {second}
+        ask client http 7101 /v1/strong/keys/k
+        ask node http 7101 /ws/peer
+        warnings"#
+    ));
+    assert_eq!(output, ["client 403", "node 403", "log 0", "finding 0"]);
+}
+
+#[test]
+fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
+    let (start, users) =
+        (blocks(SECURITY, "Clients on other machines")[0], blocks(SECURITY, "Users"));
+    let output = follow(&format!(
+        r#"kv secret cluster.secret
+        export KV_SECRET_FILE=cluster.secret
+        {start}
+        ask plain http 7101 /v1/strong/keys/app%2Fk
+        ask anybody https 7101 /v1/strong/keys/app%2Fk
+        warnings
+        {}
+        ask anybody https 7101 /v1/strong/keys/app%2Fk
+        ask backend https 7101 /v1/strong/keys/app%2Fk -H "Authorization: Bearer $(cat backend.token)"
+        ask backend https 7101 /v1/strong/keys/k -H "Authorization: Bearer $(cat backend.token)"
+        until [ "$(warnings | tail -1)" = 'finding 0' ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
+        warnings"#,
+        users.concat()
+    ));
+    let before = ["plain 403", "anybody 404", "log 1", "finding 1"];
+    let after = ["anybody 401", "backend 404", "backend 403", "log 1", "finding 0"];
+    assert_eq!(output, [&before[..], &after].concat());
+}
+
+#[test]
+fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step() {
+    // The certificate of the tests names another user.
+    let recipe = blocks(FROM_ETCD, "Users")[0].replace("kubernetes", "reader");
+    let ask = r#"
+        ask anybody https 7101 /v3/kv/range -d '{"key":"aw=="}'
+        ask anybody https 7101 /v1/strong/keys/k
+        ask certified https 7101 /v3/kv/range -d '{"key":"aw=="}' $certificate
+    "#;
+    let steps: Vec<String> = recipe.lines().map(|line| format!("{line}{ask}")).collect();
+    let output = follow(&format!(
+        "kv secret s\nkv node $tls --tls-client-ca clients.pem --secret-file s{ask}{}
+        ask certified https 7101 /v1/auth $certificate",
+        steps.concat()
+    ));
+    // As in etcd, a missing user is an invalid argument.
+    let each = ["anybody 400", "anybody 401", "certified 200"].repeat(steps.len() + 1);
+    assert_eq!(output, [&each[..], &["certified 403"]].concat());
+}
+
+#[test]
+fn neither_plain_http_nor_a_proxy_leads_around_client_certificates() {
+    let output = follow(
+        r#"kv node $tls --tls-client-ca clients.pem --plain-http-from private
+        kv auth user ann --role root --password
+        kv auth login ann ann.token
+        kv proxy --listen 0.0.0.0:8080 --plain-http-from private --token-file ann.token 127.0.0.1:7101
+        for port in 7101 8080; do
+          ask anybody http $port /fetch
+          ask forger http $port /fetch -H 'Authorization: Bearer guess' -H 'X-Forwarded-For: 127.0.0.1'
+          ask ann http $port /fetch -H "Authorization: Bearer $(cat ann.token)"
+        done
+        ask probe http 7101 /health
+        warnings"#,
+    );
+    let each = ["anybody 401", "forger 401", "ann 200"];
+    assert_eq!(output, [&each[..], &each, &["probe 200", "log 0", "finding 0"]].concat());
+}
+
+#[test]
+fn a_proxy_says_that_it_opens_its_servers_until_they_have_users() {
+    let output = follow(&format!(
+        r#"kv secret s
+        kv node --secret-file s
+        kv proxy --listen 0.0.0.0:8080 --plain-http-from private 127.0.0.1:7101
+        ask anybody http 8080 /fetch
+        echo "log $(grep -c 'through this proxy without a token' proxy.log)"
+        {}
+        ask anybody http 8080 /fetch"#,
+        blocks(SECURITY, "Users").concat()
+    ));
+    assert_eq!(output, ["anybody 200", "log 1", "anybody 401"]);
+}
