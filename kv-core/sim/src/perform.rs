@@ -38,12 +38,7 @@ impl World {
             Action::Restart { node } if self.is_up(*node) => {
                 refuse(format!("{} is running; crash it first", self.name(*node)?))
             }
-            Action::Pause { node } if self.is_paused(*node) => {
-                refuse(format!("{} is already suspended", self.name(*node)?))
-            }
-            Action::Pause { node } => {
-                self.check_up(*node, "is down; only running nodes can be suspended")
-            }
+            Action::Pause { node } => self.check_pause(*node),
             Action::Resume { node } if self.name(*node).is_ok() && !self.is_paused(*node) => {
                 refuse(format!("{} is not suspended", self.name(*node)?))
             }
@@ -79,9 +74,7 @@ impl World {
                 self.check_flip(*node, *file, *offset, *bit)
             }
             Action::Shorten { node, file, offset, .. } => self.check_flip(*node, *file, *offset, 0),
-            Action::Revert { node, .. } if !self.has_image(*node) => {
-                refuse(format!("there is no image of the disk of {}", self.name(*node)?))
-            }
+            Action::Revert { node, .. } => self.check_image(*node),
             Action::FailSync { node } => self.check_up(*node, "is down, so no sync can fail"),
             Action::Misread { node } => self.check_misread(*node),
             Action::Drift { node, ppm } => self.check_drift(*node, *ppm),
@@ -98,7 +91,6 @@ impl World {
             | Action::Fill { node, .. }
             | Action::Exhaust { node }
             | Action::TakeImage { node }
-            | Action::Revert { node, .. }
             | Action::Free { node }
             | Action::Client { node, .. } => self.name(*node).map(drop),
         }
@@ -107,6 +99,22 @@ impl World {
     fn check_up(&self, node: u16, problem: &str) -> Result<(), ActionRefused> {
         let name = self.name(node)?;
         if self.is_up(node) { Ok(()) } else { refuse(format!("{name} {problem}")) }
+    }
+
+    fn check_pause(&self, node: u16) -> Result<(), ActionRefused> {
+        match self.is_paused(node) {
+            true => refuse(format!("{} is already suspended", self.name(node)?)),
+            false => self.check_up(node, "is down; only running nodes can be suspended"),
+        }
+    }
+
+    fn check_image(&self, node: u16) -> Result<(), ActionRefused> {
+        let name = self.name(node)?;
+        if self.has_image(node) {
+            Ok(())
+        } else {
+            refuse(format!("there is no image of the disk of {name}"))
+        }
     }
 
     fn check_wipe(&self, node: u16) -> Result<(), ActionRefused> {
@@ -242,11 +250,7 @@ impl World {
                 self.network.partition(self.now(), groups);
                 self.connect_all();
             }
-            Action::Heal => {
-                if self.network.heal() {
-                    self.connect_all();
-                }
-            }
+            Action::Heal => self.heal(),
             Action::Network(network) => self.network.config = network,
             Action::Link { from, to, own } => self.network.set_own(from, to, own),
             Action::Lose { message } => self.network.lose(message),
@@ -282,10 +286,7 @@ impl World {
             Action::Reshard { node, shards } => {
                 self.ask_causal(node, CausalRequest::Reshard(shards))
             }
-            Action::AddReplica { node, by, shard } => {
-                let change = ShardingChange::AddReplica { shard, node: self.node_id(node) };
-                self.ask_causal(by, CausalRequest::Change(change));
-            }
+            Action::AddReplica { node, by, shard } => self.add_replica(node, by, shard),
             Action::Vary => self.vary(),
             Action::Arrange(ref arrangement) => {
                 self.arrange(arrangement).expect("it has worked on a copy")
@@ -300,6 +301,17 @@ impl World {
                 self.operate(client, false, node, operation);
             }
         }
+    }
+
+    fn heal(&mut self) {
+        if self.network.heal() {
+            self.connect_all();
+        }
+    }
+
+    fn add_replica(&mut self, node: u16, by: u16, shard: u32) {
+        let change = ShardingChange::AddReplica { shard, node: self.node_id(node) };
+        self.ask_causal(by, CausalRequest::Change(change));
     }
 
     fn remove(&mut self, node: u16, by: u16, force: bool) {

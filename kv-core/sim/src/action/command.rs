@@ -60,14 +60,8 @@ impl fmt::Display for Action {
                 format!("flip {} file={} offset={offset} bit={bit}", name(*node), file.0)
             }
             Self::TakeImage { node } => format!("image {}", name(*node)),
-            Self::Revert { node, file: None } => format!("revert {}", name(*node)),
-            Self::Revert { node, file: Some(file) } => {
-                format!("revert {} file={}", name(*node), file.0)
-            }
-            Self::Shorten { node, file, offset, zeros } => {
-                let command = if *zeros { "zero" } else { "truncate" };
-                format!("{command} {} file={} offset={offset}", name(*node), file.0)
-            }
+            Self::Revert { node, file } => revert(*node, *file),
+            Self::Shorten { node, file, offset, zeros } => shorten(*node, *file, *offset, *zeros),
             Self::FailSync { node } => format!("failsync {}", name(*node)),
             Self::Misread { node } => format!("misread {}", name(*node)),
             Self::Drift { node, ppm } => {
@@ -103,6 +97,16 @@ impl fmt::Display for Action {
             }
         })
     }
+}
+
+fn revert(node: u16, file: Option<FileId>) -> String {
+    let file = file.map_or_else(String::new, |file| format!(" file={}", file.0));
+    format!("revert {}{file}", name(node))
+}
+
+fn shorten(node: u16, file: FileId, offset: u64, zeros: bool) -> String {
+    let command = if zeros { "zero" } else { "truncate" };
+    format!("{command} {} file={} offset={offset}", name(node), file.0)
 }
 
 impl Action {

@@ -53,10 +53,7 @@ impl EventKind {
             }
             Self::ClockWrong { ahead_ms } => describe_wrong_clock(*ahead_ms),
             Self::ClockRight => "its clock agrees with those of the other members again".into(),
-            Self::Outdated { by } => describe_outdated("its data folder", &name(*by)),
-            Self::PeerOutdated(node) => {
-                describe_outdated(&format!("the data folder of {}", name(*node)), "this node")
-            }
+            Self::Outdated { .. } | Self::PeerOutdated(_) => self.describe_outdated(name),
             Self::Repaired { .. }
             | Self::HintsDelivered { .. }
             | Self::UnownedRemoved { .. }
@@ -82,6 +79,17 @@ impl EventKind {
             | Self::FileDamaged { .. }
             | Self::Halted { .. } => self.describe_storage(),
         }
+    }
+
+    fn describe_outdated(&self, name: impl Fn(NodeId) -> String) -> String {
+        let (folder, witness) = match self {
+            Self::Outdated { by } => ("its data folder".into(), name(*by)),
+            Self::PeerOutdated(node) => {
+                (format!("the data folder of {}", name(*node)), "this node".into())
+            }
+            other => return other.name().to_string(),
+        };
+        format!("{folder} is outdated: it lacks writes that {witness} knows it once had")
     }
 
     fn describe_shard(&self) -> String {
@@ -199,10 +207,6 @@ fn describe_auth(users: u64, enabled: bool) -> String {
         }
         false => "users or roles changed; clients need not authenticate".into(),
     }
-}
-
-fn describe_outdated(folder: &str, witness: &str) -> String {
-    format!("{folder} is outdated: it lacks writes that {witness} knows it once had")
 }
 
 fn describe_wrong_clock(ahead_ms: i64) -> String {
