@@ -14,6 +14,7 @@
 pub mod change;
 mod founding;
 mod joining;
+mod namesakes;
 mod pending;
 pub mod preview;
 pub mod recovery;
@@ -74,6 +75,7 @@ pub struct Cluster {
     /// The log position of the layout. Nobody is told of the layout before it is durable.
     layout_at: LogPosition,
     joining: joining::Joining,
+    namesakes: namesakes::Namesakes,
     linked: Map<NodeId, Hello>,
     pending: Map<RequestId, (PendingChange, Mono)>,
     /// Those of them that a layout has contained.
@@ -125,6 +127,7 @@ impl Cluster {
             member,
             layout_at: LogPosition::START,
             joining: joining::Joining::new(now.mono, &boot.founding, entropy),
+            namesakes: namesakes::Namesakes::default(),
             linked: Map::new(),
             pending: Map::new(),
             begun: Set::new(),
@@ -239,7 +242,14 @@ impl Cluster {
 
     /// Takes in a command that a member has sent to this node as the leader.
     pub fn on_propose(&mut self, epoch: Epoch, command: ClusterCommand) {
-        if self.layout.as_ref().is_some_and(|layout| Self::is_current(layout, epoch, &command)) {
+        let Some(layout) = &self.layout else { return };
+        // The sender may not know that the node is a namesake.
+        let adds_namesake = matches!(
+            &command,
+            ClusterCommand::AddMember { name, incarnation, address, .. }
+                if self.namesakes.includes(layout, (NodeId::of_name(name), *incarnation, address))
+        );
+        if Self::is_current(layout, epoch, &command) && !adds_namesake {
             self.proposals.push((epoch, command));
         }
     }

@@ -72,6 +72,7 @@ pub use anti_entropy::{ComparisonView, RepairView, TreeView};
 pub use counters::{Counters, parse_reservation, parse_reservation_key};
 use operation::{Intent, Operation, Phase, StandIns};
 pub use partition_clock::{PartitionClocks, parse_clock_key};
+pub(crate) use read::values_of;
 
 /// The maximum number of operations that a node coordinates at a time.
 pub const OPERATIONS_MAX: usize = 10_000;

@@ -199,6 +199,12 @@ pub enum Bug {
     WorstSurvivorChosen,
     /// A recovery keeps the revisions of uncommitted entries, which may have named other values.
     DoubtfulRevisionsKept,
+    /// A node at another address takes the place of a silent member with the same name.
+    NamesakeAdmitted,
+    /// A backup of a data folder leaves out the entries that are only in the Raft log.
+    RaftLogNotSaved,
+    /// A backup of a damaged shard keeps the indexes, which name keys that are lost.
+    DamagedIndexesSaved,
     /// A diagnosis counts replicas towards a quorum although they cannot reach each other.
     CutLinksIgnored,
     /// Nodes do not compare a data folder with what they remember of it.
@@ -289,7 +295,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 34] = [
+    pub const PROMISES: [Self; 37] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -320,6 +326,9 @@ impl Bug {
         Self::OutdatedReplicaServes,
         Self::WorstSurvivorChosen,
         Self::DoubtfulRevisionsKept,
+        Self::NamesakeAdmitted,
+        Self::RaftLogNotSaved,
+        Self::DamagedIndexesSaved,
         Self::CutLinksIgnored,
         Self::MarksIgnored,
         Self::LostWritesClaimed,

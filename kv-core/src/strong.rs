@@ -19,6 +19,7 @@
 //! - [`recovery`] replaces damaged state with a snapshot.
 //! - [`era`] lets a shard go on after it has lost its majority.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
+//! - [`offline`] applies the log of a stopped node, for a backup.
 //!
 //! Requests that arrive in one turn of the shell are appended to a log together: they wait for a timer that
 //! is due immediately, and that the shell therefore fires at the end of the turn.
@@ -37,6 +38,7 @@ mod feed;
 mod forward;
 mod full_disk;
 mod leaders;
+mod offline;
 mod operation;
 mod placement;
 mod reading;
@@ -54,6 +56,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::command::writes_in;
+pub use self::offline::Remains;
 use self::operation::Operation;
 pub use self::placement::{NewShard, limits};
 use self::shard::ShardReplica;

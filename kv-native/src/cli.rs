@@ -138,8 +138,11 @@ enum Command {
         /// Save what can be reached, without a quorum; recent writes or whole keys may be missing
         #[arg(long)]
         stale: bool,
+        /// Save what this data folder of a stopped node has, without a cluster; the folder is not changed
+        #[arg(long, value_name = "DATA")]
+        from: Option<PathBuf>,
         /// Check the backup in the folder instead, without a cluster
-        #[arg(long, conflicts_with = "stale")]
+        #[arg(long, conflicts_with_all = ["stale", "from"])]
         verify: bool,
         /// Folder for the backup; it must be empty or new
         dir: PathBuf,
@@ -340,6 +343,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Lease { at, command } => client::lease(&at, &command),
         Command::History { at, shard, command } => client::history(&at, shard, command.as_ref()),
         Command::Backup { verify: true, dir, .. } => backup::verify(&dir),
+        Command::Backup { from: Some(data), dir, .. } => backup::create_from(&data, &dir),
         Command::Backup { at, stale, dir, .. } => backup::create(&at, &dir, stale),
         Command::Compact(at) => client::compact(&at),
         Command::Restore { at, dir } => backup::import(&at, &dir),

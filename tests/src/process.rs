@@ -298,12 +298,24 @@ impl NodeProcess {
     ///
     /// If the node is not running, or does not end.
     pub fn stop(&mut self, signal: &str) -> ExitStatus {
-        let mut child = self.child.take().expect("the node is running");
-        send_signal(child.id(), signal);
-        eventually(&format!("{} stops", self.name), || match child.try_wait() {
-            Ok(Some(status)) => Ok(status),
-            other => Err(format!("{other:?}; its log: {}", self.log_tail())),
-        })
+        send_signal(self.id(), signal);
+        self.wait_exit()
+    }
+
+    /// Waits until the node ends, and returns its exit status.
+    ///
+    /// # Panics
+    ///
+    /// If the node was not started, or does not end.
+    pub fn wait_exit(&mut self) -> ExitStatus {
+        let status = eventually(&format!("{} stops", self.name), || {
+            match self.child.as_mut().expect("the node was started").try_wait() {
+                Ok(Some(status)) => Ok(status),
+                other => Err(format!("{other:?}; its log: {}", self.log_tail())),
+            }
+        });
+        self.child = None;
+        status
     }
 
     /// Whether the node's process is running.

@@ -107,25 +107,6 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
     fails(&mut at("-n2", &[]), 2, &[]);
 }
 
-#[test]
-fn a_second_node_with_the_same_name_is_refused() {
-    let mut cluster = Cluster::start(&[0, 1]);
-    put(&cluster.nodes[0], "foo");
-    let other_folder = cluster.folder.path().join("other");
-    fs::create_dir(&other_folder).unwrap();
-    let through = cluster.nodes[1].address.clone();
-    let mut second = NodeProcess::new(&other_folder, "n1", &["--join", &through]);
-    second.start();
-    eventually("its log explains why", || {
-        let log = second.log();
-        if log.contains("give each node a --name of its own") { Ok(()) } else { Err(log) }
-    });
-    second.get("/health").is(503).unwrap();
-    cluster.wait_linked(1, &[0]);
-    serves(&cluster.nodes[1], "foo");
-    cluster.wait_settled(2);
-}
-
 /// The contents of all files in a data folder, except for the lock file.
 fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());

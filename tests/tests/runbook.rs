@@ -2,7 +2,10 @@
 
 mod backups;
 mod disks;
+mod folders;
 mod losses;
+mod namesakes;
+mod passwords;
 pub(crate) mod rollback;
 mod upgrade;
 
@@ -134,7 +137,10 @@ fn every_section_with_commands_has_a_test() {
     let tests = [
         include_str!("runbook/backups.rs"),
         include_str!("runbook/disks.rs"),
+        include_str!("runbook/folders.rs"),
         include_str!("runbook/losses.rs"),
+        include_str!("runbook/namesakes.rs"),
+        include_str!("runbook/passwords.rs"),
         include_str!("runbook/rollback.rs"),
         include_str!("runbook/upgrade.rs"),
     ]

@@ -11,7 +11,9 @@ mod catch_up;
 mod cleanup;
 mod cluster;
 mod copies;
+mod folder;
 mod keyspace;
+mod namesake;
 mod progress;
 mod recovery;
 mod rights;
@@ -40,7 +42,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 34] = [
+pub const DRILLS: [Drill; 37] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -88,6 +90,9 @@ pub const DRILLS: [Drill; 34] = [
     Drill { promise: "status", name: "safe to stop", stage: safe_to_stop::random_states },
     Drill { promise: "operations", name: "upgrade", stage: upgrade::rolling },
     Drill { promise: "operations", name: "restore", stage: backup::restore },
+    Drill { promise: "operations", name: "stopped folder", stage: folder::restore },
+    Drill { promise: "operations", name: "folder with a snapshot", stage: folder::during_snapshot },
+    Drill { promise: "operations", name: "namesake", stage: namesake::during_restart },
     Drill { promise: "operations", name: "lost majority", stage: recovery::lost_majority },
     Drill { promise: "operations", name: "deposed survivor", stage: recovery::deposed_survivor },
     Drill { promise: "operations", name: "damaged logs", stage: recovery::damaged_logs },

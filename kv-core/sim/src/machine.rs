@@ -35,6 +35,8 @@ const RECORDS: bool = cfg!(feature = "journals");
 pub(crate) struct Machine {
     pub(crate) id: NodeId,
     name: String,
+    /// The address that the node states at its next start.
+    pub(crate) address: String,
     pub(crate) placement: Placement,
     pub(crate) scale: Scale,
     /// The program that the node runs at its next start.
@@ -75,6 +77,7 @@ impl Machine {
         let name = format!("n{}", u32::from(index) + 1);
         Self {
             id: NodeId::of_name(&name),
+            address: format!("{name}:7000"),
             name,
             placement: Placement::default(),
             scale: Scale::Full,
@@ -110,7 +113,7 @@ impl Machine {
     pub(crate) fn start(&mut self, config: &SimConfig, nodes: Vec<String>, now: Now) -> bool {
         let boot = Boot {
             name: self.name.clone(),
-            address: format!("{}:7000", self.name),
+            address: self.address.clone(),
             entropy: self.entropy.any(),
             context_key: ContextKey::default(),
             partitions: config.partitions,

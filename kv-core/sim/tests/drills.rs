@@ -133,6 +133,8 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::CutLinksIgnored => "safe to stop",
         Bug::MarksIgnored | Bug::LostWritesClaimed => "rollback without a witness",
         Bug::PinIgnored => "restore",
+        Bug::RaftLogNotSaved | Bug::DamagedIndexesSaved => "stopped folder",
+        Bug::NamesakeAdmitted => "namesake",
         Bug::DoubtfulRevisionsKept => "deposed survivor",
         Bug::RevisionsReused | Bug::OutdatedReplicaServes | Bug::WorstSurvivorChosen => {
             "lost majority"

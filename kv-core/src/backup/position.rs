@@ -156,7 +156,7 @@ fn after(ShardId(shard): ShardId, shards: u32) -> Part {
     }
 }
 
-fn saved(records: Vec<Record>) -> Vec<SavedKey> {
+pub(super) fn saved(records: Vec<Record>) -> Vec<SavedKey> {
     let value = |ReadValue { stamp, ttl, value, .. }| SavedValue { stamp, ttl, value };
     let key =
         |Record { key, values }| SavedKey { key, values: values.into_iter().map(value).collect() };

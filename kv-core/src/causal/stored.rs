@@ -56,7 +56,7 @@ pub fn version_key(key: &[u8]) -> Vec<u8> {
     key_at(partition_of(key), key)
 }
 
-pub(super) fn key_at(partition: u16, key: &[u8]) -> Vec<u8> {
+pub(crate) fn key_at(partition: u16, key: &[u8]) -> Vec<u8> {
     [&[VERSIONS][..], &partition.to_be_bytes(), key].concat()
 }
 

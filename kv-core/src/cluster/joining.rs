@@ -1,7 +1,8 @@
 //! How a node gets into a cluster: by founding it, by being admitted, or by merging two clusters.
 //!
 //! A new node asks every node that it is linked to, again and again, until one of them answers with a
-//! layout that contains it. [`super::founding`] decides who founds the cluster of a list of nodes.
+//! layout that contains it. [`super::founding`] decides who founds the cluster of a list of nodes, and
+//! [`super::namesakes`] who may take the place of a member.
 //!
 //! Two clusters merge only if one of them has a single member, which joins the other with its keys. If
 //! both have a single member, the one without users joins, or else the one with the greater cluster id.
@@ -9,11 +10,12 @@
 //! was asked to add it: otherwise, anybody who starts a node could bypass the permissions of the users.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::founding::Ballot;
 use super::{Adoption, CHANGE_TIMEOUT, Cluster, PendingChange, change};
-use crate::collections::Set;
+use crate::collections::{Map, Set};
 use crate::format::backup::Description;
 use crate::io::Founding;
 use crate::model::auth::Auth;
@@ -132,6 +134,7 @@ impl Cluster {
     /// Handles the request of a node to be admitted.
     pub fn on_join(
         &mut self,
+        now: Mono,
         who: &Hello,
         size: ClusterSize,
         reachable: &Set<NodeId>,
@@ -149,7 +152,21 @@ impl Cluster {
             out.send(who.node, None, self.layout_at, ClusterMessage::Adopt(layout));
             return;
         }
-        if let Some(reason) = self.reason_to_refuse(who, size, reachable) {
+        let linked = self.linked.get(&who.node).map(|hello| hello.incarnation);
+        if reachable.contains(&who.node) && linked != Some(who.incarnation) {
+            return; // The request is late, and an answer would reach another node.
+        }
+        if self.namesakes.includes(layout, (who.node, who.incarnation, &who.address)) {
+            // Without a leader, the layout may be old, and an operator may have removed the member since.
+            let reason = match self.has_leader() {
+                true => JoinConflict::NameTaken { name: who.name.as_str().into() }.into(),
+                false => Unavailable::NoMetadataLeader.into(),
+            };
+            self.note_namesake(now, who);
+            refuse(reason, out);
+            return;
+        }
+        if let Some(reason) = self.reason_to_refuse(who, size) {
             refuse(reason.into(), out);
             return;
         }
@@ -169,21 +186,32 @@ impl Cluster {
         }
     }
 
-    /// Why a node cannot be admitted as it is, if there is a reason.
-    fn reason_to_refuse(
-        &self,
-        who: &Hello,
-        size: ClusterSize,
-        reachable: &Set<NodeId>,
-    ) -> Option<JoinConflict> {
-        let layout = self.membership()?;
-        let has_namesake = layout.members.contains_key(&who.node);
-        if has_namesake && reachable.contains(&who.node) && {
-            let linked = self.linked.get(&who.node).map(|hello| hello.incarnation);
-            linked != Some(who.incarnation)
-        } {
-            return Some(JoinConflict::NameTaken { name: who.name.as_str().into() });
+    /// Remembers that a node was refused because a member has its name.
+    pub fn note_namesake(&mut self, now: Mono, who: &Hello) {
+        if let Some(layout) = &self.layout {
+            self.namesakes.note(now, layout, who);
         }
+    }
+
+    /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
+    #[must_use]
+    pub fn namesakes(&self, now: Mono) -> Map<String, String> {
+        self.membership().map(|layout| self.namesakes.recent(now, layout)).unwrap_or_default()
+    }
+
+    /// Whether this node is in no cluster, and was refused because a member has its name.
+    #[must_use]
+    pub fn is_namesake(&self) -> bool {
+        self.layout.is_none()
+            && matches!(
+                self.joining.refusal,
+                Some(RequestError::Conflict(Conflict::Join(JoinConflict::NameTaken { .. })))
+            )
+    }
+
+    /// Why a node cannot be admitted as it is, if there is a reason.
+    fn reason_to_refuse(&self, who: &Hello, size: ClusterSize) -> Option<JoinConflict> {
+        let layout = self.membership()?;
         if size.members > 1 {
             return Some(JoinConflict::SeveralMembers);
         }

@@ -454,7 +454,7 @@ impl Copy {
 
 /// The values in an object that have not expired, newest first. If a write was repeated through several
 /// coordinators, its value appears once.
-pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
+pub(crate) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
     let value = |(dot, sibling): (Dot, &Sibling)| {
         let value = sibling.value_at(now)?.clone();
         let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)));

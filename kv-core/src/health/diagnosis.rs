@@ -88,6 +88,7 @@ pub enum Problem {
     Lagging,
     RequestsFail,
     DiskNearlyFull,
+    NameConflict,
     ClockWrong,
     CertificateExpires,
     Stopping,

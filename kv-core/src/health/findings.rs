@@ -23,6 +23,7 @@ pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) 
         unconfirmed(seen),
         links(seen),
         failures(seen),
+        namesakes(seen),
         missed_writes(seen),
         settings(seen),
         moving(seen),
@@ -211,6 +212,25 @@ fn failures(seen: &Observations<'_>) -> Option<Finding> {
         summary: format!("Requests fail at {}.", seen.names(&members)),
         consequence: "Clients must repeat them.".into(),
         advice: "Look at the recorded errors. Check for overload and slow links.".into(),
+        evidence,
+        members,
+    })
+}
+
+fn namesakes(seen: &Observations<'_>) -> Option<Finding> {
+    let (mut members, mut evidence) = (Set::new(), Vec::new());
+    for (_, report) in seen.reports() {
+        for (name, address) in report.namesakes.iter().filter(|(it, _)| seen.place(it) < u16::MAX) {
+            members.insert(seen.place(name));
+            evidence.push(format!("{} has refused a second {name} at {address}.", report.name));
+        }
+    }
+    let members: Vec<u16> = members.into_iter().collect();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::NameConflict,
+        summary: format!("Another machine has tried to join as {}.", seen.names(&members)),
+        consequence: "It was refused, so the member keeps its place and its data.".into(),
+        advice: "Give that machine a --name of its own. If it is to replace a lost member, first remove the member with kv members remove --force.".into(),
         evidence,
         members,
     })

@@ -44,6 +44,10 @@ pub struct MemberReport {
     /// The files that it has set aside, until the operator deletes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<OutdatedFolder>,
+    /// The members whose name another machine has tried to use lately, each with the address of that machine.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, String>))]
+    pub namesakes: Map<String, String>,
     /// What its server measures. A simulated node has none.
     pub vitals: Option<Vitals>,
 }

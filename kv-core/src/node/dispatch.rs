@@ -94,7 +94,7 @@ impl Node {
                     return;
                 }
                 let reachable = self.gossip.reachable().clone();
-                self.cluster.on_join(&who, size, &reachable, &mut self.out);
+                self.cluster.on_join(now.mono, &who, size, &reachable, &mut self.out);
                 let layout = self.cluster.membership();
                 if layout.is_some_and(|layout| layout.is_member(from, incarnation)) {
                     // Sent right behind the layout, so that the new member does not serve requests under

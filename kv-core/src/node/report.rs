@@ -6,6 +6,7 @@ use super::Node;
 use crate::collections::Set;
 use crate::health::{GroupReport, MemberReport};
 use crate::model::id::{Replica, ShardId};
+use crate::model::message::Hello;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 
@@ -68,7 +69,20 @@ impl Node {
             causal_lag: lags.then_some(view.causal_lag),
             missed_writes: view.repairs.missed_writes(),
             outdated: None,
+            namesakes: self.cluster.namesakes(now),
             vitals: None,
         })
+    }
+
+    /// Tells the node that the shell has refused a link, because another machine with the same name still answers. The
+    /// node reports that, and does not let the peer take the place of that member.
+    pub fn note_namesake(&mut self, now: Mono, peer: &Hello) {
+        self.cluster.note_namesake(now, peer);
+    }
+
+    /// Whether the node was refused because a member has its name. The shell should then end the process.
+    #[must_use]
+    pub fn is_namesake(&self) -> bool {
+        self.cluster.is_namesake()
     }
 }

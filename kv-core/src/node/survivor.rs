@@ -57,7 +57,7 @@ pub enum RecoveryError {
     Open(#[from] OpenError),
     /// The node has never been in a cluster, or was removed from it.
     #[error(
-        "it does not belong to a member of a cluster; nothing was changed. Use the folder of another node, or a backup"
+        "it does not belong to a member of a cluster; nothing was changed. Use the folder of another node, or save its keys with kv backup --from"
     )]
     NotMember,
     /// The members to keep cannot form a cluster.

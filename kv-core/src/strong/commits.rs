@@ -10,8 +10,8 @@ use crate::format;
 use crate::format::keys::COMMITS;
 use crate::format::strong::NotedCommit;
 use crate::model::id::{Index, ShardId};
-use crate::storage::Batch;
 use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
 
 impl Strong {
     /// Writes the indexes that have grown. If that fails, the earlier ones are still true.
@@ -31,8 +31,8 @@ impl Strong {
 }
 
 /// The index that was last noted for a shard. Zero if none can be read, which is always safe.
-pub(super) fn noted<D: Disk>(env: &Env<'_, D>, shard: ShardId) -> Index {
-    let bytes = env.store.peek(&commit_key(shard), &*env.disk).ok().flatten();
+pub(super) fn noted(shard: ShardId, store: &Store, disk: &impl Disk) -> Index {
+    let bytes = store.peek(&commit_key(shard), disk).ok().flatten();
     bytes.and_then(|bytes| format::decode(&bytes).ok()).map_or(Index(0), |NotedCommit(index)| index)
 }
 

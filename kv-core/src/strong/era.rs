@@ -115,7 +115,7 @@ impl Strong {
 
 /// The commands that begin an era. Each key that an uncommitted entry writes gets a new revision, because the lost
 /// majority may have given that entry's revision to another value.
-fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
+pub(super) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
     let doubtful =
         survivor.into_iter().flat_map(Group::uncommitted).flat_map(|it| Command::decode(it));
     let keys: Set<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();

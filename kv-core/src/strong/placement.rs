@@ -83,11 +83,7 @@ impl Strong {
             if let Some(promises) = self.promises.get(&shard) {
                 opened.keep(*promises);
             }
-            let base = opened.log().base().index;
-            let needed = opened.installed().map_or(base, |manifest| manifest.last.index);
-            let in_tables = env.store.flushed_position(stream).unwrap_or_default();
-            // The founder has applied nothing, and its log begins behind an entry that never existed.
-            let is_present = needed.0 <= in_tables || (needed <= FOUNDED_AT && base == needed);
+            let is_present = has_state_in_tables(&opened, stream, env.store);
             let is_only_replica = opened.log().membership().1.is_sole_voter(env.me);
             let is_complete = match self.add(shard, stream, env.store, env.disk) {
                 // No other replica has the data that this node cannot read.
@@ -102,7 +98,7 @@ impl Strong {
             if is_complete {
                 let applied = self.replicas.get(&shard).map(|replica| replica.state.applied());
                 group.resume_at(applied.unwrap_or_default());
-                group.resume_commit(commits::noted(env, shard));
+                group.resume_commit(commits::noted(shard, env.store, env.disk));
             } else {
                 let replica = ShardReplica::without_state(shard, stream, self.now);
                 self.replicas.insert(shard, replica);
@@ -374,7 +370,20 @@ pub(super) fn stream_key(shard: ShardId) -> Vec<u8> {
     [STREAMS, &shard.0.to_be_bytes()].concat()
 }
 
-fn stream_of(shard: ShardId, store: &Store, disk: &impl Disk) -> Result<Option<u64>, Unreadable> {
+/// Whether the tables contain the state from which the log of a replica continues.
+pub(super) fn has_state_in_tables(opened: &Opened, stream: u64, store: &Store) -> bool {
+    let base = opened.log().base().index;
+    let needed = opened.installed().map_or(base, |manifest| manifest.last.index);
+    let in_tables = store.flushed_position(stream).unwrap_or_default();
+    // The founder has applied nothing, and its log begins behind an entry that never existed.
+    needed.0 <= in_tables || (needed <= FOUNDED_AT && base == needed)
+}
+
+pub(super) fn stream_of(
+    shard: ShardId,
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<Option<u64>, Unreadable> {
     let found = store.peek(&stream_key(shard), disk)?;
     Ok(found.and_then(|bytes| format::decode(&bytes).ok()).map(|Stream(stream)| stream))
 }

@@ -15,7 +15,7 @@ mod pages;
 mod restore;
 mod revisions;
 
-pub(super) use create::create;
+pub(super) use create::{create, create_from};
 pub(super) use import::import;
 pub(super) use restore::{not_empty, restore};
 

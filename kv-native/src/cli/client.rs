@@ -20,6 +20,7 @@ mod status;
 mod strong;
 mod upgrade;
 mod watch;
+mod with_secret;
 
 pub(crate) use auth::auth;
 pub(crate) use compact::compact;

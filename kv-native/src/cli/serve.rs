@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::future::OptionFuture;
 use kv_core::io::{Boot, Founding};
 use kv_core::model::auth::Hidden;
+use kv_core::model::error::JoinConflict;
 use kv_core::model::limit::Scale;
 use kv_core::model::release::Release;
 use kv_core::node::{Node, OpenError};
@@ -316,6 +317,10 @@ fn finish(
         Ok(Ending::Refused(reason)) => {
             error!("stopped: {reason}");
             Err(Exit::failed(reason))
+        }
+        // With this exit code, systemd does not start the node again.
+        Ok(Ending::NameTaken(name)) => {
+            Err(Exit::misuse(JoinConflict::NameTaken { name: name.into() }.to_string()))
         }
         Err(_) => Err(Exit::failed(
             "internal error: the node panicked (see above); acknowledged writes are on disk. Start the node again",

@@ -55,7 +55,7 @@ impl FileDisk {
 
     /// Opens a data folder for reading. The folder must exist. Nothing in it is changed, and no node can
     /// open it meanwhile.
-    pub fn open_to_read(path: &Path) -> Result<impl Disk + use<>, FolderError> {
+    pub fn open_to_read(path: &Path) -> Result<impl Disk + Send + use<>, FolderError> {
         Ok(Self { folder: Arc::new(Folder::open_to_read(path)?), syncs_in_steps: false })
     }
 

@@ -87,6 +87,8 @@ pub(crate) enum Ending {
     Refused(&'static str),
     /// The data folder is outdated, for this reason.
     Outdated(String),
+    /// The node cannot join, because another machine has this name.
+    NameTaken(String),
 }
 
 /// The node, and everything that connects it to the outside.
@@ -278,6 +280,12 @@ impl Driver {
                 self.handle(Input::Unreachable { peer });
             }
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
+            Control::NameTaken if self.node.layout().is_none() => {
+                self.refused = Some(Ending::NameTaken(self.node.hello().name));
+            }
+            // The peer may have an old layout, so a node that was admitted keeps dialling.
+            Control::NameTaken => {}
+            Control::Namesake(peer) => self.node.note_namesake(self.clock.now().mono, &peer),
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
             }
@@ -491,6 +499,9 @@ impl Driver {
         }
         if self.refused.is_some() {
             return self.refused.take();
+        }
+        if self.node.is_namesake() {
+            return Some(Ending::NameTaken(self.node.hello().name));
         }
         let stop_at = self.stop_at?;
         if self.clients.is_empty() && !std::mem::replace(&mut self.stop_recorded, true) {

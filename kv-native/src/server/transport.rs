@@ -172,9 +172,11 @@ impl Transport {
         let (open, closed) = oneshot::channel();
         let pings = Arc::new(Pings::default());
         let (verdict, decision) = oneshot::channel();
+        let status = self.handle.status();
         let connection = Connection {
             id,
             peer: peer.clone(),
+            is_member: status.layout.iter().any(|it| it.is_member(peer.node, peer.incarnation)),
             process,
             pings: Arc::clone(&pings),
             dialled_by_peer,
@@ -199,6 +201,9 @@ impl Transport {
             Ok(Verdict::Refused(reason)) => {
                 let error = ConnectionError::Protocol(reason.text().into());
                 self.report(&peer.address, &trust, &error);
+                if reason == CloseReason::NameTaken {
+                    self.handle.control(Control::Namesake(Box::new(peer.clone())));
+                }
                 // If the peer has closed the connection meanwhile, it needs no reason.
                 let _ = sink.send(Out::Close(reason)).await;
                 None
@@ -293,6 +298,9 @@ impl Transport {
             }
             ConnectionError::Refused(reason) => {
                 warn!(who, "connection closed: {error}");
+                if *reason == CloseReason::NameTaken && *trust != Trust::None {
+                    self.handle.control(Control::NameTaken);
+                }
                 let ending = match reason {
                     CloseReason::Outdated => Some(Ending::Outdated(format!(
                         "its data folder is outdated: {who} has seen a later start of it"

@@ -56,6 +56,8 @@ pub(crate) enum Error {
     TooManyLogins,
     /// No user has the given name.
     UnknownUser,
+    /// The password to reset is not that of one of these users.
+    NotAdministrator { administrators: Vec<String> },
     /// No role has the given name.
     UnknownRole,
     /// Tokens cannot be required, because the node has no cluster secret.
@@ -84,7 +86,7 @@ impl Error {
             Self::UnknownMember { .. } => Code::MemberNotFound,
             Self::LoginFailed => Code::Unauthenticated,
             Self::TooManyLogins => Code::TooManyLogins,
-            Self::UnknownUser => Code::UserNotFound,
+            Self::UnknownUser | Self::NotAdministrator { .. } => Code::UserNotFound,
             Self::UnknownRole => Code::RoleNotFound,
             Self::NoSecret => Code::AuthConflict,
         }
@@ -155,6 +157,8 @@ impl fmt::Display for Error {
             Self::LoginFailed => "unknown user or wrong password; try again, or ask an administrator for a new password",
             Self::TooManyLogins => "too many logins from this address have failed, so the password was not checked. Wait a few seconds, then try again",
             Self::UnknownUser => "unknown user; kv auth lists all users and roles",
+            Self::NotAdministrator { administrators } if administrators.is_empty() => "the cluster has no administrator, and needs no token; nothing was changed. Create one with kv auth user",
+            Self::NotAdministrator { administrators } => return write!(f, "no administrator has this name; nothing was changed. The administrators are {}", administrators.join(", ")),
             Self::UnknownRole => "unknown role; kv auth lists all users and roles",
             Self::NoSecret => "without a cluster secret, any program can connect as a node and bypass the tokens; nothing was changed. Start all nodes with --secret-file first",
         })

@@ -1,18 +1,22 @@
-//! Users, roles and tokens. Only administrators may make these calls, except for logging in.
+//! Users, roles and tokens. Only administrators may make these calls, except for logging in and resetting
+//! a password.
 //!
 //! A token works on every node, and a change of the cluster reaches every node. So both need confirmed users: one node
 //! with old ones must not be enough to get back in.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
 use kv_core::model::auth::{Auth, AuthChange, Grant};
 use kv_core::model::error::RequestError;
 use kv_core::model::request::admin::{AdminRequest, Certainty};
+use tracing::warn;
 
 use super::{Error, Service};
 use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
 use crate::server::limits::Cause;
+use crate::server::secure::Key;
 
 /// The calls for users, roles and tokens. A change returns when it is in effect on all members.
 #[derive(Clone, Copy)]
@@ -102,6 +106,31 @@ impl Users<'_> {
         let key = new_key().map_err(Error::System)?;
         self.change(AuthChange::User { name, password, key, roles, is_new }).await?;
         Ok(is_new)
+    }
+
+    /// Gives an administrator a new password, which revokes their tokens. No rights are checked: a client at `from` must
+    /// have proved that it knows the cluster secret with this key.
+    pub(crate) async fn reset_password(
+        self,
+        name: String,
+        password: Password,
+        (secret, from): (&Key, IpAddr),
+    ) -> Result<(), Error> {
+        let node = self.0.as_node();
+        let auth = node.users().list()?;
+        if !auth.rights_of(&name).administers() {
+            let all = auth.users.keys().filter(|name| auth.rights_of(name).administers());
+            return Err(Error::NotAdministrator { administrators: all.cloned().collect() });
+        }
+        let password = Some(password.hashed().await.map_err(Error::System)?);
+        let key = new_key().map_err(Error::System)?;
+        // Logged first, because the change may take effect even if this call fails.
+        warn!(%from, "requested by the owner of the cluster secret {secret}: reset the password of {name}");
+        let event = "the owner of the cluster secret has requested a password reset";
+        self.0.shared.monitor.recorder.event(event.into(), true);
+        node.users()
+            .change(AuthChange::User { name, password, key, roles: None, is_new: false })
+            .await
     }
 
     /// Removes a user, which revokes their tokens.

@@ -11,6 +11,7 @@ const BADGES: Partial<Record<Problem, string>> = {
   slow_disk: 'slow disk',
   damaged: 'damaged',
   lagging: 'lags',
+  name_conflict: 'namesake',
   clock_wrong: 'wrong clock',
   certificate_expires: 'certificate',
   stopping: 'stopping',

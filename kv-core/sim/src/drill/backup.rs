@@ -162,7 +162,7 @@ fn change(
 }
 
 /// Wipes all disks, loads the backup on one of them, and lets the other nodes join.
-fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
+pub(super) fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
     let (nodes, first) = (cluster.running(), cluster.any_node());
     nodes.iter().try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
     let now = cluster.world.machines[usize::from(first)].clocks.at(cluster.world.now()).wall;

@@ -174,7 +174,11 @@ pub enum JoinConflict {
          first"
     )]
     TooManyMembers { max: u64 },
-    #[error("a member named {name} is already running: start the new node with a different --name")]
+    #[error(
+        "another machine is already named {name}, and may only be restarting; nothing was changed. \
+         Give each node a --name of its own. To replace a lost member, first run kv members remove \
+         {name} --force"
+    )]
     NameTaken { name: Box<str> },
     #[error(
         "both nodes belong to clusters of several members, which cannot be merged: start the new \

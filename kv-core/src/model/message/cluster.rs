@@ -121,7 +121,7 @@ pub struct ClusterSize {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClusterCommand {
     /// Add a node. It replaces a member with the same name and another incarnation, whose data folder is
-    /// lost.
+    /// lost. The proposer and the leader check that the node is no namesake.
     AddMember {
         /// The name of the node.
         name: String,

@@ -1,4 +1,4 @@
-//! Changing a store while no node runs on it. The caller waits for the disk.
+//! Reading and changing a store while no node runs on it. The caller waits for the disk.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,7 +10,9 @@ use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::log::Log;
 use crate::storage::root::{self, Edit, Flushed, Root};
-use crate::storage::{Batch, Damage, OpenError, StoreOptions, compaction, recovery};
+use crate::storage::{
+    Batch, Damage, Direction, OpenError, StoreOptions, Unreadable, compaction, recovery,
+};
 
 impl Store {
     /// Applies a batch without logging it, and runs the jobs that are due. With `flush`, it is durable afterwards.
@@ -59,6 +61,27 @@ impl Store {
         ))
     }
 
+    /// Applies a batch to a store from [`Self::open_remains`], but not to its disk.
+    pub(crate) fn apply_in_memory(&mut self, batch: &Batch) {
+        recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+    }
+
+    /// Reads all keys from `start` up to but not including `end`, and returns the first fault.
+    pub(crate) fn first_damage(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        disk: &impl Disk,
+    ) -> Option<Unreadable> {
+        let mut scan = self.scan(start, Some(end), Direction::Forward);
+        loop {
+            match scan.next(disk) {
+                Ok(Some(_)) => {}
+                ended => return ended.err(),
+            }
+        }
+    }
+
     /// Replaces the log of a store from [`Self::open_remains`] by a table with its readable changes and a batch. One
     /// new root does both, so a crash leaves either the store as it was, or all of this.
     pub(crate) fn replace_log(
@@ -66,7 +89,7 @@ impl Store {
         batch: &Batch,
         disk: &mut impl JobDisk,
     ) -> Result<(), DiskError> {
-        recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+        self.apply_in_memory(batch);
         let (mut root, seq) = (self.tables.root.clone(), self.log.last_seq);
         let table = compaction::flush(
             &self.active,

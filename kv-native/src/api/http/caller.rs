@@ -30,9 +30,9 @@ use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
 use crate::server::secure::{Channel, Reach};
 
-/// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links prove their
-/// identity by other means.
-const OPEN: [&str; 15] = [
+/// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links and
+/// password resets need the cluster secret instead.
+const OPEN: [&str; 16] = [
     "/console",
     "/console/",
     "/version",
@@ -48,6 +48,7 @@ const OPEN: [&str; 15] = [
     "/grpc.health.v1.Health/",
     "/grpc.reflection.",
     LINK,
+    super::names::PASSWORD_RESET,
 ];
 
 /// The paths that tell load balancers whether to use this node.

@@ -25,6 +25,7 @@ use super::app::App;
 use super::caller;
 use super::error::Failure;
 use super::grpc::is_grpc;
+use super::names::PASSWORD_RESET;
 use crate::server::connections::Peer;
 use crate::server::echo;
 use crate::server::limits::Claim;
@@ -129,9 +130,9 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
     let refused = |message: &str| Err(Failure::new(Code::InsecureConnection, message));
     let (channel, plain_from) = (peer.connection.channel(), guarded.security().plain_from);
     match channel {
-        Channel::Link(_) if path == LINK => Ok(()),
+        Channel::Link(_) if path == LINK || path == PASSWORD_RESET => Ok(()),
         Channel::Link(_) => refused(
-            "a connection that is authenticated with the cluster secret can be used only as a link between nodes",
+            "a connection that is authenticated with the cluster secret can be used only as a link between nodes, or to reset a password",
         ),
         // No certificate proves that a client is a node.
         _ if path == LINK && (guarded.needs_secret() || matches!(channel, Channel::Client(_))) => {

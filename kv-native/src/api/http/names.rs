@@ -1,4 +1,4 @@
-//! The names of kv's own HTTP headers.
+//! The names of kv's own HTTP headers, and a path that several layers must know.
 
 use axum::http::HeaderName;
 
@@ -30,3 +30,6 @@ pub(crate) const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
 pub(crate) const REMOTE: &str = "remote";
 /// In a request, asks for the times of its hops. The answer has them in the same header.
 pub(crate) const TRACE: HeaderName = HeaderName::from_static("kv-trace");
+
+/// The path of `kv auth reset`. It exists only on connections that are authenticated with the cluster secret.
+pub(crate) const PASSWORD_RESET: &str = "/secret/password";

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::HeaderMap;
+use axum::routing::post;
 use kv_core::model::auth::Grant;
 use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
@@ -18,10 +19,12 @@ use super::bodies::auth::{
 use crate::api::http::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
+use crate::api::http::names::PASSWORD_RESET;
 use crate::api::http::openapi::{Routes, WriteErrors};
 use crate::api::http::query::{NoOptions, Path};
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
+use crate::server::secure::Channel;
 use crate::service::Error;
 
 /// The operations of this module.
@@ -33,6 +36,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(put_role, remove_role))
         .routes(routes!(login))
         .routes(routes!(token))
+        .route(PASSWORD_RESET, post(reset_password))
 }
 
 /// Lists the users and roles.
@@ -215,6 +219,30 @@ async fn token(
     let TokenRequest { user: name, ttl_s } = parsed(&headers, body).await?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
     Ok(token_answer(app.service.users().create_token(&name, lifetime).await?, lifetime))
+}
+
+/// Gives an administrator a new password. The description of the API leaves this out, because no ordinary client can
+/// authenticate with the cluster secret.
+async fn reset_password(
+    app: App,
+    ConnectInfo(peer): ConnectInfo<Peer>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<AuthChanged>, Failure> {
+    let from = peer.address.ip();
+    // The connection may be older than the last change of the secrets.
+    let secret = match (peer.connection.channel(), app.security.key_ring()) {
+        (Channel::Link(key), Some(ring)) if ring.accepts(key) => key,
+        _ => {
+            let message = "a password reset needs the cluster secret; nothing was changed. Use kv auth reset NAME --secret-file FILE";
+            app.audit_log.refused(from, message);
+            return Err(Failure::new(Code::InsecureConnection, message));
+        }
+    };
+    let Credentials { user, password } = parsed(&headers, body).await?;
+    let password = Password::new(password).map_err(bad_request)?;
+    app.service.users().reset_password(user, password, (secret, from)).await?;
+    Ok(Json(AuthChanged {}))
 }
 
 fn token_answer(token: String, lifetime: Lifetime) -> Json<IssuedToken> {

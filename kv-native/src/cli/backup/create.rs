@@ -1,24 +1,28 @@
-//! `kv backup`: saves the pages of a cluster. One thread fetches them, and another compresses and writes them.
+//! `kv backup`: saves the pages of a cluster or of a stopped node. One thread fetches them, and another compresses and writes them.
 
 use std::path::Path;
 use std::sync::mpsc::{self, SyncSender};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
+use bytes::Bytes;
 use indicatif::{HumanBytes, ProgressBar};
-use kv_core::backup::Reader;
+use kv_core::backup::{Contents, Reader, StoppedNode};
 use kv_core::format;
 use kv_core::format::backup::Page;
+use kv_core::storage::StoreOptions;
 use serde_json::json;
 
-use super::manifest::{Counts, FORMAT, Manifest};
+use super::manifest::{Counts, FORMAT, Manifest, Origin};
 use super::pages::{End, PageWriter};
 use super::styled;
 use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
-use crate::cli::client::{Client, Request, Response};
+use crate::cli::client::{Client, Request};
+use crate::cli::serve::allow_many_files;
 use crate::cli::{Exit, Kind, confirm};
-use crate::server::disk::{make_folder, sync_folder};
+use crate::server::clock::Clock;
+use crate::server::disk::{FileDisk, FolderError, make_folder, sync_folder};
 
 /// How often one shard may start over before the backup is given up.
 const RESTARTS_MAX: u32 = 10;
@@ -29,27 +33,65 @@ const PAGES_WAITING: usize = 4;
 /// The longest pause between two pages.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
+/// A page, and what the backup lacks at that place.
+type Fetched = (Bytes, Option<String>);
+
 /// Runs `kv backup`.
 pub(in crate::cli) fn create(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
     Client::run(at, |client| {
-        prepare(folder)?;
-        let manifest = save(client, folder, stale).map_err(|exit| {
-            let exit = match exit.kind() {
-                Kind::Unavailable if !stale => exit.also("--stale saves what can be reached"),
-                _ => exit,
-            };
-            match clear(folder) {
-                Ok(()) => exit.also("nothing was saved"),
-                Err(_) => exit.into_kind(Kind::Partial).also(&format!(
-                    "the backup is incomplete; delete {} before you run the command again",
-                    folder.display()
-                )),
-            }
-        })?;
-        let (name, keys) = (folder.to_string_lossy(), manifest.counts);
-        let message = format!("saved {} in {name}{}", keys.keys(), manifest.warning());
-        confirm(&json!({ "folder": name, "keys": keys.by_keyspace(), "stale": stale }), &message)
+        let fetch = |pages: &SyncSender<_>| fetch(client, stale, pages);
+        create_with(folder, Origin { stale, ..Origin::default() }, fetch)
     })
+}
+
+/// Runs `kv backup --from`.
+pub(in crate::cli) fn create_from(data: &Path, folder: &Path) -> Result<(), Exit> {
+    allow_many_files();
+    let disk = FileDisk::open_to_read(data).map_err(|error| match error {
+        FolderError::InUse(_) => Exit::misuse(format!(
+            "a node is running on {}; nothing was saved. Stop it first, or leave out --from",
+            data.display()
+        )),
+        other => Exit::misuse(other.to_string()),
+    })?;
+    let unusable = |error| Exit::failed(format!("{} cannot be saved: {error}", data.display()));
+    let mut stopped = StoppedNode::open(StoreOptions::SERVER, Clock::new().now().wall, &disk)
+        .map_err(unusable)?;
+    let Contents { node, gaps, caveats } = stopped.contents().clone();
+    create_with(folder, Origin { stale: true, node: Some(node), gaps, caveats }, move |pages| {
+        while let Some(page) = stopped.next_page(&disk).transpose() {
+            let is_last = page.is_err();
+            if pages.send(page.map(|page| (page, None)).map_err(unusable)).is_err() || is_last {
+                return;
+            }
+        }
+    })
+}
+
+/// Saves the pages that `fetch` sends, and reports the result.
+fn create_with(
+    folder: &Path,
+    origin: Origin,
+    fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
+) -> Result<(), Exit> {
+    prepare(folder)?;
+    let stale = origin.stale;
+    let manifest = save(folder, origin, fetch).map_err(|exit| {
+        let exit = match exit.kind() {
+            Kind::Unavailable if !stale => exit.also("--stale saves what can be reached"),
+            _ => exit,
+        };
+        match clear(folder) {
+            Ok(()) => exit.also("nothing was saved"),
+            Err(_) => exit.into_kind(Kind::Partial).also(&format!(
+                "the backup is incomplete; delete {} before you run the command again",
+                folder.display()
+            )),
+        }
+    })?;
+    let (name, keys) = (folder.to_string_lossy(), manifest.counts);
+    let message = format!("saved {} in {name}{}", keys.keys(), manifest.warning());
+    confirm(&json!({ "folder": name, "keys": keys.by_keyspace(), "stale": stale }), &message)
 }
 
 /// Creates the folder if necessary, and checks that it is empty.
@@ -73,7 +115,11 @@ fn clear(folder: &Path) -> io::Result<()> {
 }
 
 /// Saves all pages, and then the manifest.
-fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
+fn save(
+    folder: &Path,
+    mut origin: Origin,
+    fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
+) -> Result<Manifest, Exit> {
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let failed = |error| cannot_write(folder, &error);
     let file = PageWriter::create(folder).map_err(failed)?;
@@ -86,15 +132,13 @@ fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
         restarts: 0,
     };
     let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved, {msg}");
-    let mut gaps = Vec::new();
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(PAGES_WAITING);
-        scope.spawn(move || fetch(client, stale, &sender));
+        scope.spawn(move || fetch(&sender));
         let mut bytes = 0;
         pages.into_iter().try_for_each(|page| {
-            let response = page?;
-            gaps.extend(response.header(GAP).map(String::from));
-            let page = response.body;
+            let (page, gap) = page?;
+            origin.gaps.extend(gap);
             bytes += page.len() as u64;
             saving.add(&page)?;
             bar.set_position(saving.counts.total());
@@ -106,23 +150,14 @@ fn save(client: &Client, folder: &Path, stale: bool) -> Result<Manifest, Exit> {
     let cluster = reader.finish().map_err(not_understood)?.cluster.to_string();
     let (bytes, sha256) = file.finish().map_err(failed)?;
     let (release, started_s) = (env!("CARGO_PKG_VERSION").into(), started.as_secs());
-    let manifest = Manifest {
-        format: FORMAT,
-        release,
-        cluster,
-        started_s,
-        stale,
-        gaps,
-        counts,
-        bytes,
-        sha256,
-    };
+    let manifest =
+        Manifest { format: FORMAT, release, cluster, started_s, origin, counts, bytes, sha256 };
     manifest.write(folder).and_then(|()| sync_folder(folder)).map_err(failed)?;
     Ok(manifest)
 }
 
 /// Requests the pages, until the last one, the first failure, or the end of the receiver.
-fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Response, Exit>>) {
+fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>) {
     let mut cursor = None;
     loop {
         let request =
@@ -132,7 +167,8 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Response, Exit>
         let took = began.elapsed();
         cursor =
             response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);
-        if pages.send(response).is_err() || cursor.is_none() {
+        let page = response.map(|it| (it.body.clone(), it.header(GAP).map(String::from)));
+        if pages.send(page).is_err() || cursor.is_none() {
             return;
         }
         // Half of the time is left to the other clients.

@@ -89,7 +89,7 @@ pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
 }
 
 fn summarize(folder: &Path, manifest: &Manifest) -> Result<Summary, Exit> {
-    let mut summary = Summary { stale: manifest.stale, ..Summary::default() };
+    let mut summary = Summary { stale: manifest.origin.stale, ..Summary::default() };
     let description = pages::read_items(folder, manifest, Some("checked"), |items| {
         summary.counts.add(&items);
         for item in items {

@@ -32,15 +32,28 @@ pub(super) struct Manifest {
     pub(super) cluster: String,
     /// When the backup was started, in seconds since 1970.
     pub(super) started_s: u64,
-    /// Whether it was made with `--stale`, so that acknowledged writes may be missing.
-    pub(super) stale: bool,
-    /// The shards and partitions of which it has no keys, because none of their replicas could be reached.
-    #[serde(default)]
-    pub(super) gaps: Vec<String>,
+    #[serde(flatten)]
+    pub(super) origin: Origin,
     pub(super) counts: Counts,
     /// The size of the file with the pages, and its SHA-256 digest.
     pub(super) bytes: u64,
     pub(super) sha256: String,
+}
+
+/// How a backup was made, and what it lacks as a result.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Origin {
+    /// Whether it was made without a quorum, so that acknowledged writes may be missing.
+    pub(super) stale: bool,
+    /// The node from whose data folder it was made, unless a running cluster has sent it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) node: Option<String>,
+    /// The shards and partitions of which it has no keys, because none of their replicas could be read.
+    #[serde(default)]
+    pub(super) gaps: Vec<String>,
+    /// The damage in that folder, and the writes that are in doubt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) caveats: Vec<String>,
 }
 
 /// The number of keys in each keyspace, and of leases.
@@ -83,10 +96,18 @@ impl Manifest {
 
     /// What to add to a message about this backup.
     pub(super) fn warning(&self) -> String {
-        match self.gaps.is_empty() {
-            true => warning(self.stale).into(),
-            false => format!("{}. It has NO KEYS of {}", warning(self.stale), self.gaps.join(", ")),
+        let Origin { stale, node, gaps, caveats } = &self.origin;
+        let mut text = String::from(warning(*stale));
+        if let Some(node) = node {
+            text += &format!(
+                ". It has the keys, users and settings as {} last stored them, and nothing that only other nodes have",
+                kv_core::text::line(node)
+            );
         }
+        if !gaps.is_empty() {
+            text += &format!(". It has NO KEYS of {}", gaps.join(", "));
+        }
+        caveats.iter().fold(text, |text, caveat| format!("{text}. Note: {caveat}"))
     }
 }
 

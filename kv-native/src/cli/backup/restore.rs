@@ -51,8 +51,8 @@ pub(in crate::cli) fn restore(
         "restored the backup of cluster {}; remove --restore before the next start",
         description.cluster
     );
-    if manifest.stale {
-        warn!("the backup is marked as stale, so acknowledged writes may be missing");
+    if manifest.origin.stale {
+        warn!("the backup may be incomplete{}", manifest.warning());
     }
     Ok(())
 }

@@ -238,6 +238,17 @@ pub(crate) enum AuthCommand {
         #[arg(long, default_value_t = 90, value_parser = value_parser!(u64).range(1..=3_650))]
         days: u64,
     },
+    /// Give an administrator a new password, with the cluster secret instead of a token
+    ///
+    /// The password is read from the terminal or standard input. All tokens of that user are revoked, and
+    /// the node logs the reset.
+    Reset {
+        /// Name of the administrator
+        name: String,
+        /// File with the secret that the nodes were started with
+        #[arg(long, env = "KV_SECRET_FILE", value_name = "FILE")]
+        secret_file: PathBuf,
+    },
     /// Require a token from all clients
     Enable,
     /// Serve clients without a token again

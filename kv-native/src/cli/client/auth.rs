@@ -11,13 +11,15 @@ use serde_json::json;
 use ureq::http::Method;
 
 use super::args::{AtArgs, AuthCommand};
-use super::{Client, Request, encoded};
+use super::{Client, Request, encoded, with_secret};
+use crate::api::http::names::PASSWORD_RESET;
 use crate::api::v1::bodies::auth::{
     Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
     UsersAndRoles,
 };
 use crate::cli::table::Table;
 use crate::cli::{Exit, confirm, report, warn};
+use crate::server::secure::KeyRing;
 
 /// Runs `kv auth`.
 pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exit> {
@@ -30,6 +32,8 @@ pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exi
             "--token-file has no effect on a login; kv auth login NAME FILE saves the new token in FILE",
         );
     }
+    // The token may be lost, too.
+    at.token_file.take_if(|_| matches!(command, Some(AuthCommand::Reset { .. })));
     Client::run(&at, |client| match command {
         Some(command) => run(client, command),
         None => {
@@ -81,6 +85,7 @@ fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
             let body = TokenRequest { user: name.clone(), ttl_s: days.saturating_mul(24 * 3_600) };
             save_token(&client.fetch(&for_token("/v1/auth/tokens").json(&body))?, file.as_deref())
         }
+        AuthCommand::Reset { name, secret_file } => reset(client, name, secret_file),
         AuthCommand::Enable => enable(
             true,
             "the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE",
@@ -90,6 +95,19 @@ fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
             "the cluster no longer requires a token; everyone who can reach it has full access",
         ),
     }
+}
+
+/// Runs `kv auth reset`.
+fn reset(client: &Client, name: &str, secret_file: &Path) -> Result<(), Exit> {
+    let secret = KeyRing::client_of(secret_file).map_err(Exit::misuse)?;
+    let password = ask_password(&format!("New password for {name}: "))?;
+    let body = Credentials { user: name.into(), password };
+    let request = Request::new(Method::POST, PASSWORD_RESET).json(&body);
+    client.try_nodes(|node| with_secret::call(&node.address, &secret, &request))?;
+    let message = format!(
+        "{name} has a new password, and all earlier tokens of {name} are revoked; get a new one with kv auth login"
+    );
+    confirm(&json!({ "user": name }), &message)
 }
 
 /// Prints a token, or writes it to a file that only its owner can read.

@@ -25,7 +25,7 @@ use crate::server::secure::tls_error;
 /// The most requests that a command sends at the same time. As many connections stay open for the next ones.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 /// The time limit for opening a connection.
-const CONNECT_WAIT: Duration = Duration::from_secs(5);
+pub(super) const CONNECT_WAIT: Duration = Duration::from_secs(5);
 /// After this silence, a stream counts as broken. Nodes send something every 10 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The largest response in bytes, with room for many siblings of the largest value.

@@ -10,6 +10,8 @@
 //!
 //! The core finds [outdated folders](kv_core::witness). A node of an earlier release takes no part in that, so it is
 //! refused here if its boot count is lower than before.
+//!
+//! The same challenge decides between two data folders with one name, except that a member never has to wait.
 
 mod dormant;
 mod sending;
@@ -43,6 +45,8 @@ pub(crate) struct Connection {
     pub(crate) id: ConnectionId,
     /// The hello of the peer.
     pub(crate) peer: Hello,
+    /// Whether the peer was a member when it sent its hello.
+    pub(crate) is_member: bool,
     /// The process of the peer.
     pub(crate) process: Process,
     /// The pings that show whether that process still runs.
@@ -76,7 +80,7 @@ pub(crate) enum Verdict {
     Refused(CloseReason),
 }
 
-/// A new process that claims the data folder of a linked one. Open until it is known whether the linked
+/// A new process that claims the name of a linked one. Open until it is known whether the linked
 /// process still answers.
 struct Challenge {
     by: Process,
@@ -122,9 +126,11 @@ impl Links {
         }
         if let Some(old) = self.links.get(&node) {
             if incarnation != old.peer.incarnation {
-                return (Verdict::Refused(CloseReason::SameName), inputs);
-            }
-            if new.process != old.process {
+                let is_certain = new.is_member || new.process == old.process;
+                if !is_certain && let Some(verdict) = challenge(&mut self.challenges, &new, old) {
+                    return (verdict, inputs);
+                }
+            } else if new.process != old.process {
                 if let Some(verdict) = challenge(&mut self.challenges, &new, old) {
                     return (verdict, inputs);
                 }
@@ -173,7 +179,7 @@ impl Links {
     }
 }
 
-/// Decides about a process that claims the data folder of a linked one; `None` if the linked process has
+/// Decides about a process that claims the name of a linked one; `None` if the linked process has
 /// ended. Until that is known, the new process has to dial again.
 fn challenge(
     challenges: &mut BTreeMap<NodeId, Challenge>,
@@ -190,7 +196,9 @@ fn challenge(
         *challenge = begin();
     }
     if challenge.after < old.pings.answered.load(Ordering::Relaxed) {
-        return Some(Verdict::Refused(CloseReason::Copied));
+        let is_copy = new.peer.incarnation == old.peer.incarnation;
+        let reason = if is_copy { CloseReason::Copied } else { CloseReason::NameTaken };
+        return Some(Verdict::Refused(reason));
     }
     old.pings.wanted.notify_one();
     (challenge.since.elapsed() < PONG_WAIT).then_some(Verdict::Duplicate)
@@ -236,6 +244,7 @@ pub(super) mod tests {
         Connection {
             id,
             peer,
+            is_member: false,
             process: (boot, 0),
             pings: Arc::default(),
             dialled_by_peer,
@@ -314,14 +323,39 @@ pub(super) mod tests {
         assert_eq!(verdict, Verdict::Refused(CloseReason::Outdated));
     }
 
+    /// A connection of another process, with the name of node 9 and another data folder.
+    fn other_folder(id: ConnectionId) -> Connection {
+        let mut connection = connection(id, 9, 5, true);
+        connection.peer.incarnation = Incarnation(77);
+        connection
+    }
+
     #[test]
     fn a_second_node_with_the_same_name_does_not_disturb_the_first() {
+        let (mut links, first) = (Links::default(), connection(1, 9, 1, false));
+        let pings = Arc::clone(&first.pings);
+        links.admit(first, NodeId(1));
+        assert_eq!(links.admit(other_folder(2), NodeId(1)), (Verdict::Duplicate, Vec::new()));
+        pings.answered.store(1, Ordering::Relaxed);
+        let refusal = Verdict::Refused(CloseReason::NameTaken);
+        assert_eq!(links.admit(other_folder(3), NodeId(1)), (refusal, Vec::new()));
+        assert!(links.is_current(NodeId(9), 1));
+    }
+
+    #[test]
+    fn a_node_with_a_new_folder_is_linked_once_its_old_process_is_silent() {
         let mut links = Links::default();
         links.admit(connection(1, 9, 1, false), NodeId(1));
-        let mut second = connection(2, 9, 5, true);
-        second.peer.incarnation = Incarnation(77);
-        let (verdict, inputs) = links.admit(second, NodeId(1));
-        assert_eq!((verdict, inputs), (Verdict::Refused(CloseReason::SameName), Vec::new()));
-        assert!(links.is_current(NodeId(9), 1));
+        assert_eq!(links.admit(other_folder(2), NodeId(1)).0, Verdict::Duplicate);
+        links.challenges.get_mut(&NodeId(9)).unwrap().since -= PONG_WAIT;
+        assert_eq!(links.admit(other_folder(3), NodeId(1)).0, Verdict::Kept);
+    }
+
+    #[test]
+    fn a_member_takes_its_link_back_from_a_namesake() {
+        let mut links = Links::default();
+        links.admit(other_folder(1), NodeId(1));
+        let member = Connection { is_member: true, ..connection(2, 9, 1, true) };
+        assert_eq!(links.admit(member, NodeId(1)).0, Verdict::Kept);
     }
 }

@@ -5,7 +5,7 @@ use kv_core::health::MemberReport;
 use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
-use kv_core::model::message::Envelope;
+use kv_core::model::message::{Envelope, Hello};
 use kv_core::model::request::{Reply, Request, Room};
 use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
@@ -28,6 +28,10 @@ pub(crate) enum Control {
     DialFailed(NodeId),
     /// The link to this node is useless and must be taken down.
     Unlink(NodeId),
+    /// This node was refused a link, because another machine has its name.
+    NameTaken,
+    /// A peer was refused a link for that reason.
+    Namesake(Box<Hello>),
     /// Requests the state of the node.
     View(oneshot::Sender<NodeView>),
     /// Requests the report of the node with its layout, if it is a member.

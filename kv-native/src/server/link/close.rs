@@ -6,18 +6,20 @@
 pub(crate) enum CloseReason {
     /// The link becomes dormant.
     Unused = 4000,
-    /// Another node has the peer's name.
+    /// The sender has the peer's name. Release 0.2.0 also sends it while it has a link to the peer's last incarnation.
     SameName = 4001,
     /// An older process uses the peer's data folder, or a copy of it.
     Copied = 4002,
     /// The peer's data folder is an old copy.
     Outdated = 4003,
+    /// Another machine with the peer's name still answers.
+    NameTaken = 4010,
 }
 
 impl CloseReason {
     /// The reason with this close code, if there is one.
     pub(crate) fn of_code(code: u16) -> Option<Self> {
-        [Self::Unused, Self::SameName, Self::Copied, Self::Outdated]
+        [Self::Unused, Self::SameName, Self::Copied, Self::Outdated, Self::NameTaken]
             .into_iter()
             .find(|reason| *reason as u16 == code)
     }
@@ -25,7 +27,7 @@ impl CloseReason {
     /// The reason for people. A close frame has room for 123 bytes.
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::SameName => {
+            Self::SameName | Self::NameTaken => {
                 "another node already has this name; give each node a --name of its own"
             }
             Self::Copied => "another process is using this data folder or a copy of it",
@@ -40,7 +42,7 @@ impl CloseReason {
             Self::Copied => Some(
                 "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
             ),
-            Self::Unused | Self::Outdated | Self::SameName => None,
+            Self::Unused | Self::Outdated | Self::SameName | Self::NameTaken => None,
         }
     }
 }

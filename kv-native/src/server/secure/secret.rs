@@ -77,6 +77,11 @@ impl KeyRing {
         Ok(Loaded { bytes: text.into_bytes(), value: Arc::new(key_ring), change, warning: None })
     }
 
+    /// The TLS configuration with which a command proves that it knows the secrets in a file.
+    pub(crate) fn client_of(path: &Path) -> Result<Arc<ClientConfig>, String> {
+        Ok(Arc::clone(&Self::read(path)?.value.client))
+    }
+
     fn of(secrets: &[&str]) -> Result<Self, Error> {
         let pairs = secrets.iter().map(|secret| pair_of(secret)).collect::<Result<Vec<_>, _>>()?;
         let keys: Vec<Key> =

@@ -15,6 +15,7 @@ use tracing::debug;
 use super::crossing::Turn;
 use super::{ConnectionError, Frame, Out, Transport, next_binary, unreadable};
 use crate::server::config::{Address, check_name};
+use crate::server::driver::Control;
 use crate::server::link::{CloseReason, Process};
 
 /// How long the peer may take to send its hello.
@@ -79,6 +80,10 @@ impl Transport {
         if peer.node == own.node {
             // Sent before the connection closes, so that both nodes log the reason.
             let _ = sink.send(Out::Close(CloseReason::SameName)).await;
+            if own.cluster.is_none() && peer.cluster.is_some() {
+                return Err(ConnectionError::Refused(CloseReason::NameTaken));
+            }
+            self.handle.control(Control::Namesake(Box::new(peer)));
             return Err(ConnectionError::Protocol(CloseReason::SameName.text().into()));
         }
         debug!(who, peer = peer.name, "received a hello");

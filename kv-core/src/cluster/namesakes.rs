@@ -1,0 +1,156 @@
+//! Namesakes: nodes that have the name of a member, but are other machines.
+//!
+//! Silence does not tell a lost disk from a restart, so the address decides. A new data folder at the member's address
+//! is that machine with a new disk, and takes the member's place. A node at another address must wait until an
+//! operator has removed the member. So must a node that was seen while the member answered, whatever address it states.
+
+use alloc::collections::VecDeque;
+use alloc::string::String;
+
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::{Incarnation, NodeId};
+use crate::model::message::Hello;
+use crate::model::ring::layout::{Layout, Member};
+use crate::model::time::{Micros, Mono};
+
+/// For how long after its last attempt a namesake is reported.
+const REPORTED_FOR: Micros = Micros::from_millis(600_000);
+
+/// The most namesakes that are remembered. Another one replaces the one that has been silent for the longest time.
+const REMEMBERED_MAX: usize = 64;
+
+/// The namesakes that one node has refused since it was started, the latest one last.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Namesakes(VecDeque<Refusal>);
+
+#[derive(Clone, Debug)]
+struct Refusal {
+    node: NodeId,
+    incarnation: Incarnation,
+    address: String,
+    /// The incarnation and the address of the member. The refusal is void once either has changed.
+    member: (Incarnation, String),
+    at: Mono,
+}
+
+impl Namesakes {
+    /// Whether a node with this id, incarnation and address must not take the place of the member with its name.
+    pub(super) fn includes(
+        &self,
+        layout: &Layout,
+        (node, incarnation, address): (NodeId, Incarnation, &str),
+    ) -> bool {
+        let was_refused =
+            |it: &Refusal| it.is_of(node, incarnation, address) && it.member(layout).is_some();
+        layout.members.get(&node).is_some_and(|member| {
+            member.incarnation != incarnation
+                && (member.address != address || self.0.iter().any(was_refused))
+                && !is_injected(Bug::NamesakeAdmitted)
+        })
+    }
+
+    /// Remembers that a node was refused, if it has the name of a member.
+    pub(super) fn note(&mut self, now: Mono, layout: &Layout, who: &Hello) {
+        let member = layout.members.get(&who.node);
+        let Some(member) = member.filter(|it| it.incarnation != who.incarnation) else { return };
+        self.0.retain(|it| !it.is_of(who.node, who.incarnation, &who.address));
+        if REMEMBERED_MAX <= self.0.len() {
+            self.0.pop_front();
+        }
+        self.0.push_back(Refusal {
+            node: who.node,
+            incarnation: who.incarnation,
+            address: who.address.clone(),
+            member: (member.incarnation, member.address.clone()),
+            at: now,
+        });
+    }
+
+    /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
+    pub(super) fn recent(&self, now: Mono, layout: &Layout) -> Map<String, String> {
+        let mut recent = Map::new();
+        for refusal in self.0.iter().filter(|it| now < it.at + REPORTED_FOR) {
+            if let Some(member) = refusal.member(layout) {
+                recent.insert(member.name.clone(), refusal.address.clone());
+            }
+        }
+        recent
+    }
+}
+
+impl Refusal {
+    fn is_of(&self, node: NodeId, incarnation: Incarnation, address: &str) -> bool {
+        (self.node, self.incarnation, self.address.as_str()) == (node, incarnation, address)
+    }
+
+    /// The member, unless the refusal is void.
+    fn member<'a>(&self, layout: &'a Layout) -> Option<&'a Member> {
+        let (incarnation, address) = &self.member;
+        let member = layout.members.get(&self.node)?;
+        (member.incarnation == *incarnation && member.address == *address).then_some(member)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::change;
+    use crate::model::id::{BootCount, ClusterId, Epoch};
+    use crate::model::release::{ClusterVersion, Release};
+    use crate::model::ring::Placement;
+
+    fn hello(incarnation: u64, address: &str) -> Hello {
+        Hello {
+            node: NodeId::of_name("n1"),
+            name: "n1".into(),
+            address: address.into(),
+            incarnation: Incarnation(incarnation),
+            boot: BootCount(1),
+            cluster: None,
+            placement: Placement::default(),
+            release: Release::default(),
+            version: ClusterVersion::NEWEST,
+        }
+    }
+
+    fn cluster_of(
+        Hello { node, name, address, incarnation, placement, release, .. }: Hello,
+    ) -> Layout {
+        let member = Member {
+            name,
+            incarnation,
+            address,
+            since: Epoch(1),
+            leaving: false,
+            placement,
+            release,
+        };
+        change::found(ClusterId(1), node, member, 8, 3, 1)
+    }
+
+    #[test]
+    fn only_a_new_folder_at_the_address_of_the_member_takes_its_place() {
+        let (layout, mut namesakes) = (cluster_of(hello(1, "a:1")), Namesakes::default());
+        let are_refused = |namesakes: &Namesakes, layout: &Layout| {
+            [(1, "b:1"), (2, "a:1"), (3, "a:1"), (2, "b:1")].map(|(incarnation, address)| {
+                namesakes.includes(layout, (layout.founder, Incarnation(incarnation), address))
+            })
+        };
+        assert_eq!(are_refused(&namesakes, &layout), [false, false, false, true]);
+        namesakes.note(Mono(0), &layout, &hello(2, "a:1"));
+        assert_eq!(are_refused(&namesakes, &layout), [false, true, false, true]);
+        let replaced = cluster_of(hello(4, "a:1"));
+        assert_eq!(are_refused(&namesakes, &replaced), [true, false, false, true]);
+    }
+
+    #[test]
+    fn a_namesake_is_reported_for_a_while_and_few_are_remembered() {
+        let (layout, mut namesakes) = (cluster_of(hello(1, "a:1")), Namesakes::default());
+        (1..200).for_each(|number| namesakes.note(Mono(0), &layout, &hello(number, "b:1")));
+        assert_eq!(namesakes.0.len(), REMEMBERED_MAX);
+        assert_eq!(namesakes.recent(Mono(1), &layout)["n1"], "b:1");
+        assert!(namesakes.recent(Mono(0) + REPORTED_FOR, &layout).is_empty());
+        assert!(namesakes.recent(Mono(1), &cluster_of(hello(7, "b:1"))).is_empty());
+    }
+}

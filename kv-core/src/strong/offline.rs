@@ -1,0 +1,162 @@
+//! Brings a shard in the store of a stopped node up to date, in memory, so that a backup can read it.
+//!
+//! The whole Raft log is applied, because any entry may have been acknowledged. As in a [recovery](super::era), the
+//! keys of entries that are not known to be committed get new revisions.
+
+use alloc::vec::Vec;
+
+use super::command::{Change, Command};
+use super::placement::{has_state_in_tables, stream_of};
+use super::state::{NotApplied, State};
+use super::store_key::{self, Expiring};
+use super::{Strong, commits, era};
+use crate::format;
+use crate::format::strong::{Chunk, End, Stored, StoredLease};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
+use crate::model::id::{Index, Replica, ShardId};
+use crate::model::message::raft::{Entry, EntryId, Payload};
+use crate::model::time::{LogTime, Mono, Wall};
+use crate::raft::{Group, Limits, OpenError, Opened};
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
+
+const INCOMPLETE: ReadFault = ReadFault::Undecodable("a snapshot of a shard");
+
+/// What a stopped node has of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remains {
+    /// No replica, or one that has not received anything.
+    Nothing,
+    /// The state after its whole log.
+    Intact {
+        /// The number of requests in the log that are not known to be committed.
+        doubtful: u64,
+    },
+    /// The keys that can be read despite this fault. There are no leases.
+    Damaged(ReadFault),
+}
+
+impl Remains {
+    /// Applies the log of a shard to a store from [`Store::open_remains`]. Afterwards, [`Self::ranges`] are consistent
+    /// if they are read without their damaged parts.
+    pub fn of(shard: ShardId, me: Replica, now: Wall, store: &mut Store, disk: &impl Disk) -> Self {
+        let remains = replay(shard, me, now, store, disk).and_then(|remains| {
+            let mut ranges = Self::ranges(shard).into_iter();
+            let fault = ranges.find_map(|(start, end)| store.first_damage(&start, &end, disk));
+            fault.map_or(Ok(remains), |fault| Err(fault.into()))
+        });
+        remains.unwrap_or_else(|fault| {
+            if !is_injected(Bug::DamagedIndexesSaved) {
+                rebuild_indexes(shard, store, disk);
+            }
+            Self::Damaged(fault)
+        })
+    }
+
+    /// The ranges of keys in the store that a backup of a shard contains.
+    #[must_use]
+    pub fn ranges(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
+        store_key::saved(shard)
+    }
+}
+
+fn replay(
+    shard: ShardId,
+    me: Replica,
+    now: Wall,
+    store: &mut Store,
+    disk: &impl Disk,
+) -> Result<Remains, ReadFault> {
+    let opened = Opened::read(shard.group(), me, store, disk).map_err(|error| match error {
+        OpenError::Unreadable(fault) => fault.into(),
+        OpenError::Malformed(what) => ReadFault::Undecodable(what),
+    })?;
+    let Some(opened) = opened.filter(|opened| Index(0) < opened.log().last().index) else {
+        return Ok(Remains::Nothing);
+    };
+    let stream = stream_of(shard, store, disk)?.unwrap_or_default();
+    let is_present = has_state_in_tables(&opened, stream, store);
+    let chunks = opened.installed().map(|manifest| manifest.chunks.len() as u32);
+    let mut group = Group::open(opened, Limits::default(), 0, Mono(0));
+    if !is_present {
+        install(shard, &group, chunks.ok_or(INCOMPLETE)?, store, disk)?;
+    }
+    let mut state = State::open(shard, stream, store, disk)?;
+    group.resume_at(state.applied());
+    group.resume_commit(commits::noted(shard, store, disk));
+    for entry in group.log().from(Index(0)).filter(|_| !is_injected(Bug::RaftLogNotSaved)) {
+        if state.applied() < entry.id.index {
+            apply(&mut state, entry, store, disk)?;
+        }
+    }
+    let commands = group.uncommitted().flat_map(|it| Command::decode(it));
+    let doubtful = commands.filter(|it| !matches!(it.change, Change::Tick { .. })).count() as u64;
+    if doubtful > 0 {
+        for command in era::first_commands(Some(&group), now) {
+            let id = EntryId { index: state.applied().next(), ..group.log().last() };
+            apply(&mut state, &Entry { id, payload: Payload::Command(command) }, store, disk)?;
+        }
+    }
+    Ok(Remains::Intact { doubtful })
+}
+
+fn apply(
+    state: &mut State,
+    entry: &Entry,
+    store: &mut Store,
+    disk: &impl Disk,
+) -> Result<(), ReadFault> {
+    state.apply(entry, store, disk).map(drop).map_err(|error| match error {
+        NotApplied::Unreadable(fault) => fault,
+        NotApplied::Refused(_) => ReadFault::Undecodable("the log of a shard"),
+    })
+}
+
+/// Replaces the state by a snapshot that was received, but is not in tables yet.
+fn install(
+    shard: ShardId,
+    group: &Group,
+    chunks: u32,
+    store: &mut Store,
+    disk: &impl Disk,
+) -> Result<(), ReadFault> {
+    let (mut batch, (start, end)) = (Batch::default(), Strong::range(shard));
+    batch.remove_range(start, end);
+    for number in 0..chunks {
+        let bytes = group.received_chunk(number, store, disk)?.ok_or(INCOMPLETE)?;
+        let Chunk(entries) = format::decode_borrowed(&bytes).map_err(|_| INCOMPLETE)?;
+        entries.iter().for_each(|entry| batch.put([&start[..], entry.key].concat(), entry.value));
+        store.apply_in_memory(&core::mem::take(&mut batch));
+    }
+    Ok(())
+}
+
+/// Makes the indexes of a damaged shard agree with its readable keys, because a replica stops at an index that names a
+/// missing key. A key of a lease expires when that lease would have, or at once if the lease cannot be read.
+fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &impl Disk) {
+    let mut batch = Batch::default();
+    for tag in [store_key::LEASED, store_key::LEASES, store_key::EXPIRING] {
+        batch.remove_range(store_key::kind(shard, tag), store_key::kind(shard, tag + 1));
+    }
+    let prefix = store_key::kind(shard, store_key::DATA);
+    let mut scan = store.scan_prefix(&prefix, &prefix).skipping_damage();
+    while let Ok(Some(item)) = scan.next(disk) {
+        let Ok(stored) = Stored::decode(item.value) else {
+            batch.remove(item.key);
+            continue;
+        };
+        let at = match stored.end {
+            End::Never => continue,
+            End::At(at) => at,
+            End::With(id) => {
+                let lease = store.peek(&store_key::lease(shard, id), disk).ok().flatten();
+                let lease = lease.and_then(|bytes| format::decode::<StoredLease>(&bytes).ok());
+                lease.map_or(LogTime(0), |lease| lease.expires)
+            }
+        };
+        batch.put(item.key, Stored { end: End::At(at), ..stored }.encode());
+        batch.put(store_key::expiring(shard, at, Expiring::Key(&item.key[prefix.len()..])), []);
+    }
+    store.apply_in_memory(&batch);
+}

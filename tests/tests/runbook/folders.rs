@@ -1,0 +1,103 @@
+//! Backups of the data folders of stopped nodes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use kv_core::storage::inspect::inspect;
+use kv_native::server::disk::FileDisk;
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, eventually};
+
+use super::{Section, fill, has_keys, refuses};
+
+fn content(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = paths.filter(|path| !path.ends_with("reserve"));
+    files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+fn restored(cluster: &Cluster, name: &str, backup: &Path) -> NodeProcess {
+    let mut node =
+        NodeProcess::new(cluster.folder.path(), name, &["--restore", backup.to_str().unwrap()]);
+    node.start().wait_healthy();
+    node
+}
+
+#[test]
+fn the_keys_of_a_removed_node_are_saved() {
+    let (mut cluster, mut section) =
+        (Cluster::start(&[0, 1, 2]), Section::of("Keys in a stopped folder"));
+    fill(&cluster);
+    cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
+    let only_there = || (0..20).map(|number| format!("/v1/causal/keys/only{number}"));
+    for path in only_there() {
+        eventually("n3 takes a write", || cluster.nodes[2].put(&path, b"n3").is(200));
+    }
+    cluster.nodes[2].stop("TERM");
+    cluster.nodes[..2].iter_mut().for_each(|node| _ = node.start());
+    eventually("n3 is removed", || cluster.nodes[0].delete("/v1/members/n3?force=1").is(404));
+    let (data, backup) = (cluster.nodes[2].data.clone(), section.backup());
+    let removed = cluster.nodes[2].start();
+    eventually("n3 knows that it was removed", || {
+        let answer = removed.get("/v1/strong/keys/k1").text();
+        answer.contains("was removed").then_some(()).ok_or(answer)
+    });
+    let arguments = ["backup", "--from", data.to_str().unwrap(), backup.to_str().unwrap()];
+    refuses(removed, &arguments, 2, "Stop it first");
+    removed.stop("TERM");
+
+    let before = content(&data);
+    let printed = section.run(removed);
+    assert_eq!(
+        printed.matches("10 keys in eventual, 30 in causal and 10 in strong").count(),
+        2,
+        "{printed}"
+    );
+    assert_eq!(printed.matches("as n3 last stored them").count(), 2, "{printed}");
+    assert!(content(&data) == before, "the folder has changed");
+
+    let scratch = restored(&cluster, "scratch", &backup);
+    has_keys(&scratch);
+    cluster.nodes[0].get("/v1/causal/keys/only7").is(404).unwrap();
+    section.run(&cluster.nodes[0]);
+    for path in only_there() {
+        for node in [&scratch, &cluster.nodes[0]] {
+            assert_eq!(eventually("the key is back", || node.get(&path).is(200)).text(), "n3");
+        }
+    }
+}
+
+#[test]
+fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
+    let mut cluster = Cluster::start(&[0]);
+    fill(&cluster);
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    let end = inspect(&FileDisk::open_to_read(&node.data).unwrap()).unwrap().log.unwrap().end;
+    node.start();
+    for _ in 0..3 {
+        eventually("a write succeeds", || node.put("/v1/strong/keys/later", b"v").is(200));
+    }
+    node.kill();
+    fs::remove_file(node.data.join("lock")).unwrap();
+    let log = fs::File::options().write(true).open(node.data.join(end.segment.name())).unwrap();
+    let save = |expected: &[&str]| {
+        let (shell, before) = (Section::empty(), content(&cluster.nodes[0].data));
+        let script = "kv backup --from \"$DATA\" \"$BACKUP\"; kv backup --verify \"$BACKUP\"";
+        let (code, printed) = shell.shell(script, &cluster.nodes[0]);
+        let is_in_both = |text: &&str| printed.matches(text).count() == 2;
+        assert!(code == Some(0) && expected.iter().all(is_in_both), "{printed}");
+        assert!(content(&cluster.nodes[0].data) == before, "the folder has changed");
+        shell
+    };
+
+    let whole = save(&["10 in causal and 11 in strong"]);
+    let whole = restored(&cluster, "whole", &whole.backup());
+    eventually("the last write is there", || whole.get("/v1/strong/keys/later").is(200));
+    log.write_all_at(&[0x55; 40], end.offset).unwrap();
+    save(&["10 in causal and 10 in strong", "everything after that place is missing"]);
+    log.set_len(end.offset + 10).unwrap();
+    has_keys(&restored(&cluster, "cut", &save(&["10 in causal and 10 in strong"]).backup()));
+}

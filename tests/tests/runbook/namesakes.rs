@@ -1,0 +1,72 @@
+//! Machines that have the name of a member.
+
+use std::fs;
+
+use kv_tests::cluster::Cluster;
+use kv_tests::process::{NodeProcess, eventually};
+
+use super::{Section, fill, has_keys};
+
+/// Another node called `n3`, with a folder and a port of its own, that joins through this member.
+fn namesake(cluster: &Cluster, folder: &str, through: usize) -> NodeProcess {
+    let folder = cluster.folder.path().join(folder);
+    fs::create_dir(&folder).unwrap();
+    NodeProcess::new(&folder, "n3", &["--join", &cluster.nodes[through].address])
+}
+
+fn is_refused(namesake: &mut NodeProcess) {
+    let (code, log) = (namesake.start().wait_exit().code(), namesake.log_tail());
+    assert!(code == Some(2) && log.contains("kv members remove n3 --force"), "{code:?}: {log}");
+}
+
+/// Waits until the status names a namesake at this address.
+fn is_reported(node: &NodeProcess, address: &str) {
+    eventually("the status names the conflict", || {
+        let (_, status) = Section::empty().shell("kv status", node);
+        let report = node.get("/v1/cluster").text();
+        let is_named = status.contains("Another machine has tried to join as n3")
+            && report.contains(&format!("has refused a second n3 at {address}"));
+        is_named.then_some(()).ok_or(status)
+    });
+}
+
+#[test]
+fn a_namesake_of_a_running_member_exits_and_is_reported() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    fill(&cluster);
+    for (folder, through) in [("through n1", 0), ("through n3", 2)] {
+        let mut namesake = namesake(&cluster, folder, through);
+        is_refused(&mut namesake);
+        is_reported(&cluster.nodes[1], &namesake.address);
+    }
+
+    // A copy that states the address of the member is remembered, and is refused again during a restart.
+    let mut copy = namesake(&cluster, "copy", 0);
+    is_refused(copy.add_arguments(&["--advertise", &cluster.nodes[2].address]));
+    cluster.nodes[2].stop("TERM");
+    is_refused(&mut copy);
+    has_keys(cluster.nodes[2].start());
+}
+
+#[test]
+fn a_namesake_takes_the_place_of_a_silent_member_only_after_its_removal() {
+    let mut cluster = Cluster::start(&[0, 1, 2]);
+    fill(&cluster);
+    cluster.nodes[2].stop("TERM");
+    let mut namesake = namesake(&cluster, "other", 0);
+    is_refused(&mut namesake);
+    has_keys(cluster.nodes[2].start());
+    is_reported(&cluster.nodes[2], &namesake.address);
+
+    // The same machine with a new disk needs no operator.
+    cluster.nodes[2].kill();
+    fs::remove_dir_all(&cluster.nodes[2].data).unwrap();
+    cluster.nodes[2].start().wait_healthy();
+    cluster.wait_settled(3);
+
+    cluster.nodes[2].kill();
+    is_refused(&mut namesake);
+    Section::of("Name conflict").run(&cluster.nodes[0]);
+    namesake.start().wait_healthy().wait_settled(3);
+    has_keys(&namesake);
+}
