@@ -38,6 +38,10 @@ tests:
       - { series: 'kv_storage_suspects{job="kv",instance="good"}', values: 1 1 0x28 }
       - { series: 'kv_storage_outdated{job="kv",instance="bad"}', values: 1x30 }
       - { series: 'kv_storage_outdated{job="kv",instance="good"}', values: 0x30 }
+      - { series: 'kv_raft_replica_stopped{group="1",job="kv",instance="bad"}', values: 1x30 }
+      - { series: 'kv_raft_replica_stopped{group="1",job="kv",instance="good"}', values: 0x30 }
+      - { series: 'kv_raft_replica_rebuilt{group="1",job="kv",instance="bad"}', values: 0x9 1x20 }
+      - { series: 'kv_raft_replica_rebuilt{group="1",job="kv",instance="good"}', values: 1x9 0x20 }
       - { series: 'kv_clock_error_seconds{job="kv",instance="bad"}', values: -3600x30 }
       - { series: 'kv_clock_error_seconds{job="kv",instance="good"}', values: 0x30 }
       - { series: 'kv_certificate_expiry_timestamp_seconds{job="kv",instance="bad"}', values: 86400x30 }
@@ -127,6 +131,20 @@ tests:
             exp_annotations:
               summary: bad has lost data that it had acknowledged, and has begun anew.
               runbook_url: docs/runbook.md#outdated-folder
+      - alertname: KvReplicaStopped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: "1", job: kv, instance: bad }
+            exp_annotations:
+              summary: bad does not serve Raft group 1, because its replicas differ.
+              runbook_url: docs/runbook.md#replicas-disagree
+      - alertname: KvReplicaRebuilt
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: "1", job: kv, instance: bad }
+            exp_annotations:
+              summary: bad had wrong data in Raft group 1, and was rebuilt.
+              runbook_url: docs/runbook.md#replicas-disagree
       - alertname: KvClockWrong
         eval_time: 20m
         exp_alerts:

@@ -86,6 +86,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost data that it had acknowledged, and has begun anew."
           runbook_url: docs/runbook.md#outdated-folder
+      - alert: KvReplicaStopped
+        expr: kv_raft_replica_stopped == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not serve Raft group {{ $labels.group }}, because its replicas differ."
+          runbook_url: docs/runbook.md#replicas-disagree
+      - alert: KvReplicaRebuilt
+        expr: kv_raft_replica_rebuilt == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} had wrong data in Raft group {{ $labels.group }}, and was rebuilt."
+          runbook_url: docs/runbook.md#replicas-disagree
       - alert: KvClockWrong
         expr: abs(kv_clock_error_seconds) > 1
         for: 5m

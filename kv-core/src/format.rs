@@ -25,6 +25,7 @@
 
 pub mod backup;
 pub(crate) mod causal;
+pub(crate) mod check;
 pub mod keys;
 pub(crate) mod node;
 pub(crate) mod raft;
@@ -39,9 +40,11 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, DecodeError};
 use crate::model::causality::Version;
+use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::{Entry as LogEntry, Manifest, Payload, RaftBody};
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
@@ -95,6 +98,7 @@ records! {
     146 => strong::Stream,
     147 => strong::NotedCommit,
     148 => strong::Chunk<'_>,
+    149 => check::StoppedReplica,
     150 => backup::Page<'_>,
 }
 
@@ -141,7 +145,7 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 /// The first cluster version whose nodes understand a message, including the commands in it.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
-    if matches!(message, Message::Folder(_)) {
+    if needs_checks(message) {
         return ClusterVersion::CROSS_CHECKS;
     }
     let is_recovery =
@@ -163,6 +167,21 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         _ => false,
     };
     if needs_recovery { ClusterVersion::RECOVERY } else { ClusterVersion::FIRST }
+}
+
+/// Whether a message belongs to a check of folders or replicas, or reports its result.
+fn needs_checks(message: &Message) -> bool {
+    let is_disputed = |message: &StrongMessage| {
+        let StrongMessage::Answer { result: Err(StrongRefusal::Error(error)), .. } = message else {
+            return false;
+        };
+        matches!(error, RequestError::Unavailable(Unavailable::Disputed { .. }))
+    };
+    match message {
+        Message::Folder(_) | Message::Check(_) => true,
+        Message::Strong(messages) => messages.iter().any(is_disputed),
+        _ => false,
+    }
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

@@ -213,6 +213,12 @@ pub enum Bug {
     LostWritesClaimed,
     /// A node calls its users current although it may have missed a change.
     OldUsersTrusted,
+    /// A check finds all replicas equal.
+    DigestsNotCompared,
+    /// A replica of a shard stores another value than its entry has. Tests inject this into single nodes.
+    PutMisapplied,
+    /// A replica of the metadata group skips changes of users and roles. Tests inject this into single nodes.
+    AuthChangeSkipped,
 }
 
 impl Bug {
@@ -295,7 +301,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 37] = [
+    pub const PROMISES: [Self; 38] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -303,6 +309,7 @@ impl Bug {
         Self::CompareSeesOwnWrites,
         Self::RenewedLeaseExpires,
         Self::OldValuesKept,
+        Self::DigestsNotCompared,
         Self::ZonesIgnored,
         Self::CausalReplicaNotReplaced,
         Self::UnconfirmedCopyForgotten,

@@ -66,6 +66,8 @@ pub mod backup;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod causal;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod checks;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod cluster;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod codec;

@@ -11,6 +11,7 @@
 
 mod admin;
 mod adoption;
+mod checks;
 mod condition;
 pub mod describe;
 mod dispatch;
@@ -42,6 +43,7 @@ pub use readiness::NotReady;
 pub use view::{NodeView, PeerView};
 
 use crate::causal::{self, Causal};
+use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::collections::{Map, Set};
 use crate::eventual::{Env, Eventual};
@@ -138,6 +140,7 @@ pub struct Node {
     strong: Strong,
     causal: Causal,
     groups: Groups,
+    checks: Checks,
     /// The latest snapshot of the metadata group, for replicas that lack entries.
     metadata_snapshot: Option<(Manifest, Bytes)>,
     /// Whether the leader of the metadata group must review who votes in it.
@@ -228,6 +231,7 @@ impl Node {
             self.causal.next_deadline(),
             self.groups.next_deadline(),
             self.known_users.next_deadline(),
+            self.checks.next_deadline(),
             self.timers.next(),
         ];
         deadlines.into_iter().fold(None, earliest)
@@ -370,6 +374,7 @@ impl Node {
             slow: self.gossip.slow(),
             stalled: self.stalled,
             groups: &mut self.groups,
+            checks: &mut self.checks,
             rng: &mut self.rng,
             pins: &mut self.pins,
             store: &mut self.store,
@@ -454,8 +459,11 @@ impl Node {
             self.transfer_to_first_listed(now);
             self.review_exports(now);
             self.review_surveys(now, disk);
+            self.checks.forget_old(now.mono, &self.groups);
+            self.with_checks(now, disk, |checks, env| checks.review(env));
             self.set_review_timer(now.mono + self.review_interval());
         }
+        self.with_checks(now, disk, |checks, env| checks.on_timer(env));
         self.groups.tick(now.mono);
         if self.timers.take_due(SCRUB_TIMER, now.mono) {
             self.store.scrub();
@@ -600,8 +608,7 @@ impl Node {
     ) {
         let operation = admin::operation_of(&request);
         self.out.event(EventKind::Requested { request: id, operation });
-        if self.cluster.membership().is_none() {
-            let error = self.not_serving();
+        if let Some(error) = self.reason_to_refuse(&request) {
             self.out.reply(id, LogPosition::START, Err(error));
             return;
         }

@@ -39,6 +39,7 @@
 
 mod candidate;
 mod compaction;
+mod conflict;
 mod core;
 mod follower;
 pub mod groups;
@@ -230,6 +231,7 @@ impl Group {
             awaits_snapshot: false,
             unwritten: Unwritten::default(),
             stuck: false,
+            has_conflict: false,
             abstains: false,
             leader_commit: Index(0),
             catch_up: CatchUp::default(),
@@ -269,7 +271,7 @@ impl Group {
         let is_read = self.is_leader()
             && message.term == self.core.term
             && matches!(message.body, RaftBody::Read { .. });
-        if self.core.stuck && !is_read {
+        if self.core.has_conflict || self.core.stuck && !is_read {
             return; // Nothing that a reply would promise can be written. The sender will retry.
         }
         if let Some(reason) = self.reason_to_drop(from, &message) {

@@ -16,7 +16,7 @@
 //! - [`leaders`] spreads the leaderships over the members.
 //! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
 //! - [`compaction`] shortens their logs.
-//! - [`recovery`] replaces damaged state with a snapshot.
+//! - [`recovery`] replaces damaged state with a snapshot, and state that differs from that of the other replicas.
 //! - [`era`] lets a shard go on after it has lost its majority.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
 //! - [`offline`] applies the log of a stopped node, for a backup.
@@ -62,6 +62,7 @@ pub use self::placement::{NewShard, limits};
 use self::shard::ShardReplica;
 use self::shard_sets::ShardSets;
 pub use self::store_key::{data as data_key, describe_key, value_of};
+use crate::checks::Checks;
 use crate::collections::{Map, Set};
 use crate::model::id::{
     BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, Revision, ShardId,
@@ -103,6 +104,8 @@ pub struct Env<'a, D> {
     pub stalled: bool,
     /// The Raft groups of this node: one for each shard, and that of the cluster's metadata.
     pub groups: &'a mut Groups,
+    /// The checks of these groups, which decide whether a replica may serve.
+    pub checks: &'a mut Checks,
     /// The node's random number generator.
     pub rng: &'a mut Rng,
     /// The states that are pinned for backups.

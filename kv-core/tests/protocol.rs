@@ -6,6 +6,7 @@
 mod basics;
 mod batch;
 mod chaos;
+mod checks;
 mod contexts;
 mod cursors;
 mod damaged_shards;

@@ -188,6 +188,19 @@ enum Command {
     ///
     /// Nodes also do this by themselves, once enough data is dead or the disk is full.
     Compact(AtArgs),
+    /// Choose the data of one node for a shard whose replicas disagree
+    ///
+    /// The other replicas lose what differs. Only a shard that has stopped accepts this.
+    Trust {
+        #[command(flatten)]
+        at: AtArgs,
+        /// The shard of the strong keyspace, as kv status names it
+        #[arg(long, required_unless_present = "metadata")]
+        shard: Option<u32>,
+        /// Choose for the metadata group instead
+        #[arg(long, conflicts_with = "shard")]
+        metadata: bool,
+    },
     /// Run nodes in the background on this machine, and read and write strongly consistent keys
     // `-h` is the host here, so help is only `--help`.
     #[command(disable_help_flag = true)]
@@ -346,6 +359,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Backup { from: Some(data), dir, .. } => backup::create_from(&data, &dir),
         Command::Backup { at, stale, dir, .. } => backup::create(&at, &dir, stale),
         Command::Compact(at) => client::compact(&at),
+        Command::Trust { at, shard, .. } => client::trust(&at, shard),
         Command::Restore { at, dir } => backup::import(&at, &dir),
         Command::Settings { at, name, value } => {
             client::settings(&at, name.as_deref(), value.as_deref())

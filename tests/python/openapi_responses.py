@@ -28,7 +28,8 @@ def main():
     steps = [add_members, use_keys, use_conflicts, use_leases, use_history, use_watches, use_causal_api, use_rest]
     for step in [*steps, use_auth]:
         step()
-    assert succeeded == set(operations), f"never succeeded: {set(operations) - succeeded}"
+    # Only replicas that disagree can be trusted. The test of the runbook has those.
+    assert set(operations) - succeeded == {"trust_replica"}, f"never succeeded: {set(operations) - succeeded}"
 
 
 def forbid_unlisted_fields(schemas):
@@ -181,10 +182,11 @@ def use_causal_api():
 def use_rest():
     """Calls the remaining operations as their examples show."""
     for operation_id, (_, _, operation) in operations.items():
-        if operation_id not in succeeded | {"remove_member"} and operation["tags"] != ["auth"]:
+        if operation_id not in succeeded | {"remove_member", "trust_replica"} and operation["tags"] != ["auth"]:
             call(operation_id)
     for kind in ["text/plain", "application/openmetrics-text"]:
         assert call("get_metrics", headers={"Accept": kind}).headers["content-type"].startswith(kind)
+    call("trust_replica", 400)
     call("remove_member", 404)
     call("remove_member", None, name=http.get(f"{THIRD}/health").json()["node"])
 

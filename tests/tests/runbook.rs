@@ -6,6 +6,7 @@ mod folders;
 mod losses;
 mod namesakes;
 mod passwords;
+mod replicas;
 pub(crate) mod rollback;
 mod upgrade;
 
@@ -142,6 +143,7 @@ fn every_section_with_commands_has_a_test() {
         include_str!("runbook/namesakes.rs"),
         include_str!("runbook/passwords.rs"),
         include_str!("runbook/rollback.rs"),
+        include_str!("runbook/replicas.rs"),
         include_str!("runbook/upgrade.rs"),
     ]
     .concat();

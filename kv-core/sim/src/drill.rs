@@ -5,6 +5,7 @@
 //! and tells the truth about itself. Its seed chooses the number of nodes, their zones and weights, the shards, the
 //! latency and the victim.
 
+mod agreement;
 mod answers;
 mod backup;
 mod catch_up;
@@ -42,7 +43,7 @@ pub struct Drill {
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 37] = [
+pub const DRILLS: [Drill; 40] = [
     Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
     Drill { promise: "answers", name: "transactions", stage: answers::transactions },
     Drill {
@@ -72,6 +73,9 @@ pub const DRILLS: [Drill; 37] = [
         name: "rollback without a witness",
         stage: rollback::without_witness,
     },
+    Drill { promise: "agreement", name: "wrong replica", stage: agreement::wrong_replica },
+    Drill { promise: "agreement", name: "wrong layout", stage: agreement::wrong_layout },
+    Drill { promise: "agreement", name: "no majority agrees", stage: agreement::no_majority },
     Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
     Drill { promise: "clean-up", name: "history", stage: cleanup::history },
     Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
@@ -107,7 +111,7 @@ impl Drill {
         let shape = Shape::of(seed);
         let failed = |why: String| format!("{}, {shape:?}: {why}", self.name);
         let mut cluster = Cluster::found(shape.clone(), ClusterVersion::NEWEST).map_err(failed)?;
-        (self.stage)(&mut cluster).map_err(|why| {
+        (self.stage)(&mut cluster).and_then(|()| cluster.world.check_alarms()).map_err(|why| {
             cluster.world.trace_since(0).for_each(trace);
             failed(format!("at {} ms, {why}", cluster.world.now().0 / 1_000))
         })

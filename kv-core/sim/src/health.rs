@@ -1,13 +1,44 @@
-//! The health of a simulated cluster, as an operator at one of its members would see it.
+//! The health of a simulated cluster, as an operator at one of its members would see it, and its false alarms.
 
+use alloc::format;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use kv_core::health::{Diagnosis, Topology, diagnose};
+use kv_core::model::event::EventKind;
+use kv_core::model::event::check::CheckEvent;
+use kv_core::raft::RaftEvent;
 
-use crate::World;
 use crate::action::command::name;
+use crate::{Action, TimedAction, World};
 
 impl World {
+    /// Remembers the first event that says that replicas differ.
+    pub(crate) fn note_alarm(&mut self, node: u16, kind: &EventKind) {
+        if let EventKind::Check {
+            event: CheckEvent::Differs { .. } | CheckEvent::Disputed { .. },
+            ..
+        }
+        | EventKind::Raft { event: RaftEvent::Conflict { .. }, .. } = kind
+        {
+            self.alarm.get_or_insert_with(|| (node, kind.clone()));
+        }
+    }
+
+    /// Checks that no node has found replicas to differ, unless the simulator has falsified data or taken some away.
+    pub(crate) fn check_alarms(&self) -> Result<(), String> {
+        let loses_data = |timed: &TimedAction| {
+            matches!(timed.action, Action::Revert { .. } | Action::Shorten { .. })
+        };
+        let may_differ = self.has_false_data || self.actions().iter().any(loses_data);
+        match self.alarm.as_ref().filter(|_| !may_differ) {
+            Some((node, kind)) => {
+                Err(format!("{} says: {}", name(*node), kind.describe(|node| node.to_string())))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// The diagnosis of the member with this index; `None` unless it is awake. As on a server, reports reach it
     /// directly or through one other member.
     #[must_use]

@@ -365,6 +365,7 @@ impl Trial {
         }
         let equal = end_state::equal(&self.world, &keys);
         let shards = equal.and_then(|()| end_state::equal_shards(&self.world));
+        let shards = shards.and_then(|()| self.world.check_alarms());
         if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
             self.report_violation(Guarantee::Convergence, problem);
         }

@@ -91,6 +91,10 @@ pub struct World {
     durability: Option<DurabilityChecker>,
     /// The first message that was sent to a node whose release does not understand it.
     pub(crate) misunderstood: Option<(u16, &'static str)>,
+    /// The first event with which a node said that replicas differ.
+    pub(crate) alarm: Option<(u16, EventKind)>,
+    /// Whether a node was given data that the others do not have, so that such an event is right.
+    pub(crate) has_false_data: bool,
 }
 
 /// Progress of applying [`SimConfig::settings`]. They are sent as a request to the first node once it has
@@ -164,6 +168,8 @@ impl World {
             disk_losses: Vec::new(),
             durability: None,
             misunderstood: None,
+            alarm: None,
+            has_false_data: false,
             config,
         })
     }
@@ -549,6 +555,7 @@ impl World {
     }
 
     fn record(&mut self, node: u16, event: Event) {
+        self.note_alarm(node, &event.kind);
         if matches!(event.kind, EventKind::CausalDamaged) {
             self.note_disk_loss(node);
         }

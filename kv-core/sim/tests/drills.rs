@@ -53,6 +53,11 @@ fn everything_keeps_its_copies() {
 }
 
 #[test]
+fn replicas_that_differ_are_found() {
+    check("agreement");
+}
+
+#[test]
 fn deleted_data_is_cleaned_up() {
     check("clean-up");
 }
@@ -111,6 +116,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::ExpiryUnreported => "strong model",
         Bug::CompareSeesOwnWrites | Bug::RenewedLeaseExpires => "transactions",
         Bug::OldValuesKept => "history",
+        Bug::DigestsNotCompared => "wrong replica",
         Bug::LateAnswerIgnored => "lost zone",
         Bug::HungDiskIgnored => "hung disk",
         Bug::StopWithoutHandOver => "rolling restart",

@@ -31,6 +31,8 @@ pub const CAUSAL: &[u8] = b"m/causal";
 pub const STREAMS: &[u8] = b"m/stream/";
 /// An index that is known to be committed in a shard. Its number follows.
 pub const COMMITS: &[u8] = b"m/commit/";
+/// Why a replica must not serve. The id of its Raft group follows.
+pub const STOPPED: &[u8] = b"m/stopped/";
 /// What the replica of a shard had promised when the node left it, and the end of these keys. The number of the
 /// shard follows.
 pub const PROMISES: (&[u8], &[u8]) = (b"m/promises/", b"m/promises0");

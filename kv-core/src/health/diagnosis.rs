@@ -75,18 +75,22 @@ pub struct Finding {
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each finding describes itself")]
 pub enum Problem {
+    ReplicasDisagree,
+    LogsConflict,
     #[default]
     Silent,
     DiskHangs,
     DiskFull,
     LinkDown,
     NoQuorum,
+    ReplicaDiffers,
     Damaged,
     OutdatedFolder,
     NoLeader,
     SlowDisk,
     Lagging,
     RequestsFail,
+    ReplicaRebuilt,
     DiskNearlyFull,
     NameConflict,
     ClockWrong,

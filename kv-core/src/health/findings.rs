@@ -1,5 +1,6 @@
 //! The findings about a cluster as a whole. Each says what is wrong, what follows, what to do, and how it is known.
 
+mod agreement;
 mod member;
 
 use alloc::format;
@@ -32,6 +33,7 @@ pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) 
         shared_zone(seen),
     ];
     let mut findings: Vec<Finding> = of_cluster.into_iter().flatten().collect();
+    findings.extend(agreement::findings(seen));
     for (service, availability) in Service::ALL.into_iter().zip(&so_far.services) {
         findings.extend(no_quorum(seen, service, availability, lost));
         findings.extend(no_leader(service, availability));
@@ -146,6 +148,11 @@ fn no_quorum(
     }
     let missing: Vec<u16> = missing.into_iter().collect();
     let advice = match service {
+        Service::Strong | Service::Metadata
+            if lost.iter().any(|it| it.service == service && it.has_stuck_replica(seen)) =>
+        {
+            "Begin with the finding about the replicas that differ.".into()
+        }
         _ if missing.is_empty() => "Repair the links between the replicas.".into(),
         Service::Eventual | Service::Causal => {
             format!("Bring {} back to work.", seen.names(&missing))

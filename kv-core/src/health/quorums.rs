@@ -107,10 +107,16 @@ impl Quorum {
     pub(super) fn may_count(&self, seen: &Observations<'_>, member: u16) -> bool {
         seen.works(member)
             && seen.report(member).is_none_or(|report| {
-                let has_replica =
-                    self.service < Service::Strong || seen.replica(self.shard, member).is_some();
+                let has_replica = self.service < Service::Strong
+                    || seen.replica(self.shard, member).is_some()
+                        && !report.agreement(self.shard).is_stuck();
                 has_replica && !(self.writes && report.disk_full)
             })
+    }
+
+    /// Whether a replica of this Raft group does not count because of what it has.
+    pub(super) fn has_stuck_replica(&self, seen: &Observations<'_>) -> bool {
+        seen.reports().any(|(_, report)| report.agreement(self.shard).is_stuck())
     }
 
     fn is_current(&self, seen: &Observations<'_>, member: u16) -> bool {
@@ -119,6 +125,7 @@ impl Quorum {
             Service::Causal => report.causal_lag.is_none(),
             Service::Strong | Service::Metadata => {
                 seen.replica(self.shard, member).is_some_and(|it| it.lag.is_none())
+                    && !report.agreement(self.shard).is_wrong()
             }
         })
     }

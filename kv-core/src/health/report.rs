@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::Map;
 use crate::model::ring::layout::Layout;
+use crate::model::status::Agreement;
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
 
@@ -37,6 +38,9 @@ pub struct MemberReport {
     pub suspected: Map<String, u64>,
     /// The Raft groups in which it votes.
     pub groups: Vec<GroupReport>,
+    /// Its replicas that do not agree with the others of their Raft groups, or did not recently.
+    #[serde(default)]
+    pub disagreements: Vec<Disagreement>,
     /// How many writes of `causal` it lacks, if it is catching up.
     pub causal_lag: Option<u64>,
     /// The number of writes of `eventual` that it keeps for owners that missed them.
@@ -85,6 +89,17 @@ pub struct GroupReport {
     pub follower_lags: Map<String, u64>,
 }
 
+/// A replica that a comparison has found wrong or doubtful.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Disagreement {
+    /// The shard of `strong` that it replicates, unless it is in the metadata group.
+    pub shard: Option<u32>,
+    /// What was found.
+    pub agreement: Agreement,
+}
+
 /// Measurements of a server. Rates and times cover the last few seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -131,6 +146,12 @@ impl fmt::Display for Exposure {
 }
 
 impl MemberReport {
+    /// What is known of its replica of a shard, or of the metadata group.
+    pub(super) fn agreement(&self, shard: Option<u32>) -> Agreement {
+        let found = self.disagreements.iter().find(|replica| replica.shard == shard);
+        found.map(|replica| replica.agreement).unwrap_or_default()
+    }
+
     /// Changes the report as if the shards of `strong` had reached their places in a layout, and had leaders.
     pub fn assume_placement(&mut self, layout: &Layout) {
         self.groups.retain(|group| group.shard.is_none());

@@ -4,6 +4,7 @@
 //! of them. The core itself writes no log lines. It emits [`Event`]s, and the shell decides what to do with
 //! them. The wording is the same everywhere ([`EventKind::describe`]).
 
+pub mod check;
 mod log_line;
 pub mod raft;
 
@@ -326,6 +327,13 @@ pub enum EventKind {
         /// The error message of the disk.
         reason: String,
     },
+    /// The replicas of a Raft group have compared what they have.
+    Check {
+        /// The Raft group.
+        group: GroupId,
+        /// What follows for the replica on this node.
+        event: check::CheckEvent,
+    },
     /// Part of a shard's state cannot be read here. The node requests a snapshot from the shard's leader.
     ShardDamaged(ShardId),
     /// The node has deleted its outdated state of a shard, because its disk had no room for the snapshot that
@@ -389,6 +397,7 @@ impl EventKind {
     pub fn severity(&self) -> Severity {
         match self {
             Self::Raft { event, .. } => event.severity(),
+            Self::Check { event, .. } => event.severity(),
             Self::Requested { .. }
             | Self::Answered { .. }
             | Self::Stored { .. }
@@ -446,6 +455,7 @@ impl EventKind {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Raft { event, .. } => event.name(),
+            Self::Check { event, .. } => event.name(),
             Self::Opened { .. } => "opened",
             Self::LogCut { .. } => "log_cut",
             Self::ShardLeft(_) => "shard_left",

@@ -4,6 +4,7 @@
 //! large value never delays a heartbeat. Each protocol has a module that shows its exchanges.
 
 pub mod causal;
+pub mod check;
 pub mod cluster;
 pub mod eventual;
 pub mod export;
@@ -22,6 +23,7 @@ use crate::model::id::{BootCount, ClusterId, Incarnation, MessageId, NodeId, Rep
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use causal::CausalMessage;
+use check::CheckMessage;
 use cluster::ClusterMessage;
 use eventual::EventualMessage;
 use export::ExportMessage;
@@ -109,6 +111,8 @@ pub enum Message {
     Export(ExportMessage),
     /// Whether the data folder at either end of a new link is outdated.
     Folder(Box<FolderCheck>),
+    /// Compares the replicas of a Raft group.
+    Check(Box<CheckMessage>),
 }
 
 impl Message {
@@ -117,6 +121,8 @@ impl Message {
     pub fn lane(&self) -> Lane {
         match self {
             Self::Eventual(_) | Self::Causal(_) | Self::Strong(_) | Self::Export(_) => Lane::Bulk,
+            // A check names an entry, so later ones must not overtake it.
+            Self::Check(_) => Lane::Bulk,
             Self::Raft(messages) if messages.iter().any(RaftMessage::is_large) => Lane::Bulk,
             Self::Raft(_) | Self::Cluster(_) | Self::Gossip(_) => Lane::Urgent,
             Self::Folder(check) => check.lane,
@@ -149,6 +155,7 @@ impl Message {
             Self::Cluster(message) => message.name(),
             Self::Gossip(message) => message.name(),
             Self::Folder(_) => "folder_check",
+            Self::Check(message) => message.body.name(),
             Self::Export(ExportMessage::Read { .. }) => "export_read",
             Self::Export(ExportMessage::Page { .. }) => "export_page",
             Self::Strong(messages) => match messages.first() {

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 pub use self::quotient::Quotient;
-pub use self::raft::{GroupStatus, RaftRole, ReplicaStatus};
+pub use self::raft::{Agreement, GroupStatus, RaftRole, ReplicaStatus};
 #[cfg(feature = "openapi")]
 use self::schema_prelude::*;
 pub use self::storage::{

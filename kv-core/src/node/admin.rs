@@ -52,6 +52,7 @@ impl Node {
                 self.known_users.check(now.mono, id, certainty, Micros::from_millis(patience));
             }
             AdminRequest::FinalizeUpgrade => self.finalize_upgrade(now, id),
+            AdminRequest::TrustReplica(group) => self.trust_replica(id, group),
             AdminRequest::Compact => {
                 self.compactions.insert(id);
                 self.store.end_segment(disk);
@@ -236,7 +237,9 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             AdminRequest::CheckUsers(_) => Operation::CheckUsers,
             AdminRequest::Compact => Operation::Compact,
             AdminRequest::FinalizeUpgrade => Operation::Upgrade,
-            AdminRequest::FindLostShards | AdminRequest::RecoverShards(_) => Operation::Recover,
+            AdminRequest::FindLostShards
+            | AdminRequest::RecoverShards(_)
+            | AdminRequest::TrustReplica(_) => Operation::Recover,
         },
         Request::Causal { request, .. } => match request {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,

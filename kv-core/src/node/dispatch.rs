@@ -59,6 +59,9 @@ impl Node {
             // The other protocols accept messages only from members.
             _ if !self.is_from_member(cluster, from, incarnation) => {}
             Message::Export(message) => self.on_export_message(now, from, message, &*disk),
+            Message::Check(message) => {
+                self.with_checks(now, disk, |checks, env| checks.on_message(env, sender, *message));
+            }
             Message::Gossip(message) => self.on_gossip(now, from, message, disk),
             Message::Eventual(message) => {
                 self.with_eventual(now, disk, |eventual, env| {
@@ -152,7 +155,10 @@ impl Node {
         if is_before_recovery {
             self.send_layout(sender.node);
         } else if let Some(adoption) = self.cluster.consider(layout) {
-            lacks_users = !self.adopt(now, adoption, disk) && !has_same_users;
+            // While layouts are in doubt, the greater epoch proves nothing. A recovery ends the doubt.
+            let is_new_era = self.cluster.layout().is_none_or(|it| it.eras != adoption.layout.eras);
+            let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);
+            lacks_users = !(may_adopt && self.adopt(now, adoption, disk)) && !has_same_users;
         }
         if !lacks_users {
             self.known_users.on_layout(sender.node, epoch);
@@ -272,7 +278,7 @@ impl Node {
     }
 
     pub(super) fn send_layout(&mut self, to: NodeId) {
-        if let Some(layout) = self.cluster.layout() {
+        if let Some(layout) = self.cluster.layout().filter(|_| !self.checks.is_stopped(METADATA)) {
             let message = ClusterMessage::Adopt(Box::new(layout.clone()));
             self.out.send(to, None, LogPosition::START, message);
         }

@@ -70,6 +70,7 @@ impl Node {
         let installed = self.install_metadata(now, disk);
         let applied = self.apply_metadata(now, disk);
         self.finish_metadata_reads();
+        self.check_metadata(now);
         self.with_strong(now, disk, |strong, env| strong.process_results(env));
         installed || applied
     }
@@ -80,6 +81,9 @@ impl Node {
             self.strong.on_raft_event(group, event);
             if let RaftEvent::Dropped { from, reason: raft::DropReason::EntriesLost } = event {
                 self.halt_as_outdated(from.node);
+            }
+            if let RaftEvent::Conflict { at } = event {
+                self.on_conflicting_entries(group, at);
             }
             if let RaftEvent::Elected { .. } | RaftEvent::Changed { .. } | RaftEvent::ChangeFailed =
                 event

@@ -19,14 +19,17 @@ use crate::format;
 use crate::format::keys::LAYOUT;
 use crate::format::node::Proposal;
 use crate::hash;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
 use crate::model::limit::Limit;
 use crate::model::message::Hello;
+use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
 use crate::model::request::Reply;
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
+use crate::model::status::Agreement;
 use crate::model::time::{Mono, Now};
 use crate::raft::{Group, Limits, OpenError, Opened};
 use crate::storage::Batch;
@@ -101,7 +104,9 @@ impl Node {
     pub(super) fn propose_commands(&mut self, now: Now) {
         for (epoch, command) in self.cluster.take_proposals() {
             let proposal = Proposal { epoch, command };
-            if let Some(group) = self.groups.touch(METADATA) {
+            if !self.checks.is_stopped(METADATA)
+                && let Some(group) = self.groups.touch(METADATA)
+            {
                 // If the command is refused, the member that needs it proposes it again.
                 let _ = group.propose(now.mono, Bytes::from(format::encode(&proposal)));
             }
@@ -161,6 +166,12 @@ impl Node {
         let Ok(chunk) = group.received_chunk(0, &mut self.store, disk) else { return false };
         let known = self.cluster.layout().map(|layout| (layout.cluster, layout.at));
         match chunk.map(|bytes| format::decode::<Layout>(&bytes)) {
+            Some(Ok(layout)) if self.checks.agreement(METADATA) == Agreement::Differs => {
+                if !self.adopt(now, Adoption { layout, switched: false }, disk) {
+                    return false;
+                }
+                self.checks.on_replaced(now.mono, METADATA, &mut self.out);
+            }
             Some(Ok(layout)) => {
                 let newer =
                     known.is_some_and(|(cluster, at)| cluster == layout.cluster && at < layout.at);
@@ -193,7 +204,8 @@ impl Node {
     /// As the leader, makes a snapshot for replicas that lack entries, and sends it.
     pub(super) fn send_metadata_snapshot(&mut self) {
         let Some(layout) = self.cluster.layout() else { return };
-        if !self.groups.get(METADATA).is_some_and(Group::has_snapshot_requests) {
+        let is_needed = self.groups.get(METADATA).is_some_and(Group::has_snapshot_requests);
+        if !is_needed || self.checks.is_stopped(METADATA) {
             return;
         }
         let Some(group) = self.groups.touch(METADATA) else { return };
@@ -347,5 +359,9 @@ pub(super) fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layo
     }
     let Proposal { epoch, command } = format::decode(command)
         .map_err(|_| ReadFault::Undecodable("a command of the metadata group"))?;
-    Ok(Cluster::apply(before, entry.id.index, epoch, &command))
+    let after = Cluster::apply(before, entry.id.index, epoch, &command);
+    if is_injected(Bug::AuthChangeSkipped) && matches!(command, ClusterCommand::ChangeAuth(_)) {
+        return Ok(after.map(|after| Layout { auth: before.auth.clone(), ..after }));
+    }
+    Ok(after)
 }

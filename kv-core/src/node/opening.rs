@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use super::Node;
 use super::known_users::KnownUsers;
 use crate::causal::Causal;
+use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
 use crate::collections::{Map, Set};
@@ -211,6 +212,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
         strong: Strong::new(me, incarnation, count, now.mono),
         causal: Causal::new(me, incarnation, count),
         groups: Groups::default(),
+        checks: Checks::new(correlation),
         metadata_snapshot: None,
         voters_due: false,
         known_users: KnownUsers::default(),
@@ -317,7 +319,8 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut impl Disk) -> Result<(), Op
     let opened = node.open_metadata(now, &*disk).and_then(|()| {
         node.with_strong(now, disk, |strong, env| strong.open(env)).unwrap_or(Ok(()))
     });
-    Ok(opened?)
+    opened?;
+    Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }
 
 impl From<raft::OpenError> for OpenError {

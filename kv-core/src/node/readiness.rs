@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use super::Node;
 use crate::model::error::Code;
-use crate::model::id::ShardId;
+use crate::model::id::{GroupId, ShardId};
 use crate::raft::Group;
 
 /// Why a node is not ready.
@@ -38,6 +38,8 @@ pub enum NotReady {
     ShardBehind(ShardId),
     #[error("this node is catching up with its shard of the causal keyspace; try again shortly")]
     CausalBehind,
+    #[error("this node has other data in Raft group {} than the other replicas; see kv status", .0.0)]
+    ReplicaDiffers(GroupId),
 }
 
 impl NotReady {
@@ -49,6 +51,7 @@ impl NotReady {
             Self::Stopping | Self::DiskStalled => Code::NodeStopped,
             Self::Disconnected { .. } => Code::NoQuorum,
             Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
+            Self::ReplicaDiffers(_) => Code::DataUnreadable,
         }
     }
 }
@@ -77,6 +80,10 @@ impl Node {
         let (reached, members) = (reachable.len(), layout.members.len());
         if 2 * reached < members {
             return Err(NotReady::Disconnected { reached, members });
+        }
+        if let Some(group) = self.groups.iter().find(|it| self.checks.agreement(it.id()).is_wrong())
+        {
+            return Err(NotReady::ReplicaDiffers(group.id()));
         }
         if let Some(group) = self.groups.iter().find(|group| self.is_behind(group)) {
             return Err(ShardId::of_group(group.id())

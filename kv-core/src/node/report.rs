@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::Node;
 use crate::collections::Set;
-use crate::health::{GroupReport, MemberReport};
+use crate::health::{Disagreement, GroupReport, MemberReport};
 use crate::model::id::{Replica, ShardId};
 use crate::model::message::Hello;
 use crate::model::time::{Micros, Mono};
@@ -66,6 +66,14 @@ impl Node {
                 .map(|peer| (layout.name_of(peer.node), peer.silent.map_or(0, Micros::as_millis)))
                 .collect(),
             groups: groups.collect(),
+            disagreements: view
+                .disagreements
+                .iter()
+                .map(|(group, &agreement)| Disagreement {
+                    shard: ShardId::of_group(*group).map(|shard| shard.0),
+                    agreement,
+                })
+                .collect(),
             causal_lag: lags.then_some(view.causal_lag),
             missed_writes: view.repairs.missed_writes(),
             outdated: None,

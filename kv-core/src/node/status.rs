@@ -93,6 +93,7 @@ impl NodeView {
             outgoing: names(&group.membership.outgoing),
             learners: names(&group.membership.learners),
             replicas: group.peers.iter().map(replica).collect(),
+            agreement: self.disagreements.get(&group.group).copied().unwrap_or_default(),
         }
     }
 

@@ -264,10 +264,12 @@ fn lost(
         true => candidates().min_by_key(rank),
         false => candidates().max_by_key(rank),
     };
+    let takes_part = |report: &ReplicaReport| !report.has_state || report.membership.is_valid();
     let can_win = |(_, own): (_, &&ReplicaReport)| {
-        let votes =
-            |voter| replicas.get(&voter).is_some_and(|it| it.era == own.era && it.last <= own.last);
-        own.era == shard.era && is_quorum(&own.membership, votes)
+        let supports =
+            |it: &ReplicaReport| takes_part(it) && it.era == own.era && it.last <= own.last;
+        let votes = |voter| replicas.get(&voter).is_some_and(|it| supports(it));
+        takes_part(own) && own.era == shard.era && is_quorum(&own.membership, votes)
     };
     // The survivor of a recovery may not have learned of it yet.
     let is_recovering = shard.survivor.is_some_and(|survivor| {

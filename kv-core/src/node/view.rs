@@ -11,10 +11,11 @@ use crate::causal;
 use crate::collections::{Map, Set};
 use crate::eventual::RepairView;
 use crate::model::causality::Version;
-use crate::model::id::{BootCount, Incarnation, NodeId};
+use crate::model::id::{BootCount, GroupId, Incarnation, NodeId};
 use crate::model::message::gossip::Condition;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Settings, SettingsDocument};
+use crate::model::status::Agreement;
 use crate::model::time::{Micros, Mono};
 use crate::raft::{Group, GroupView};
 use crate::storage::StoreView;
@@ -55,6 +56,8 @@ pub struct NodeView {
     pub counters: Map<&'static str, u64>,
     /// Its Raft groups.
     pub groups: Vec<GroupView>,
+    /// Those in which its replica does not agree with the others, or did not recently.
+    pub disagreements: Map<GroupId, Agreement>,
     /// Whom it waits for, while it is in no cluster.
     pub waits_for: Option<String>,
     /// Why it has halted, if it has.
@@ -107,6 +110,12 @@ impl Node {
         };
         NodeView {
             node: hello.node,
+            disagreements: self
+                .groups
+                .iter()
+                .map(|group| (group.id(), self.checks.agreement(group.id())))
+                .filter(|(_, agreement)| *agreement != Agreement::Agrees)
+                .collect(),
             name: hello.name.clone(),
             address: hello.address.clone(),
             incarnation: hello.incarnation,

@@ -63,6 +63,8 @@ pub(super) struct Core {
     /// Whether the owner's last write failed. The replica ignores messages and proposals until a write
     /// succeeds.
     pub(super) stuck: bool,
+    /// Whether committed entries differ from those of the others. The replica then ignores all messages.
+    pub(super) has_conflict: bool,
     /// Whether the owner does not want this replica to become leader.
     pub(super) abstains: bool,
     /// The commit index that a leader has last reported.

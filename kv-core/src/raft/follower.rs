@@ -37,10 +37,13 @@ impl Follower {
             return;
         }
         let last = entries.last().map_or(prev, |entry| entry.id);
-        let outcome = if prev.index < core.commit {
-            // This is a late message. Committed entries are the same on every replica.
+        if core.finds_conflict(prev, &entries) {
+            return;
+        }
+        let outcome = if prev.index < core.commit && core.commit <= self.common {
+            // This is a late message, from a leader that is known to have all committed entries.
             Appended::UpTo(core.commit)
-        } else if core.log.matches(prev) {
+        } else if prev.index < core.commit || core.log.matches(prev) {
             append_missing(core, entries);
             self.common = self.common.max(last.index);
             core.commit_to(commit.min(last.index).max(core.commit));
@@ -81,6 +84,12 @@ impl Follower {
     /// Handles the leader's reply to a read.
     pub(super) fn on_read_reply(&mut self, core: &mut Core, now: Mono, attempt: u64, index: Index) {
         let Some((id, _)) = self.pending_reads.remove(&attempt) else { return };
+        // A leader confirms reads only at an entry of its own term.
+        let confirmed = EntryId { term: core.term, index };
+        if !is_injected(Bug::ReadBeforeFirstCommit) && core.finds_conflict(confirmed, &[]) {
+            core.out.reads.push_back((id, Err(ReadError::NoLeader)));
+            return;
+        }
         core.await_applied(now, index, id);
         // The leader has committed up to `index`, so the entries that both logs share are committed too.
         core.commit_to(index.min(self.common));

@@ -63,6 +63,9 @@ pub(super) fn on_offer(core: &mut Core, from: Replica, manifest: Manifest) {
         core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
         return;
     }
+    if core.finds_conflict(manifest.last, &[]) {
+        return;
+    }
     let upto = covered_up_to(core, &manifest);
     if core.awaits_snapshot {
         if manifest.last.index < core.applied {

@@ -269,6 +269,7 @@ impl Group {
         self.core.may_lead()
             && self.core.former_last <= self.core.log.last()
             && !self.core.stuck
+            && !self.core.has_conflict
             && !self.core.abstains
     }
 

@@ -23,6 +23,7 @@ impl Group {
         let core = &mut self.core;
         (core.era, core.former_last, core.deadline) = (era, EntryId::default(), now);
         core.unwritten.base = true;
+        core.has_conflict = false;
         if core.incoming.is_some() {
             core.forget_incoming();
         }

@@ -18,7 +18,7 @@ use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
 use crate::model::id::{Index, ShardId, Term};
 use crate::model::message::cluster::ReplicaReport;
-use crate::model::message::raft::{EntryId, RaftMessage};
+use crate::model::message::raft::{EntryId, Membership, RaftMessage};
 use crate::model::request::Room;
 use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
@@ -38,9 +38,12 @@ impl Strong {
                 shard,
                 era: group.era(),
                 last: group.log().last(),
-                membership: group.membership().clone(),
+                membership: match group.has_conflict() {
+                    true => Membership::default(),
+                    false => group.membership().clone(),
+                },
                 has_state: self.has_state(shard, group),
-                is_damaged: self.shards.damaged.contains(&shard),
+                is_damaged: self.shards.damaged.contains(&shard) || group.has_conflict(),
             })
         };
         self.shards().filter_map(report).collect()

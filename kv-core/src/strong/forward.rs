@@ -20,6 +20,7 @@ use crate::model::message::{CorrelationId, Message};
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::request::{Reply, Room};
 use crate::model::settings::Settings;
+use crate::model::status::Agreement;
 use crate::model::time::Micros;
 use crate::outbox::Outbox;
 use crate::raft::Group;
@@ -84,8 +85,11 @@ impl Strong {
     /// Carries out an operation here, asks another node, or waits.
     pub(super) fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let replica =
-            self.replicas.get_mut(&operation.shard).filter(|_| !is_outdated(env, operation.shard));
+        let serves = match may_serve(env, operation.shard) {
+            Ok(serves) => serves,
+            Err(error) => return self.finish(env, correlation, Err(StrongRefusal::Error(error))),
+        };
+        let replica = self.replicas.get_mut(&operation.shard).filter(|_| serves);
         let need = match operation.need() {
             Need::Fresh if is_injected(Bug::ReadUnconfirmed) => Need::Replica,
             need => need,
@@ -508,6 +512,16 @@ impl Strong {
                 out.send_unordered(to, LogPosition::START, Message::Strong(batch));
             }
         }
+    }
+}
+
+/// Whether a replica on this node may serve a shard. An error means that no other replica may either.
+fn may_serve<D>(env: &Env<'_, D>, shard: ShardId) -> Result<bool, RequestError> {
+    let group = shard.group();
+    match env.checks.agreement(group) {
+        _ if is_outdated(env, shard) => Ok(false),
+        Agreement::Disputed => Err(Unavailable::Disputed { group }.into()),
+        agreement => Ok(!agreement.is_wrong()),
     }
 }
 

@@ -1,15 +1,17 @@
-//! Recovery of shards whose state is damaged on this node.
+//! Recovery of shards whose state is damaged on this node, or [differs](crate::checks) from that of the others.
 //!
 //! The leader of the shard sends a snapshot. If the damaged node is itself the leader, it first transfers
 //! its leadership. Until the snapshot is installed, the other replicas serve the shard. If there are none,
 //! this node serves what it can still read.
+
+use alloc::vec::Vec;
 
 use super::leaders::transfer_leadership;
 use super::snapshot::Transfer;
 use super::{Env, Strong};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
-use crate::model::id::{FileId, ShardId};
+use crate::model::id::{FileId, Index, ShardId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 
@@ -42,6 +44,46 @@ impl Strong {
         }
     }
 
+    /// Stops the replicas that a check has found wrong or doubtful.
+    pub(super) fn follow_checks<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.shards.damaged.extend(env.checks.differing().filter_map(ShardId::of_group));
+        for shard in env.checks.take_stopped().into_iter().filter_map(ShardId::of_group) {
+            if let Some(group) = env.groups.touch(shard.group()) {
+                group.withdraw_snapshot();
+            }
+            self.drop_work(env, shard);
+        }
+    }
+
+    /// Serves the checks of the shards that have no entry left to apply.
+    pub(super) fn digest_idle_shards<D>(&self, env: &mut Env<'_, D>) {
+        for shard in env.checks.waiting().filter_map(ShardId::of_group).collect::<Vec<_>>() {
+            if let Some(group) = env.groups.get(shard.group())
+                && env.groups.unapplied(shard.group()) == 0
+            {
+                let applied = group.applied();
+                self.digest_if_wanted(env, shard, applied);
+            }
+        }
+    }
+
+    /// Lets a check hash the state, if it waits for the entry that was applied last.
+    pub(super) fn digest_if_wanted<D>(&self, env: &mut Env<'_, D>, shard: ShardId, applied: Index) {
+        let Some(at) = env.checks.wanted_at(shard.group()).filter(|at| *at <= applied) else {
+            return;
+        };
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let is_there = self.replicas.get(&shard).is_some_and(|replica| {
+            at == applied && replica.state.applied() <= at && !replica.awaits_snapshot
+        });
+        if is_there && group.to_install().is_none() && !self.shards.damaged.contains(&shard) {
+            let (start, end) = Self::range(shard);
+            env.checks.digest_range(group, (&start, &end), env.store);
+        } else {
+            env.checks.digest_value(group, None);
+        }
+    }
+
     /// Requests a snapshot for each damaged shard, or transfers its leadership if this node leads it.
     pub(super) fn recover_damaged<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         while let Some((shard, fault)) = self.shards.unreadable.pop_first() {
@@ -55,22 +97,30 @@ impl Strong {
             let is_waiting =
                 self.replicas.get(&shard).is_some_and(|replica| replica.awaits_snapshot);
             if group.is_leader() {
-                let reachable = env.reachable;
-                transfer_leadership(env, shard, |node| reachable.contains(&node));
+                let successor = env.checks.successor(group, env.reachable).map(|it| it.node);
+                transfer_leadership(env, shard, |node| Some(node) == successor);
             } else if group.leader().is_some() && group.to_install().is_none() && !is_waiting {
                 env.groups.request_snapshot(shard.group());
                 self.stop_serving(env, shard);
-                env.out.event(EventKind::ShardDamaged(shard));
+                if !env.checks.is_stopped(shard.group()) {
+                    env.out.event(EventKind::ShardDamaged(shard));
+                }
             }
         }
     }
 
-    /// Stops serving a shard until a snapshot replaces its state. The operations that wait here are sent to
-    /// other replicas.
+    /// Stops serving a shard until a snapshot replaces its state.
     pub(super) fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        if let Some(replica) = self.replicas.get_mut(&shard) {
+            replica.awaits_snapshot = true;
+        }
+        self.drop_work(env, shard);
+    }
+
+    /// Ends the transfers of a shard, and sends the operations that wait here to other replicas.
+    fn drop_work<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
         self.save_watch_positions(shard);
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.awaits_snapshot = true;
         replica.transfer.release(env.store);
         replica.transfer = Transfer::default();
         let waiting = replica.take_waiting();

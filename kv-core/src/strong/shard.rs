@@ -216,6 +216,7 @@ impl Strong {
     /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
     pub fn process_results<D: Disk>(&mut self, env: &mut Env<'_, D>) {
         self.now = env.now.mono;
+        self.follow_checks(env);
         let mut active = self.shards.transferring.clone();
         active.extend(env.groups.take_active().into_iter().filter_map(ShardId::of_group));
         for shard in active {
@@ -226,6 +227,7 @@ impl Strong {
             self.send_snapshot(env, shard);
         }
         self.apply_committed(env);
+        self.digest_idle_shards(env);
         while let Some((group, ReadId(round), result)) = env.groups.next_read() {
             if let Some(shard) = ShardId::of_group(group) {
                 self.on_round(env, shard, round, result.ok());
@@ -375,6 +377,7 @@ impl Strong {
         let waiting = env.groups.with_committed().filter_map(ShardId::of_group);
         for shard in waiting.collect::<Vec<_>>() {
             while let Some(entry) = env.groups.next_committed(shard.group()) {
+                self.digest_if_wanted(env, shard, entry.id.index.previous());
                 let Err(error) = self.apply(env, shard, &entry) else { continue };
                 env.groups.put_back(env.now.mono, shard.group(), entry);
                 if let NotApplied::Unreadable(fault) = error {

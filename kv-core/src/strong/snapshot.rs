@@ -186,6 +186,7 @@ impl Strong {
             if result.is_err() || upto.is_none() {
                 return;
             }
+            env.checks.on_replaced(env.now.mono, shard.group(), env.out);
         }
         self.shards.damaged.remove(&shard);
         self.on_installed(env, shard, last);
@@ -240,10 +241,10 @@ impl Strong {
     pub(super) fn send_snapshot<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
         let is_needed = env.groups.get(shard.group()).is_some_and(Group::has_snapshot_requests);
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if !is_needed
-            && replica.transfer.in_progress.is_none()
-            && replica.transfer.finished.is_none()
-        {
+        let Transfer { in_progress, finished, .. } = &replica.transfer;
+        let is_idle = !is_needed && in_progress.is_none() && finished.is_none();
+        // A copy of a doubtful state would count as a second opinion.
+        if is_idle || env.checks.is_stopped(shard.group()) {
             return;
         }
         let Some(group) = env.groups.touch(shard.group()) else { return };

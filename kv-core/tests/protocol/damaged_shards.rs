@@ -17,7 +17,7 @@ use super::net::Net;
 
 const SHARD: ShardId = ShardId(0);
 
-fn key(number: usize) -> Bytes {
+pub(super) fn key(number: usize) -> Bytes {
     Bytes::from(format!("k{number}"))
 }
 
@@ -29,7 +29,7 @@ fn put(number: usize, value: &str) -> Request {
 
 /// Performs a write, and repeats it if its outcome is unknown. That happens if its leader can no longer apply
 /// it.
-fn written(net: &mut Net, node: usize, number: usize, value: &str) {
+pub(super) fn written(net: &mut Net, node: usize, number: usize, value: &str) {
     let mut answer = net.ask(node, put(number, value));
     if matches!(answer, Err(RequestError::Unknown(_))) {
         answer = net.ask(node, put(number, value));
@@ -37,7 +37,7 @@ fn written(net: &mut Net, node: usize, number: usize, value: &str) {
     assert!(matches!(answer, Ok(Reply::Strong(StrongReply::Written { .. }))), "{answer:?}");
 }
 
-fn read(net: &mut Net, node: usize, number: usize) -> Option<Bytes> {
+pub(super) fn read(net: &mut Net, node: usize, number: usize) -> Option<Bytes> {
     let request = StrongRequest::Get { key: key(number), freshness: Freshness::Linearizable };
     match net.ask(node, Request::Strong { request, timeout: None }) {
         Ok(Reply::Strong(StrongReply::Value { record, .. })) => record.map(|record| record.value),
@@ -55,7 +55,7 @@ fn filled() -> Net {
     net
 }
 
-fn leader(net: &Net) -> Option<usize> {
+pub(super) fn leader(net: &Net) -> Option<usize> {
     let leads = |node: &usize| {
         let groups = net.view(*node).groups;
         let shard = groups.iter().find(|group| group.group == SHARD.group());
@@ -91,7 +91,7 @@ fn state(net: &Net, node: usize) -> Option<(Index, u64)> {
 }
 
 /// After a while, all replicas can read the whole shard, and are equal.
-fn assert_repaired(net: &mut Net) {
+pub(super) fn assert_repaired(net: &mut Net) {
     net.run(5_000);
     let states: Vec<_> = (0..3).map(|node| state(net, node)).collect();
     assert!(states[0].is_some() && states.iter().all(|state| *state == states[0]), "{states:?}");

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use kv_core::injected_bugs::{Bug, inject};
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
@@ -49,6 +50,9 @@ pub(crate) struct Net {
     pub(crate) held: Vec<Envelope>,
     /// Whether syncs never end.
     pub(crate) stuck_disks: bool,
+    /// The nodes that have a bug.
+    pub(crate) bugs: BTreeMap<usize, Bug>,
+    release: Release,
     requests: u64,
     timers: u64,
 }
@@ -71,6 +75,8 @@ impl Net {
             hold: Box::new(|_| false),
             held: Vec::new(),
             stuck_disks: false,
+            bugs: BTreeMap::new(),
+            release: Release::default(),
             requests: 0,
             timers: 0,
         }
@@ -78,7 +84,12 @@ impl Net {
 
     /// A cluster of linked members, with no move in progress.
     pub(crate) fn cluster(nodes: usize) -> Self {
-        let mut net = Self::new();
+        Self::cluster_of(nodes, Release::default())
+    }
+
+    /// Like [`Self::cluster`], for another release.
+    pub(crate) fn cluster_of(nodes: usize, release: Release) -> Self {
+        let mut net = Self { release, ..Self::new() };
         for index in 0..nodes {
             net.add(if index == 0 { Founding::Alone } else { Founding::Join });
         }
@@ -111,7 +122,7 @@ impl Net {
             placement: Placement::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
-            release: Release::default(),
+            release: self.release.clone(),
         };
         let disk = MemoryDisk::default();
         self.hosts.push(Host { boot, node: None, disk, answers: BTreeMap::new() });
@@ -320,7 +331,9 @@ impl Net {
     fn handle(&mut self, index: usize, input: Input) {
         let host = &mut self.hosts[index];
         if let Some(node) = &mut host.node {
+            inject(self.bugs.get(&index).copied());
             node.handle(self.now, input, &mut host.disk);
+            inject(None);
             self.drain(index);
         }
     }

@@ -19,6 +19,7 @@ mod settings;
 mod shards;
 mod status;
 mod strong;
+mod trust;
 mod upgrade;
 
 use axum::http::{HeaderValue, StatusCode, Uri};
@@ -49,6 +50,7 @@ pub(crate) fn routes() -> Routes {
         .merge(backup::routes())
         .merge(upgrade::routes())
         .merge(recovery::routes())
+        .merge(trust::routes())
         .merge(settings::routes())
         .merge(auth::routes())
         .merge(metrics::routes())

@@ -5,7 +5,7 @@ mod ready;
 
 use kv_core::collections::Map;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{NodeId, ShardId};
+use kv_core::model::id::{GroupId, NodeId, ShardId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::admin::{AdminRequest, LostShard};
 use kv_core::model::request::{Reply, Request};
@@ -92,6 +92,11 @@ impl Cluster<'_> {
     pub(crate) async fn compact(self) -> Result<(), Error> {
         self.0.handle.request(AdminRequest::Compact.into()).await?;
         Ok(())
+    }
+
+    /// Lets a Raft group whose replicas disagree go on with the state of this node.
+    pub(crate) async fn trust_replica(self, group: GroupId) -> Result<(), Error> {
+        self.request(AdminRequest::TrustReplica(group)).await.map(drop)
     }
 
     /// Changes the cluster, which needs confirmed users.

@@ -8,7 +8,7 @@ mod measured;
 use std::fmt;
 
 use kv_core::model::status::{
-    GroupStatus, NodeStatus, Quotient, RaftRole, RepairStatus, StorageStatus,
+    Agreement, GroupStatus, NodeStatus, Quotient, RaftRole, RepairStatus, StorageStatus,
 };
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
@@ -145,6 +145,15 @@ fn groups(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
     let help = "Entries that the slowest follower lacks; 0 unless this node leads.";
     gauges("kv_raft_follower_lag", help, |group| {
         group.replicas.iter().map(|it| it.lag).max().unwrap_or(0)
+    })?;
+    let help = "1 while this replica serves nothing, because it differs from others.";
+    gauges("kv_raft_replica_stopped", help, |group| {
+        (!matches!(group.agreement, Agreement::Agrees | Agreement::Rebuilt)).into()
+    })?;
+    let help =
+        "1 for an hour after this replica was rebuilt, because it differed from the majority.";
+    gauges("kv_raft_replica_rebuilt", help, |group| {
+        (group.agreement == Agreement::Rebuilt).into()
     })?;
     gauges("kv_raft_voters", "Voters of the group.", |group| group.voters.len() as u64)?;
     gauges("kv_raft_log_entries", "Entries in the Raft log.", |group| {

@@ -23,7 +23,7 @@ use super::{Verdict, require};
 use crate::Action;
 
 /// The shard that loses its majority.
-const SHARD: ShardId = ShardId(0);
+pub(super) const SHARD: ShardId = ShardId(0);
 
 /// The majority of a shard takes writes that the other replicas miss, and is then lost. An operator recovers the shard,
 /// or the metadata group if that has lost its majority too. Later, the lost nodes return.
@@ -289,7 +289,7 @@ fn return_of(cluster: &mut Cluster, lost: &[u16]) -> Verdict {
 }
 
 /// Requires that all keyspaces take writes, and that the replicas of each shard end up equal.
-fn require_service(cluster: &mut Cluster) -> Verdict {
+pub(super) fn require_service(cluster: &mut Cluster) -> Verdict {
     for (keyspace, key) in Keyspace::ALL
         .into_iter()
         .flat_map(|keyspace| (0..8).map(move |number| (keyspace, key(number))))
@@ -311,7 +311,7 @@ fn require_service(cluster: &mut Cluster) -> Verdict {
     )
 }
 
-fn voters_of(cluster: &Cluster, group: GroupId) -> Verdict<Vec<u16>> {
+pub(super) fn voters_of(cluster: &Cluster, group: GroupId) -> Verdict<Vec<u16>> {
     let view = cluster
         .leader(group)
         .and_then(|leader| cluster.world.view(leader))
@@ -321,7 +321,7 @@ fn voters_of(cluster: &Cluster, group: GroupId) -> Verdict<Vec<u16>> {
     Ok(voters.map(|voter| cluster.index_of(voter.node)).collect())
 }
 
-fn keys_of_shard(cluster: &Cluster) -> Verdict<impl Iterator<Item = Bytes> + use<>> {
+pub(super) fn keys_of_shard(cluster: &Cluster) -> Verdict<impl Iterator<Item = Bytes> + use<>> {
     let layout = cluster.layout()?;
     Ok((100..).map(key).filter(move |key| layout.shard_of(key) == Some(SHARD)))
 }

@@ -123,23 +123,23 @@ fn outdated(MemberReport { name, outdated, .. }: &MemberReport) -> Option<Findin
 
 fn lag(
     seen: &Observations<'_>,
-    MemberReport { name, groups, causal_lag, disk_hangs, .. }: &MemberReport,
+    report @ MemberReport { name, groups, causal_lag, disk_hangs, .. }: &MemberReport,
 ) -> Option<Finding> {
     let behind = |what: &str, lag: u64| match lag {
         0 => format!("It does not keep up with {what}."),
         _ => format!("It lacks {} of {what}.", count(lag, "write")),
     };
+    let groups = groups.iter().filter(|group| !report.agreement(group.shard).is_wrong());
     // Without a leader, there is nothing to catch up with.
-    let groups =
-        groups.iter().filter(|group| seen.leader(group.shard).is_some()).filter_map(|group| {
-            let what = group.shard.map_or_else(
-                || "the metadata group".into(),
-                |shard| format!("shard {shard} of strong"),
-            );
-            // A follower on a slow link does not know how far the leader has come.
-            let by_leader = seen.group(group.shard).and_then(|it| it.follower_lags.get(name));
-            Some(behind(&what, group.lag?.max(by_leader.copied().unwrap_or(0))))
-        });
+    let groups = groups.filter(|group| seen.leader(group.shard).is_some()).filter_map(|group| {
+        let what = group.shard.map_or_else(
+            || "the metadata group".into(),
+            |shard| format!("shard {shard} of strong"),
+        );
+        // A follower on a slow link does not know how far the leader has come.
+        let by_leader = seen.group(group.shard).and_then(|it| it.follower_lags.get(name));
+        Some(behind(&what, group.lag?.max(by_leader.copied().unwrap_or(0))))
+    });
     let evidence: Vec<String> = groups.chain(causal_lag.map(|lag| behind("causal", lag))).collect();
     (!evidence.is_empty() && !disk_hangs).then(|| {
         finding(

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Code;
-use crate::model::id::{LeaseId, Revision, ShardId};
+use crate::model::id::{GroupId, LeaseId, Revision, ShardId};
 use crate::model::release::ClusterVersion;
 
 /// What stands in the way of a request.
@@ -129,6 +129,12 @@ pub enum Conflict {
         shard.0
     )]
     SurvivorChanged { shard: ShardId },
+    #[error(
+        "this node has no replica of Raft group {} that waits for a choice; nothing was changed. \
+         Ask one of the members that kv status names",
+        group.0
+    )]
+    NotDisputed { group: GroupId },
 }
 
 impl Conflict {
@@ -142,7 +148,7 @@ impl Conflict {
             Self::LeaseExists { .. } => Code::LeaseExists,
             Self::LeaseFull | Self::TooMuchData => Code::TooMuchData,
             Self::NothingToKeep => Code::KeyNotFound,
-            Self::NotVoter => Code::InvalidRequest,
+            Self::NotVoter | Self::NotDisputed { .. } => Code::InvalidRequest,
             Self::SessionExpired | Self::ForeignSession => Code::SessionExpired,
             Self::AlreadyAcknowledged { .. } => Code::AlreadyAcknowledged,
             Self::AlreadyMember => Code::AlreadyMember,

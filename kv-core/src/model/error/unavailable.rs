@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{Code, Unreadable};
-use crate::model::id::ShardId;
+use crate::model::id::{GroupId, ShardId};
 
 /// What a request needs and cannot have at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
@@ -136,6 +136,17 @@ pub enum Unavailable {
          on a survivor"
     )]
     UsersUnconfirmed,
+    #[error(
+        "Raft group {} has stopped, because no majority of its replicas has the same data; nothing \
+         was changed. kv status says what to do",
+        group.0
+    )]
+    Disputed { group: GroupId },
+    #[error(
+        "this node has other metadata than the rest of its cluster; nothing was changed. Use \
+         another node"
+    )]
+    LayoutDiffers,
 }
 
 impl Unavailable {
@@ -150,6 +161,7 @@ impl Unavailable {
             | Self::ScanTimeout
             | Self::NoOwner
             | Self::NoMajority { .. }
+            | Self::Disputed { .. }
             | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
@@ -161,9 +173,10 @@ impl Unavailable {
             | Self::PeerUnreachable
             | Self::SurveyUnanswered { .. }
             | Self::PinLost => Code::NodeUnreachable,
-            Self::Unreadable(_) | Self::OnlyCopyUnreadable(_) | Self::Undecodable => {
-                Code::DataUnreadable
-            }
+            Self::Unreadable(_)
+            | Self::OnlyCopyUnreadable(_)
+            | Self::Undecodable
+            | Self::LayoutDiffers => Code::DataUnreadable,
             Self::NotMember | Self::Joining { .. } | Self::Merging | Self::Removed => {
                 Code::NotMember
             }

@@ -14,6 +14,7 @@ impl EventKind {
     pub fn describe(&self, name: impl Fn(NodeId) -> String) -> String {
         match self {
             Self::Raft { group, event } => format!("group {} {}", group.0, event.describe(name)),
+            Self::Check { group, event } => format!("group {} {}", group.0, event.describe()),
             Self::ShardLeft(_)
             | Self::ShardOutdated(_)
             | Self::ShardDamaged(_)

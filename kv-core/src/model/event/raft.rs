@@ -61,6 +61,11 @@ pub enum RaftEvent {
         /// Why it was dropped.
         reason: DropReason,
     },
+    /// This replica has other committed entries than its leader or a majority. It takes no further part in the group.
+    Conflict {
+        /// The entries differ here or earlier.
+        at: Index,
+    },
 }
 
 /// Why a Raft message was dropped.
@@ -113,6 +118,7 @@ impl RaftEvent {
             | Self::Changed { .. }
             | Self::Removed => Severity::Info,
             Self::ChangeFailed | Self::TransferFailed | Self::Dropped { .. } => Severity::Warning,
+            Self::Conflict { .. } => Severity::Error,
         }
     }
 
@@ -134,6 +140,12 @@ impl RaftEvent {
             Self::TransferFailed => {
                 String::from("remains leader: its successor was not elected in time")
             }
+            Self::Conflict { at } => format!(
+                "has other committed entries up to {} here than on the other replicas, which may \
+                 have lost acknowledged writes; this replica keeps its data and serves nothing. \
+                 See \"Conflicting logs\" in the runbook",
+                at.0
+            ),
             Self::Removed => String::from("learned that it is no longer a member"),
             Self::Dropped { from, reason } => {
                 format!("dropped a message from {}: {}", name(from.node), reason.describe())
@@ -154,6 +166,7 @@ impl RaftEvent {
             Self::Changed { .. } => "raft_changed",
             Self::ChangeFailed => "raft_change_failed",
             Self::TransferFailed => "raft_transfer_failed",
+            Self::Conflict { .. } => "raft_conflict",
             Self::Removed => "raft_removed",
             Self::Dropped { reason, .. } => match reason {
                 DropReason::Misdirected => "raft_dropped_misdirected",

@@ -96,7 +96,7 @@ pub struct ReplicaReport {
     pub era: Era,
     /// The last entry of its log.
     pub last: EntryId,
-    /// Who votes, according to that log.
+    /// Who votes, according to that log. Nobody, if the replica has state but takes no part in its group.
     pub membership: Membership,
     /// Whether it could serve without getting a snapshot first.
     pub has_state: bool,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::Map;
 use crate::model::auth::AuthChange;
-use crate::model::id::{NodeId, Replica, ShardId};
+use crate::model::id::{GroupId, NodeId, Replica, ShardId};
 use crate::model::settings::Setting;
 
 /// A request that only an administrator may make.
@@ -45,6 +45,9 @@ pub enum AdminRequest {
     /// the others had are lost. Refused unless each shard still has the given [source](LostShard::source). Answered with
     /// the shards that were recovered.
     RecoverShards(Map<ShardId, Option<NodeId>>),
+    /// Lets a Raft group in which no majority has the same state go on with that of the node that gets the request. The
+    /// replicas that differ from it are rebuilt.
+    TrustReplica(GroupId),
     /// Changes nothing, and is answered once the users and roles of this node are as certain as this. A shell makes
     /// this request before it checks the rights of a client.
     CheckUsers(Certainty),

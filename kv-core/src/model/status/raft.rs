@@ -43,6 +43,9 @@ pub struct GroupStatus {
     pub learners: Vec<String>,
     /// The progress of the other replicas. Empty unless this one leads.
     pub replicas: Vec<ReplicaStatus>,
+    /// Whether this replica has what the others have.
+    #[serde(default)]
+    pub agreement: Agreement,
 }
 
 /// What a leader knows about another replica.
@@ -90,5 +93,38 @@ impl RaftRole {
             Self::Candidate => "candidate",
             Self::Leader => "leader",
         }
+    }
+}
+
+/// The result of comparing a replica with the others of its Raft group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "kebab-case")]
+pub enum Agreement {
+    /// No difference is known.
+    #[default]
+    Agrees,
+    /// Its state differed within the last hour, and was replaced.
+    Rebuilt,
+    /// Its state differs from that of the majority. It serves nothing until it is rebuilt.
+    Differs,
+    /// Its committed entries differ from those of the others. It keeps them, and serves nothing.
+    Conflicts,
+    /// No majority has the same state, so the group has stopped.
+    Disputed,
+}
+
+impl Agreement {
+    /// Whether the replica is known not to have what the group goes on with.
+    #[must_use]
+    pub fn is_wrong(self) -> bool {
+        matches!(self, Self::Differs | Self::Conflicts)
+    }
+
+    /// Whether the replica is of no use to its group until an operator acts, or a majority agrees.
+    #[must_use]
+    pub fn is_stuck(self) -> bool {
+        matches!(self, Self::Conflicts | Self::Disputed)
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::{Failure, Info, View};
 use crate::collections::Map;
 use crate::format::strong::{Event, Session, StoredLease};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
@@ -83,6 +84,10 @@ impl Draft {
         let before = old.map(Stored::decode).transpose()?;
         let (created, version) =
             before.as_ref().map_or((revision, 1), |it| (it.created, it.version + 1));
+        let new = match is_injected(Bug::PutMisapplied) {
+            true => new.map(|(_, end)| (Bytes::new(), end)),
+            false => new,
+        };
         let stored = new.as_ref().map(|(value, end)| Stored {
             revision,
             created,

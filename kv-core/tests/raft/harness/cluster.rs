@@ -428,6 +428,9 @@ impl Cluster {
     fn process(&mut self, number: u64, out: Outputs) -> Result<(), String> {
         let from = self.replica(number);
         for (group, event) in out.events {
+            if let RaftEvent::Conflict { at } = event {
+                return Err(format!("n{number} and its leader differ in committed entry {}", at.0));
+            }
             self.events.push((self.now, number, group, event));
         }
         for (to, message) in out.sent {

@@ -89,6 +89,7 @@ pub(super) fn event(event: RaftEvent) -> String {
         RaftEvent::Changed { at } => format!("membership change complete at {}", at.0),
         RaftEvent::ChangeFailed => "membership change given up".into(),
         RaftEvent::TransferFailed => "leadership transfer failed".into(),
+        RaftEvent::Conflict { at } => format!("stops: committed entry {} differs", at.0),
         RaftEvent::Removed => "learns of its removal".into(),
         RaftEvent::Dropped { reason, .. } => format!("dropped: {}", drop_reason(reason)),
     }

@@ -116,6 +116,9 @@ fn describe_change(request: &Request) -> Option<String> {
             }
             AdminRequest::Compact => Some("compact".into()),
             AdminRequest::FinalizeUpgrade => Some("finalize the upgrade".into()),
+            AdminRequest::TrustReplica(group) => {
+                Some(format!("trust this replica of group {}", group.0))
+            }
             AdminRequest::FindLostShards | AdminRequest::CheckUsers(_) => None,
             AdminRequest::RecoverShards(shards) => {
                 Some(format!("recover {} shards without their majority", shards.len()))

@@ -79,6 +79,14 @@ pub(crate) struct Compacted {
     pub(crate) bytes_after: u64,
 }
 
+/// A replica on the node that gets the request.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TrustedReplica {
+    /// Its Raft group: 0 for the metadata group, and one more than its number for a shard.
+    pub(crate) group: u64,
+}
+
 /// The end of an upgrade.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Finalized {

@@ -1,0 +1,71 @@
+//! The findings about replicas of Raft groups that do not have what the others have.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::collections::Map;
+use crate::health::observations::Observations;
+use crate::health::words::by_number;
+use crate::health::{Finding, Problem};
+use crate::model::status::Agreement;
+
+/// One finding for each group and each kind of disagreement.
+pub(super) fn findings(seen: &Observations<'_>) -> Vec<Finding> {
+    let mut found: Map<(Agreement, Option<u32>), Vec<u16>> = Map::new();
+    for (member, report) in seen.reports() {
+        for replica in &report.disagreements {
+            found.entry((replica.agreement, replica.shard)).or_default().push(member);
+        }
+    }
+    let finding = |((agreement, shard), members)| finding(seen, agreement, shard, members);
+    found.into_iter().filter_map(finding).collect()
+}
+
+fn finding(
+    seen: &Observations<'_>,
+    agreement: Agreement,
+    shard: Option<u32>,
+    members: Vec<u16>,
+) -> Option<Finding> {
+    let what =
+        shard.map_or_else(|| "the metadata group".into(), |it| format!("shard {it} of strong"));
+    let (names, has) = (seen.names(&members), by_number(&members, "has", "have"));
+    let suspect = "Save the log, test the memory of that machine, and report a bug if it is sound.";
+    let (problem, summary, consequence, advice): (_, _, _, String) = match agreement {
+        Agreement::Agrees => return None,
+        Agreement::Rebuilt => (
+            Problem::ReplicaRebuilt,
+            format!("{names} had a wrong copy of {what} within the last hour."),
+            "It was rebuilt from the others. Before that, it may have given wrong answers.",
+            suspect.into(),
+        ),
+        Agreement::Differs => (
+            Problem::ReplicaDiffers,
+            format!("{names} {has} a wrong copy of {what}."),
+            "It serves nothing until it is rebuilt, and may have given wrong answers.",
+            format!("Keep the other replicas running. {suspect}"),
+        ),
+        Agreement::Conflicts => (
+            Problem::LogsConflict,
+            format!("{names} {has} committed other entries of {what} than the other replicas."),
+            "The others may have lost acknowledged writes. This copy is kept, but not used.",
+            "Save its data folder, and start the member with an empty one. See \"Conflicting logs\" in the runbook."
+                .into(),
+        ),
+        Agreement::Disputed => (
+            Problem::ReplicasDisagree,
+            format!("No majority of the replicas of {what} has the same data."),
+            match shard {
+                Some(_) => "The shard has stopped, so requests for its keys fail.",
+                None => "Members, users, roles and settings cannot be changed.",
+            },
+            format!(
+                "Start all its replicas. If they still disagree, run kv trust {} at the one to keep. See \"Replicas disagree\" in the runbook.",
+                shard.map_or_else(|| "--metadata".into(), |it| format!("--shard {it}"))
+            ),
+        ),
+    };
+    let evidence = [format!("{names} {has} compared {what} with the other replicas.")].into();
+    Some(Finding { problem, members, summary, consequence: consequence.into(), advice, evidence })
+}

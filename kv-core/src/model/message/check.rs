@@ -1,0 +1,103 @@
+//! The messages with which the replicas of a Raft group compare what they have.
+//!
+//! ```text
+//! leader ── Ask ─────▶ replica ── Answer ─▶ leader ── Verdict ─▶ replica
+//! replica ─ Request ─▶ leader                                    one way
+//! ```
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::id::{Era, GroupId, Index, NodeId};
+
+/// A message about a check of one Raft group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckMessage {
+    /// The Raft group.
+    pub group: GroupId,
+    /// The era of the sender's replica. Those of different eras have nothing to compare.
+    pub era: Era,
+    /// The message itself.
+    pub body: CheckBody,
+}
+
+/// The content of a [`CheckMessage`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CheckBody {
+    /// Asks the leader to check soon.
+    Request {
+        /// The [`Check::from`] on which the replicas have disagreed, if they have.
+        from: Option<Bytes>,
+    },
+    /// Asks for digests.
+    Ask(Check),
+    /// Answers [`CheckBody::Ask`].
+    Answer {
+        /// The [`Check::id`].
+        id: u64,
+        /// `None` if the sender does not have the state at that entry, or cannot read it.
+        digests: Option<Digests>,
+    },
+    /// Tells a replica how its digests compare with the others.
+    Verdict {
+        /// The [`Check::id`].
+        id: u64,
+        /// The result for the receiver.
+        verdict: Verdict,
+    },
+}
+
+/// What the replicas compare.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Check {
+    /// The leader's number for this check, never used again.
+    pub id: u64,
+    /// The state is compared when this is the last applied entry.
+    pub at: Index,
+    /// The logs are compared after this entry.
+    pub since: Index,
+    /// The key of the store at which the compared part of a shard begins. Empty for the first part.
+    pub from: Bytes,
+    /// That part ends with the key at which it reaches this size.
+    pub bytes: u32,
+}
+
+/// What one replica has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Digests {
+    /// The digest of the part of its state.
+    pub state: u64,
+    /// The digest of the entries, unless it has compacted some of them.
+    pub log: Option<u64>,
+    /// Whether an operator has chosen this replica, because no majority agrees.
+    pub is_trusted: bool,
+}
+
+/// The result of a check for one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Verdict {
+    /// It has what the majority has.
+    Agrees,
+    /// Its state differs from that of the majority.
+    StateDiffers {
+        /// A voter with the right state.
+        source: NodeId,
+    },
+    /// It has applied other entries than the majority.
+    LogDiffers,
+    /// The voters have different states, and no majority has the same.
+    NoMajority,
+}
+
+impl CheckBody {
+    /// The kind of message, for metrics and the page.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Request { .. } => "check_request",
+            Self::Ask(_) => "check",
+            Self::Answer { .. } => "check_answer",
+            Self::Verdict { .. } => "check_verdict",
+        }
+    }
+}

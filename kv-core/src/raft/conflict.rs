@@ -1,0 +1,155 @@
+//! A replica whose committed entries differ from those of its leader.
+//!
+//! Raft rules that out as long as every disk keeps what it has confirmed. If one does not, a leader can be elected that
+//! lacks committed entries. The replica that has them may then hold the only copy of acknowledged writes. So it keeps
+//! its log and its state as they are, and takes no further part in the group.
+
+use super::core::Core;
+use super::{Group, RaftEvent};
+use crate::model::id::Index;
+use crate::model::message::raft::{Entry, EntryId};
+use crate::model::time::Mono;
+
+impl Core {
+    /// Compares entries of the leader's log with the committed ones here, and stops at the first that differs. Returns
+    /// whether one did.
+    pub(super) fn finds_conflict(&mut self, prev: EntryId, entries: &[Entry]) -> bool {
+        let mut committed = entries.iter().take_while(|entry| entry.id.index <= self.commit);
+        // If a disk has lost a vote, even a term can have two leaders.
+        let differs = |entry: &&Entry| {
+            self.contradicts(entry.id)
+                || self.log.get(entry.id.index).is_some_and(|own| own != *entry)
+        };
+        let first = Some(prev).filter(|prev| self.contradicts(*prev));
+        let first = first.or_else(|| committed.find(differs).map(|entry| entry.id));
+        first.map(|id| self.stop_at(id.index)).is_some()
+    }
+
+    /// Whether a log with this entry cannot contain all entries that are committed here.
+    fn contradicts(&self, id: EntryId) -> bool {
+        match self.log.term(id.index) {
+            Some(term) => id.index <= self.commit && term != id.term,
+            // Terms never decrease in a log, which says something about compacted entries.
+            None => id.index <= self.commit && self.log.base().term < id.term,
+        }
+    }
+
+    fn stop_at(&mut self, at: Index) {
+        (self.has_conflict, self.leader) = (true, None);
+        self.event(RaftEvent::Conflict { at });
+    }
+}
+
+impl Group {
+    /// Stops this replica, because its owner knows that its entries up to `at` differ from those of the majority.
+    pub fn stop_for_conflict(&mut self, now: Mono, at: Index) {
+        self.follow(now, None);
+        self.core.stop_at(at);
+    }
+
+    /// Whether this replica has stopped because of its committed entries. Only a new era ends that.
+    #[must_use]
+    pub fn has_conflict(&self) -> bool {
+        self.core.has_conflict
+    }
+
+    /// Whether a snapshot was requested with [`Self::request_snapshot`], and has not arrived.
+    #[must_use]
+    pub fn awaits_snapshot(&self) -> bool {
+        self.core.awaits_snapshot
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::model::id::{Era, GroupId, Incarnation, LogPosition, NodeId, Replica, Term};
+    use crate::model::message::raft::{
+        Appended, Manifest, Membership, Payload, RaftBody, RaftMessage,
+    };
+    use crate::raft::{Limits, Opened, ReadId};
+
+    fn replica(number: u64) -> Replica {
+        Replica { node: NodeId(number), incarnation: Incarnation(number) }
+    }
+
+    fn id(index: u64, term: u64) -> EntryId {
+        EntryId { term: Term(term), index: Index(index) }
+    }
+
+    fn append(prev: EntryId, ids: &[EntryId], command: &'static str) -> RaftBody {
+        let entry =
+            |id: &EntryId| Entry { id: *id, payload: Payload::Command(Bytes::from(command)) };
+        RaftBody::Append { prev, entries: ids.iter().map(entry).collect(), commit: Index(5) }
+    }
+
+    /// Delivers a message from the leader of a term, and returns the replies.
+    fn deliver(group: &mut Group, term: u64, body: RaftBody) -> Vec<RaftBody> {
+        let (to, era) = (Incarnation(1), Era(0));
+        let message = RaftMessage { group: GroupId(1), era, to, term: Term(term), body };
+        group.step(Mono(0), replica(term), message);
+        group.written(LogPosition::START);
+        core::iter::from_fn(|| group.next_message()).map(|(.., message)| message.body).collect()
+    }
+
+    /// A follower that has compacted two entries, and committed three more of term 2.
+    fn follower() -> Group {
+        let all = Membership::of([1, 2, 3].map(replica));
+        let opened =
+            Opened::starting_after(GroupId(1), replica(1), id(2, 2), all, LogPosition::START);
+        let mut group = Group::open(opened, Limits::default(), 1, Mono(0));
+        deliver(&mut group, 2, append(id(2, 2), &[id(3, 2), id(4, 2), id(5, 2)], "kept"));
+        group
+    }
+
+    #[test]
+    fn a_follower_stops_if_its_leader_has_other_committed_entries() {
+        let membership = Membership::of([replica(3)]);
+        let manifest =
+            Manifest { last: id(4, 3), membership, membership_at: Index(1), chunks: Vec::new() };
+        for (term, body) in [
+            (3, append(id(3, 2), &[id(4, 3)], "kept")),
+            (3, append(id(5, 3), &[], "")),
+            (3, append(id(1, 3), &[], "")),
+            (2, append(id(3, 2), &[id(4, 2)], "other")),
+            (3, RaftBody::Offer(manifest.into())),
+        ] {
+            let mut group = follower();
+            assert_eq!(deliver(&mut group, term, body.clone()), [], "{body:?}");
+            assert!(group.has_conflict() && group.leader().is_none(), "{body:?}");
+            assert_eq!(
+                deliver(&mut group, 4, RaftBody::Vote { last: id(9, 3), transfer: true }),
+                []
+            );
+            assert_eq!((group.log().last(), group.next_deadline()), (id(5, 2), None));
+        }
+    }
+
+    #[test]
+    fn a_follower_confirms_only_entries_that_it_has_compared() {
+        let mut group = follower();
+        let confirmed = |index| [RaftBody::AppendReply(Appended::UpTo(Index(index)))];
+        assert_eq!(deliver(&mut group, 2, append(id(3, 2), &[], "")), confirmed(5));
+        assert_eq!(deliver(&mut group, 3, append(id(3, 2), &[], "")), confirmed(3));
+        assert!(!group.has_conflict());
+    }
+
+    #[test]
+    fn a_read_is_not_served_from_other_entries_than_the_leader_has() {
+        let mut group = follower();
+        let heartbeat = RaftBody::Heartbeat { commit: Index(0), leader_commit: Index(4), read: 0 };
+        deliver(&mut group, 3, heartbeat);
+        group.read(Mono(0), ReadId(1));
+        let Some((.., RaftMessage { body: RaftBody::Read { attempt }, .. })) = group.next_message()
+        else {
+            panic!("the follower asks its leader");
+        };
+        deliver(&mut group, 3, RaftBody::ReadReply { attempt, index: Index(4) });
+        assert!(group.has_conflict());
+        assert!(group.next_read().is_some_and(|(_, result)| result.is_err()));
+    }
+}
