@@ -110,7 +110,7 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
 /// The contents of all files in a data folder, except for the lock file.
 fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
-    let files = entries.filter(|entry| entry.file_name() != "lock");
+    let files = entries.filter(|entry| entry.file_name() != "lock" && entry.path().is_file());
     files
         .map(|entry| (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap()))
         .collect()
@@ -126,7 +126,7 @@ fn last_log(folder: &Path) -> (std::path::PathBuf, Vec<u8>) {
 }
 
 #[test]
-fn a_node_with_a_damaged_log_recovers_with_an_empty_folder() {
+fn a_node_with_a_damaged_log_keeps_its_files_and_copies_the_data() {
     let mut cluster = Cluster::start(&[0, 1, 2]);
     for number in 0..40 {
         put(&cluster.nodes[number % 3], &format!("k{number}"));
@@ -137,20 +137,15 @@ fn a_node_with_a_damaged_log_recovers_with_an_empty_folder() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x40;
     fs::write(&path, &bytes).unwrap();
-    let before = content(&data);
-    let (exit, error) = cluster.nodes[2].fails_to_start();
-    assert_eq!(exit, Some(1), "{error}");
-    assert!(
-        error.contains("damaged") && error.contains("under the same name with an empty one"),
-        "{error}"
-    );
-    assert!(!error.contains("panicked"), "{error}");
-    assert!(content(&data) == before, "the folder has changed");
-    serves(&cluster.nodes[0], "k7");
-    serves(&cluster.nodes[1], "k8");
-
-    fs::rename(&data, data.with_extension("damaged")).unwrap();
+    let mut before = content(&data);
     cluster.nodes[2].start().wait_healthy();
+    let (log, kept) = (cluster.nodes[2].log(), content(&data.join("outdated-1")));
+    assert!(log.contains("of the log is damaged at offset"), "{log}");
+    before.retain(|name, _| [".log", ".sst", ".root"].iter().any(|it| name.ends_with(it)));
+    assert!(
+        before.iter().all(|(name, bytes)| kept.get(name) == Some(bytes)),
+        "the old files have changed"
+    );
     cluster.wait_settled(3);
     for number in 0..40 {
         serves(&cluster.nodes[2], &format!("k{number}"));
@@ -174,7 +169,8 @@ fn an_incomplete_record_at_the_end_of_the_log_is_removed() {
     }
     cluster.nodes[1].kill();
     let (path, mut bytes) = last_log(&cluster.nodes[1].data);
-    bytes.extend([0x5a; 77]);
+    // The last record may end in zeros.
+    bytes.extend([[0; 77], [0x5a; 77]].concat());
     fs::write(&path, &bytes).unwrap();
     cluster.nodes[1].start().wait_healthy();
     let log = cluster.nodes[1].log();
@@ -183,6 +179,7 @@ fn an_incomplete_record_at_the_end_of_the_log_is_removed() {
 
     cluster.nodes[1].kill();
     let (path, bytes) = last_log(&cluster.nodes[1].data);
+    // A crash does not make the file shorter, so the node begins anew.
     fs::write(&path, &bytes[..bytes.len() - 3]).unwrap();
     cluster.nodes[1].start().wait_healthy();
     for number in 0..10 {

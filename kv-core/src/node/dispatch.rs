@@ -158,7 +158,8 @@ impl Node {
             // While layouts are in doubt, the greater epoch proves nothing. A recovery ends the doubt.
             let is_new_era = self.cluster.layout().is_none_or(|it| it.eras != adoption.layout.eras);
             let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);
-            lacks_users = !(may_adopt && self.adopt(now, adoption, disk)) && !has_same_users;
+            let is_adopted = may_adopt && self.adopt(now, adoption, disk);
+            lacks_users = !is_adopted && !has_same_users;
         }
         if !lacks_users {
             self.known_users.on_layout(sender.node, epoch);

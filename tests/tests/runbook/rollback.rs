@@ -83,9 +83,10 @@ fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
     write(&cluster.nodes[2], &KEYSPACES, 0..5);
     let snapshot = take_snapshot(&cluster.nodes[2]);
     write(&cluster.nodes[2], &["eventual"], 5..25);
+    restore(&mut cluster.nodes[2], &snapshot);
     cluster.nodes[0].stop("TERM");
 
-    let alone = restore(&mut cluster.nodes[2], &snapshot).start().wait_healthy();
+    let alone = cluster.nodes[2].start().wait_healthy();
     eventually("a node serves alone", || alone.get("/v1/eventual/keys/r0?r=1").is(200));
     cluster.nodes[1].start();
     write(&cluster.nodes[2], &["eventual"], 25..30);

@@ -52,7 +52,8 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     let mut written = write(cluster, node, &[Keyspace::Eventual], 0..64)?;
     cluster.run_for(cluster.span(2_000, 8));
     others.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
-    cluster.run_for(cluster.span(1_000, 4));
+    // The Raft groups come to rest. If they lost committed entries here, they would stop and wait for an operator.
+    cluster.run_for(cluster.span(25_000, 40));
     cluster.act(Action::TakeImage { node })?;
     let shared = |key: &Bytes| layout.owners(layout.ring.partition_of(key))[..2] == owners[..2];
     let mut keys = (64..).map(key).filter(shared);
