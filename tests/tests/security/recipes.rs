@@ -90,8 +90,9 @@ fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
 fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step() {
     // The certificate of the tests names another user.
     let recipe = blocks(FROM_ETCD, "Users")[0].replace("kubernetes", "reader");
+    // In HTTP/2, some versions of curl drop a refusal that arrives before they have sent the body.
     let ask = r#"
-        ask anybody https 7101 /v3/kv/range -d '{"key":"aw=="}'
+        ask anybody https 7101 /v3/kv/range -d '{"key":"aw=="}' --http1.1
         ask anybody https 7101 /v1/strong/keys/k
         ask certified https 7101 /v3/kv/range -d '{"key":"aw=="}' $certificate
     "#;
