@@ -155,6 +155,13 @@ impl Node {
         if is_before_recovery {
             self.send_layout(sender.node);
         } else if let Some(adoption) = self.cluster.consider(layout) {
+            // A later incarnation has run at this address, so the machine has returned to an earlier folder.
+            let me = self.cluster.hello();
+            let listed = adoption.layout.members.get(&me.node);
+            if listed.is_some_and(|it| it.incarnation != me.incarnation && it.address == me.address)
+            {
+                return self.halt_as_outdated(sender.node);
+            }
             // While layouts are in doubt, the greater epoch proves nothing. A recovery ends the doubt.
             let is_new_era = self.cluster.layout().is_none_or(|it| it.eras != adoption.layout.eras);
             let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);

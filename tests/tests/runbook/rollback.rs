@@ -35,6 +35,15 @@ fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     });
     assert!(cluster.nodes[2].get("/metrics").text().contains("\nkv_storage_outdated 1\n"));
 
+    // The same snapshot again, which now belongs to an earlier incarnation.
+    let node = &mut cluster.nodes[2];
+    copy(&node.data.join("outdated-1"), &snapshot);
+    restore(node, &snapshot).start();
+    eventually("the node begins anew once more", || {
+        node.data.join("outdated-1").exists().then_some(()).ok_or_else(|| node.log_tail())
+    });
+    read(node, &KEYSPACES, 0..50);
+
     section.run(&cluster.nodes[2]);
     eventually("the finding ends", || {
         let text = finding(&cluster.nodes[0]);
