@@ -24,6 +24,11 @@ fn the_recording_survives_a_kill_and_has_no_keys_values_or_passwords() {
     eventually("a user is created", || {
         cluster.nodes[0].put("/v1/auth/users/ann", user.as_bytes()).is(200)
     });
+    // A record keeps only so many events, and those of the founding may fill the first one.
+    eventually("the founding is recorded", || {
+        let text = cluster.nodes[0].get("/v1/cluster/recording").text();
+        text.contains("link to n2 is up").then_some(()).ok_or(text)
+    });
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     eventually("a write fails", || put(&cluster, "eventual").is(503));
     let node = &mut cluster.nodes[0];
