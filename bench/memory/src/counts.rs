@@ -3,7 +3,7 @@
 
 use std::alloc::System;
 use std::process::ExitCode;
-use std::{env, fs};
+use std::{array, env, fs};
 
 use kv_core::codec;
 use kv_core::model::time::{Micros, Mono};
@@ -18,7 +18,7 @@ const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../counts.md");
 
 const HEAD: &str = "# Work per operation
 
-These are the totals of three simulated nodes, divided by the number of operations. Values have only a few bytes, and memtables are so small that they are flushed and compacted all the time. The allocations include those of the simulator. `cargo xtask bench counts` checks this table, and `--update` renews it.
+These are the totals of three simulated nodes, divided by the number of operations, in three runs of 20,000. Values have only a few bytes, and memtables are so small that they are flushed and compacted all the time. The allocations include those of the simulator. `cargo xtask bench counts` checks this table, and `--update` renews it.
 
 | operation | clients | messages | bytes sent | syncs | bytes written | allocations |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: |
@@ -28,6 +28,11 @@ These are the totals of three simulated nodes, divided by the number of operatio
 const TOLERANCE: f64 = 0.02;
 
 const KEYS: u32 = 1_000;
+
+/// The runs of each row, and the operations in each run. In a single short run, the timing of compactions alone moves
+/// the bytes written by 5 %, and rare work in the background is missed.
+const SEEDS: [u64; 3] = [1, 2, 3];
+const OPERATIONS: u64 = 20_000;
 
 fn main() -> ExitCode {
     let mut table = String::from(HEAD);
@@ -68,9 +73,14 @@ fn main() -> ExitCode {
 
 /// The counts per operation, in the order of the columns.
 fn measure(workload: Workload) -> [f64; 5] {
+    let runs = SEEDS.map(|seed| measure_run(seed, workload));
+    array::from_fn(|column| runs.iter().map(|run| run[column]).sum::<f64>() / runs.len() as f64)
+}
+
+fn measure_run(seed: u64, workload: Workload) -> [f64; 5] {
     let (latency_min, latency_max) = (Micros(200), Micros(300));
     let network = NetworkConfig { latency_min, latency_max, ..NetworkConfig::default() };
-    let config = SimConfig { nodes: 3, network, sync: Micros(500), ..SimConfig::default() };
+    let config = SimConfig { seed, nodes: 3, network, sync: Micros(500), ..SimConfig::default() };
     let mut world = World::new(config).expect("the configuration is valid");
     world.run_until(Mono::default() + Micros::from_millis(20_000), u64::MAX);
     // Afterwards, nearly all keys have a value.
@@ -79,10 +89,10 @@ fn measure(workload: Workload) -> [f64; 5] {
         world.act(Action::Workload(workload)).expect("the workload is valid");
         world.run_until(world.now() + Micros::from_millis(2_000), u64::MAX);
     }
-    let (end, before) = (world.now() + Micros::from_millis(3_000), totals(&world));
+    let before = totals(&world);
     let mut last = world.in_flight().map(|message| message.number).max().unwrap_or_default();
     let (mut messages, mut sent, mut allocations) = (0, 0, 0);
-    while world.now() < end {
+    while operations(&world) < before[0] + OPERATIONS {
         let start = ALLOCATOR.stats();
         world.step();
         let step = ALLOCATOR.stats() - start;
@@ -97,12 +107,16 @@ fn measure(workload: Workload) -> [f64; 5] {
     [messages, sent, syncs, written, allocations].map(|count| count as f64 / operations as f64)
 }
 
+fn operations(world: &World) -> u64 {
+    world.operations().last().map_or(0, |operation| operation.number)
+}
+
 /// The operations, the syncs and the bytes written so far.
 fn totals(world: &World) -> [u64; 3] {
     let nodes = || 0..world.nodes();
     let written = nodes().filter_map(|node| world.view(node)).map(|view| view.storage.written);
     [
-        world.operations().last().map_or(0, |operation| operation.number),
+        operations(world),
         nodes().filter_map(|node| world.disk(node)).map(|disk| disk.syncs()).sum(),
         written.map(|it| it.log_bytes + it.table_bytes).sum(),
     ]
