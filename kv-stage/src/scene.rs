@@ -306,6 +306,8 @@ pub struct Mark {
     pub label: Word,
     /// The same in the past tense, so that it stays true.
     pub sentence: String,
+    /// Whether it happened in the background of a cluster with generated clients. It gives way to other marks.
+    pub is_minor: bool,
 }
 
 /// What the clients saw in a second or more.

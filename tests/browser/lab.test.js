@@ -46,8 +46,8 @@ test('a node that was down gets what it missed', async ({ page }) => {
 test('"Why?" names the faults that together were too many', async ({ page }) => {
   for (const name of ['n1', 'n3', 'n4']) await figure(page, name).click();
   await button(page, 'Read with the phone').click();
-  // The button goes away after a few seconds. On a busy machine, a click may take longer to find it at rest.
-  await button(page, /^Why\? phone: error/).dispatchEvent('click');
+  // Marks of the failures of other clients follow at once, and must not displace this one.
+  await button(page, /^Why\? phone: error/).press('Enter');
   await expect(sentence(page)).toContainText(/n3.*n4/);
   await expect(sentence(page)).not.toContainText('n1');
 });

@@ -45,8 +45,6 @@ pub(crate) struct Entry {
     pub(crate) action: Option<usize>,
     /// The slider that was moved, if any.
     slider: Option<&'static str>,
-    /// Whether the trouble of generated clients matters more.
-    is_minor: bool,
     /// The nodes to which the same thing happened at once, and what that was.
     group: Option<(Vec<u16>, &'static str)>,
 }
@@ -121,8 +119,9 @@ impl Stage {
         let stays = self.story.headline.as_ref().is_some_and(|it| matters(it) && is_news(it));
         let is_minor = self.world.workload().per_second > 0;
         let is_headline = !stays || (label.tone.is_wrong() && !is_minor);
-        self.story
-            .add(Entry { is_minor, ..self.entry(label, sentence, reason.into()) }, is_headline);
+        let mut entry = self.entry(label, sentence, reason.into());
+        entry.mark.is_minor = is_minor;
+        self.story.add(entry, is_headline);
     }
 
     /// Tells of the action with this index.
@@ -160,22 +159,14 @@ impl Stage {
     }
 
     fn entry(&self, label: Word, sentence: String, reason: Rc<Reason>) -> Entry {
-        let mark = Mark { number: 0, frame: self.frame, label, sentence };
-        Entry {
-            mark,
-            at: self.world.now(),
-            reason,
-            action: None,
-            slider: None,
-            group: None,
-            is_minor: false,
-        }
+        let mark = Mark { number: 0, frame: self.frame, label, sentence, is_minor: false };
+        Entry { mark, at: self.world.now(), reason, action: None, slider: None, group: None }
     }
 
     /// The sentence below the stage, and the slider that it is about. In a free run, old news gives way.
     pub(crate) fn headline(&self, is_free: bool) -> (String, Option<&'static str>) {
         match self.story.news(self.world.now(), is_free) {
-            Some(entry) if !entry.is_minor || self.meter.trouble().is_none() => {
+            Some(entry) if !entry.mark.is_minor || self.meter.trouble().is_none() => {
                 (entry.mark.sentence.clone(), entry.slider)
             }
             _ => (

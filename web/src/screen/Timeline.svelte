@@ -2,40 +2,28 @@
   // The timeline: go back to any moment, and see what happened when and why.
   import type { Scene } from 'kv-wasm';
   import type { Page } from '../state/page.svelte';
+  import { placeMarks } from './marks';
 
   const { page, scene, first, last }: { page: Page; scene: Scene; first: number; last: number } = $props();
   const run = $derived(page.run);
-
-  /** The width of the button above a mark, in pixels. */
-  const PIN = 24;
 
   let width = $state(0);
   const share = (frame: number) => (frame - first) / (last - first);
   const explained = $derived(run.reason?.mark);
 
-  /** The marks with their positions. Where labels would overlap, the later one stays; buttons move a little aside. */
   const marks = $derived.by(() => {
-    let [free, pin] = [Infinity, width + PIN];
     const visible = (run.overview?.marks ?? []).filter(({ frame }) => frame >= first && frame <= last);
-    const placed = visible.reverse().map((mark) => {
-      const [x, half] = [share(mark.frame) * width, mark.label.text.length * 3.8];
-      const middle = Math.min(Math.max(x, half - 8), width - half + 8);
-      const hasRoom = explained === undefined ? middle + half < free : explained === mark.number;
-      if (hasRoom) free = middle - half - 8;
-      const hasPin = pin - PIN >= Math.max(x - PIN, -PIN / 2);
-      if (hasPin) pin = Math.min(x, pin - PIN);
-      return { ...mark, x, middle, hasRoom, pin: hasPin ? pin : null };
-    });
-    return placed.reverse();
+    const located = visible.map((mark) => ({ ...mark, x: share(mark.frame) * width }));
+    return placeMarks(located, width, explained);
   });
 </script>
 
 <div class="tape" bind:clientWidth={width}>
   <div class="known" style:scale="{Math.min(share(scene.length), 1)} 1"></div>
   <div class="played" style:scale="{Math.min(Math.max(share(scene.frame), 0), 1)} 1"></div>
-  {#each marks as { number, label, x, middle, hasRoom } (number)}
+  {#each marks as { number, label, x, middle } (number)}
     <i class={label.tone} class:explained={explained === number} style:left="{x}px"></i>
-    {#if hasRoom}<span class="label {label.tone}" style:left="{middle}px">{label.text}</span>{/if}
+    {#if middle !== null}<span class="label {label.tone}" style:left="{middle}px">{label.text}</span>{/if}
   {/each}
   <input
     type="range"
