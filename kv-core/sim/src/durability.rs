@@ -305,10 +305,9 @@ fn written_key(request: &EventualRequest) -> Option<&Bytes> {
 /// The durable part of a sender's disk. It is only read again if it has changed.
 fn image<'a>(images: &'a mut Map<u16, Image>, from: Sender<'_>) -> &'a Image {
     let disk = &from.machine.disk;
-    if images.get(&from.node).is_some_and(|image| !image.is_of(disk)) {
-        images.remove(&from.node);
-    }
-    images.entry(from.node).or_insert_with(|| Image::of(disk))
+    let image = images.entry(from.node).or_insert_with(|| Image::of(disk));
+    image.update(disk);
+    image
 }
 
 fn dots(object: &Object) -> impl Iterator<Item = Dot> {

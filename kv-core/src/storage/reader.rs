@@ -69,6 +69,22 @@ impl Reader {
         Self { segment, limit, offset: 0, block, block_start, durable_seq: 0, unfinished: None }
     }
 
+    /// Reads the batch that follows `offset`. Unlike [`Self::next`], this does not search beyond unused space.
+    pub(super) fn batch_after(
+        &mut self,
+        offset: u64,
+        disk: &impl Disk,
+    ) -> Result<Option<RawBatch>, DiskError> {
+        self.offset = offset;
+        if self.skip_block_end()
+            && self.record(disk)?.is_some()
+            && let Item::Batch(batch) = self.next(disk)?
+        {
+            return Ok(Some(batch));
+        }
+        Ok(None)
+    }
+
     /// The greatest `durable_seq` of all records so far, including fragments of incomplete batches.
     pub(super) fn durable_seq(&self) -> u64 {
         self.durable_seq

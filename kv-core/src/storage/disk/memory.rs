@@ -33,10 +33,18 @@ pub struct MemoryDisk {
     faults: Faults,
     operations: u64,
     syncs: u64,
-    /// Increases whenever the durable contents may have changed.
-    durable_version: u64,
+    durable_version: DurableVersion,
     written: Rolling,
     crash_damage: CrashDamage,
+}
+
+/// Counts the changes of what is durable on a disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd)]
+pub struct DurableVersion {
+    /// The changes that `records` does not count.
+    pub files: u64,
+    /// The syncs that have only made more writes to an existing segment of the log durable.
+    pub records: u64,
 }
 
 /// What crashes have done so far to writes that were not synced.
@@ -84,7 +92,7 @@ impl MemoryDisk {
 
     /// Loses power and restarts. What survives depends only on `rng` and the files.
     pub fn crash(&mut self, rng: &mut Rng) {
-        self.durable_version += 1;
+        self.durable_version.files += 1;
         let seed = rng.any();
         let before = core::mem::take(&mut self.files);
         let mut removed = core::mem::take(&mut self.removed);
@@ -135,10 +143,9 @@ impl MemoryDisk {
         self.syncs
     }
 
-    /// A number that changes whenever [`Self::durable`] may return something else. Only valid between
-    /// wipes.
+    /// Grows whenever [`Self::durable`] may return something else. Only valid between wipes.
     #[must_use]
-    pub fn durable_version(&self) -> u64 {
+    pub fn durable_version(&self) -> DurableVersion {
         self.durable_version
     }
 
@@ -183,7 +190,7 @@ impl MemoryDisk {
             return Err(DiskError::OutOfBounds);
         }
         file.flip(offset, bit);
-        self.durable_version += 1;
+        self.durable_version.files += 1;
         self.faults.flipped = true;
         Ok(())
     }
@@ -216,7 +223,7 @@ impl MemoryDisk {
         self.removed.remove(&id);
         self.files.extend(content.map(|content| (id, File::after_crash(content))));
         self.used = self.files.values().map(|file| file.now().len()).sum();
-        self.durable_version += 1;
+        self.durable_version.files += 1;
         self.faults.flipped |= id.kind() == Some(FileKind::Table);
     }
 
@@ -311,7 +318,11 @@ impl MemoryDisk {
     fn sync_file(&mut self, id: FileId, upto: u64) -> Result<(), DiskError> {
         let file = self.files.get_mut(&id).ok_or(DiskError::NotFound)?;
         self.syncs += 1;
-        self.durable_version += 1;
+        if id.kind() == Some(FileKind::Log) && file.durable().is_some() && !file.is_resized() {
+            self.durable_version.records += 1;
+        } else {
+            self.durable_version.files += 1;
+        }
         if core::mem::take(&mut self.faults.sync) {
             file.fail_sync();
             return Err(DiskError::Io("the device could not write".into()));
@@ -441,7 +452,7 @@ impl Disk for MemoryDisk {
         self.used -= removed.now().len();
         if let Some(durable) = removed.durable() {
             self.removed.insert(file, durable.clone());
-            self.durable_version += 1;
+            self.durable_version.files += 1;
         }
         self.faults.unreadable.retain(|(other, _)| *other != file);
         self.record_change(5, file, 0, &[]);

@@ -6,9 +6,11 @@ use alloc::vec::Vec;
 use super::scheduler::Work;
 use super::{Store, orphans};
 use crate::collections::Map;
-use crate::model::id::FileId;
+use crate::model::id::{FileId, FileKind};
+use crate::storage::batch::Changes;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::log::Log;
+use crate::storage::reader::Reader;
 use crate::storage::root::{self, Edit, Flushed, Root};
 use crate::storage::{
     Batch, Damage, Direction, OpenError, StoreOptions, Unreadable, compaction, recovery,
@@ -64,6 +66,29 @@ impl Store {
     /// Applies a batch to a store from [`Self::open_remains`], but not to its disk.
     pub(crate) fn apply_in_memory(&mut self, batch: &Batch) {
         recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+    }
+
+    /// Takes in the batches that another store has appended to the log since this one was opened on a copy of its disk.
+    /// That is much faster than opening it again. No other file may have changed, and this store must only be read.
+    ///
+    /// Returns false if the log does not simply go on in the same segment. The store must then be opened again.
+    #[cfg_attr(not(internals), doc(hidden))]
+    pub fn follow_log(&mut self, disk: &impl Disk) -> Result<bool, DiskError> {
+        let segment = self.log.end.segment;
+        let last = disk.list()?.into_iter().rfind(|file| file.kind() == Some(FileKind::Log));
+        if !self.log.appendable || last != Some(segment) {
+            return Ok(false);
+        }
+        let mut reader = Reader::new(segment, disk.len(segment)?);
+        while let Some(batch) = reader.batch_after(self.log.end.offset, disk)? {
+            let changes = Changes::decode(&batch.payload, batch.changes);
+            let Some(changes) = changes.filter(|_| batch.seq == self.log.last_seq + 1) else {
+                return Ok(false);
+            };
+            recovery::apply(changes, Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+            (self.log.last_seq, self.log.end.offset) = (batch.seq, batch.end);
+        }
+        Ok(true)
     }
 
     /// Reads all keys from `start` up to but not including `end`, and returns the first fault.

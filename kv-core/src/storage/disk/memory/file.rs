@@ -65,6 +65,11 @@ impl File {
         self.durable.is_some() && self.pending.is_empty()
     }
 
+    /// Whether the file was created or truncated since the last sync.
+    pub(super) fn is_resized(&self) -> bool {
+        self.pending.iter().any(|change| !matches!(change, Change::Write { .. }))
+    }
+
     pub(super) fn write_at(&mut self, offset: u64, bytes: &[u8]) {
         self.now.write_at(offset, bytes);
         self.pending.push(Change::Write { offset, bytes: Bytes::copy_from_slice(bytes) });
@@ -117,11 +122,11 @@ impl File {
 
     /// Makes the current contents durable.
     fn sync_all(&mut self) {
-        let is_resize = |change: &Change| !matches!(change, Change::Write { .. });
+        let is_resized = self.is_resized();
         match &mut self.durable {
             // The log is written all the time. If it shared its chunks with `now`, each write would have to
             // copy one.
-            Some(durable) if !self.pending.iter().any(is_resize) => {
+            Some(durable) if !is_resized => {
                 for change in &self.pending {
                     if let Change::Write { offset, bytes } = change {
                         durable.write_at(*offset, bytes);
