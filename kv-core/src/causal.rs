@@ -89,6 +89,8 @@ pub struct Env<'a, D> {
     pub slow: &'a Set<NodeId>,
     /// The members that take no new requests, but still answer the earlier ones.
     pub stopping: &'a Set<NodeId>,
+    /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
+    pub unchecked_start: Option<u64>,
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.

@@ -96,6 +96,8 @@ pub struct Env<'a, D> {
     pub reachable: &'a Set<NodeId>,
     /// The reachable members that are behind with the writes that they get.
     pub slow: &'a Set<NodeId>,
+    /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
+    pub unchecked_start: Option<u64>,
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.

@@ -211,6 +211,8 @@ pub enum Bug {
     MarksIgnored,
     /// After a start, a node claims to have seen all counters that it had reserved, without asking the other owners.
     LostWritesClaimed,
+    /// A node writes as its old actor, although a member that is down may know of writes that it has lost.
+    LostDotsReused,
     /// A node calls its users current although it may have missed a change.
     OldUsersTrusted,
     /// A check finds all replicas equal.
@@ -301,7 +303,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 38] = [
+    pub const PROMISES: [Self; 39] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -339,6 +341,7 @@ impl Bug {
         Self::CutLinksIgnored,
         Self::MarksIgnored,
         Self::LostWritesClaimed,
+        Self::LostDotsReused,
         Self::OldUsersTrusted,
     ];
 }

@@ -20,7 +20,7 @@ pub use self::record::Record;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::{DropReason, EventKind};
-use crate::model::id::{BootCount, Epoch, LogPosition, NodeId, Replica};
+use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId, Replica};
 use crate::model::message::folder::{FolderCheck, Mark};
 use crate::model::message::{Envelope, Hello, Lane, Message};
 use crate::model::release::ClusterVersion;
@@ -69,6 +69,8 @@ pub struct Witness {
     links: Map<NodeId, (Hello, LinkState)>,
     /// The links that the protocols may use, but do not know yet.
     admitted: Vec<NodeId>,
+    /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
+    unheard: Map<NodeId, Incarnation>,
     timers: TimerTable<3>,
 }
 
@@ -106,13 +108,25 @@ impl Witness {
             phase = Phase::Opening;
             timers.set(START_TIMER, now);
         }
-        Self { record, phase, links: Map::new(), admitted: Vec::new(), timers }
+        let members = layout.into_iter().flat_map(|layout| &layout.members);
+        let others = members.filter(|(node, _)| **node != me.node);
+        let unheard = others.map(|(node, member)| (*node, member.incarnation)).collect();
+        Self { record, phase, links: Map::new(), admitted: Vec::new(), unheard, timers }
     }
 
     /// The starts and marks that this node knows.
     #[must_use]
     pub fn record(&self) -> &Record {
         &self.record
+    }
+
+    /// The random id of this start, as long as a member may still prove that the folder is outdated.
+    pub fn unchecked_start(&mut self, layout: &Layout) -> Option<u64> {
+        if self.unheard.is_empty() || is_injected(Bug::LostDotsReused) {
+            return None;
+        }
+        self.unheard.retain(|node, incarnation| layout.is_member(*node, *incarnation));
+        self.record.start_id().filter(|_| !self.unheard.is_empty())
     }
 
     /// Whether a request must wait for checks: any request while the node starts, and one that needs a new link.
@@ -306,6 +320,7 @@ impl Witness {
     fn open(&mut self, node: NodeId) {
         self.set_state(node, LinkState::Open);
         self.admitted.push(node);
+        self.unheard.remove(&node);
     }
 
     fn set_state(&mut self, node: NodeId, new: LinkState) {

@@ -137,7 +137,9 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::GapNeverForgotten => "watch across restarts",
         Bug::VersionIgnored => "upgrade",
         Bug::CutLinksIgnored => "safe to stop",
-        Bug::MarksIgnored | Bug::LostWritesClaimed => "rollback without a witness",
+        Bug::MarksIgnored | Bug::LostWritesClaimed | Bug::LostDotsReused => {
+            "rollback without a witness"
+        }
         Bug::PinIgnored => "restore",
         Bug::RaftLogNotSaved | Bug::DamagedIndexesSaved => "stopped folder",
         Bug::NamesakeAdmitted => "namesake",

@@ -7,9 +7,13 @@ use super::{CHANGES_MAX, Causal, Env};
 use crate::collections::Set;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
+use crate::model::limit::Limit;
 use crate::model::request::Reply;
 use crate::model::ring::sharding::{Progress, SHARD_NODES_MIN, ShardingChange};
 use crate::model::time::{Micros, Mono};
+
+/// With more temporary actors in a shard, a new generation begins. Each write stores a counter for each of them.
+const TEMPORARY_ACTORS_MAX: Limit = Limit { usual: 16, lowest: 2 };
 
 /// A change that a client waits for.
 #[derive(Clone, Debug)]
@@ -88,6 +92,14 @@ impl Causal {
         });
     }
 
+    /// Whether the shard has too many temporary actors, and all members are up, so that a new generation can settle.
+    fn is_crowded<D>(&self, env: &Env<'_, D>) -> bool {
+        let actors = self.state.seen.at(self.span().start).latest().map(|dot| dot.actor);
+        let temporary = actors.filter(|actor| self.actor.is_some() && *actor != actor.usual());
+        temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)
+            && env.layout.members.keys().all(|member| env.reachable.contains(member))
+    }
+
     /// Proposes everything that the layout does not contain yet.
     pub(super) fn repeat_proposals<D>(&mut self, env: &Env<'_, D>) {
         let sharding = &env.layout.causal;
@@ -96,7 +108,7 @@ impl Causal {
         self.proposals.extend(open.map(|pending| pending.change.clone()));
         let must_end = match generation {
             Generation(0) => self.needs_shards(),
-            _ => generation == self.state.damaged,
+            _ => generation == self.state.damaged || sharding.is_settled() && self.is_crowded(env),
         };
         if must_end {
             self.proposals.push(ShardingChange::EndGeneration(generation));

@@ -1,7 +1,8 @@
 //! Reads, writes and scans on a replica.
 //!
 //! The counter of a write is stored in the same batch as the write, and nobody learns of either before it is
-//! durable. So a crash leaves no gap in the counters, and no dot is ever known for two writes.
+//! durable. So a crash leaves no gap in the counters, and no dot is ever known for two writes. A folder that has gone
+//! back in time could repeat counters, so a node writes as a temporary actor until all members have checked it.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -89,7 +90,7 @@ impl Causal {
         mut context: CausalContext,
         replaced: Stamp,
     ) -> Version {
-        let dot = self.state.next(actor);
+        let dot = self.state.next(env.unchecked_start.map_or(actor, |id| actor.temporary(id)));
         context.writes.add(dot);
         context.stamp = env.clock.tick(env.now.wall).max(context.stamp.max(replaced).next());
         // The backlog keeps the value for a while, and must not keep a whole network buffer with it.

@@ -197,9 +197,7 @@ impl Eventual {
             self.trees.retry_unreadable();
             self.check_suspects(env.store);
             self.find_unowned(env);
-            let me = self.me;
-            self.counters
-                .claim(|at| env.layout.writers(at).into_iter().filter(move |it| *it != me));
+            self.claim_own_writes(env);
             self.comparisons.has_expired = true;
             let start = self.comparisons.next_tombstone.take().unwrap_or_default();
             self.comparisons.next_tombstone = self.remove_tombstones(env, &start);
@@ -227,6 +225,16 @@ impl Eventual {
             }
         }
         self.continue_in_background(env);
+    }
+
+    fn claim_own_writes<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let (me, layout) = (self.me, env.layout);
+        let others = |partition| layout.writers(partition).into_iter().filter(move |it| *it != me);
+        for (partition, last) in self.counters.claim(others) {
+            let mut retired = Clock::default();
+            retired.advance(last, Stamp::default());
+            self.learn(env, partition, &retired);
+        }
     }
 
     fn continue_in_background<D>(&mut self, env: &Env<'_, D>) {

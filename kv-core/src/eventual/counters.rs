@@ -10,9 +10,11 @@
 //! partition, or removes them because it no longer owns them, it therefore continues there as a new actor
 //! ([`Counters::renew`]).
 //!
-//! After a start, the node cannot know whether the void rest of a reservation was really unused: its folder may have
-//! gone back in time. Claiming such writes would delete them on all owners. So it claims nothing in a partition until it
-//! has held the same values as each other owner ([`Counters::claimed`]).
+//! After a start, the node cannot know which counters it has really used: its folder may have gone back in time.
+//!
+//! - Claiming lost writes would delete them on all owners. So it claims nothing in a partition until it has held the
+//!   same values as each other owner ([`Counters::claimed`]).
+//! - If it must write before all members have checked its folder, it does so as a new actor ([`Counters::retire`]).
 
 use alloc::vec::Vec;
 
@@ -20,7 +22,8 @@ use crate::collections::{Map, Set};
 use crate::format::{self, keys::RESERVATIONS, node};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Incarnation, LogPosition, NodeId, PartitionId};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId};
+use crate::model::version::Dot;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 
@@ -31,9 +34,18 @@ const RESERVED: u64 = 1_024;
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
     reservations: Map<PartitionId, Reservation>,
-    /// The partitions with counters from before this start that are not claimed yet, each with the owners that have
-    /// held the same values as this node since then.
-    unclaimed: Map<PartitionId, Set<NodeId>>,
+    unclaimed: Map<PartitionId, Unclaimed>,
+    /// Whether the folder was opened before, so that even a partition without a reservation may have lost writes.
+    has_past: bool,
+}
+
+/// A partition in which the node may have lost writes of its own.
+#[derive(Clone, Debug, Default)]
+struct Unclaimed {
+    /// The owners that have held the same values as this node since its start.
+    equal: Set<NodeId>,
+    /// The last dot of the actor that it has retired since then, if any.
+    retired: Option<Dot>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,8 +54,10 @@ struct Reservation {
     used: u64,
     /// The last counter of the reservation.
     end: u64,
-    /// How often the node has become a new actor in this partition.
+    /// Changes whenever the node becomes a new actor in this partition.
     renewals: u64,
+    /// Whether no earlier start can have written as this actor.
+    is_of_this_start: bool,
     /// The log must be durable up to here before others may learn of its counters.
     at: LogPosition,
 }
@@ -51,8 +65,12 @@ struct Reservation {
 impl Counters {
     /// Reads all counters of a node that is being opened. Returns `None` if one of them cannot be decoded:
     /// to count from the beginning would use dots again.
-    pub fn read(store: &Store, disk: &impl Disk) -> Result<Option<Self>, Unreadable> {
-        let mut counters = Self::default();
+    pub fn read(
+        store: &Store,
+        disk: &impl Disk,
+        boot: BootCount,
+    ) -> Result<Option<Self>, Unreadable> {
+        let mut counters = Self { has_past: boot > BootCount(1), ..Self::default() };
         let mut scan = store.scan_prefix(RESERVATIONS, &[]);
         while let Some(item) = scan.next(disk)? {
             let (Some(partition), Some((end, renewals))) =
@@ -62,12 +80,8 @@ impl Counters {
             };
             let reused = if is_injected(Bug::DotsReused) { RESERVED } else { 0 };
             let used = u64::saturating_sub(end, reused);
-            counters
-                .reservations
-                .insert(partition, Reservation { used, end, renewals, at: item.at });
-            if !is_injected(Bug::LostWritesClaimed) {
-                counters.unclaimed.insert(partition, Set::new());
-            }
+            *counters.reservation_mut(partition) =
+                Reservation { used, end, renewals, is_of_this_start: false, at: item.at };
         }
         Ok(Some(counters))
     }
@@ -94,6 +108,31 @@ impl Counters {
         }
     }
 
+    /// Whether this node claims the writes of an actor in a partition, or will.
+    pub(super) fn is_own(
+        &self,
+        partition: PartitionId,
+        me: Incarnation,
+        actor: Incarnation,
+    ) -> bool {
+        let retired = self.unclaimed.get(&partition).and_then(|it| it.retired);
+        actor == self.actor(partition, me) || retired.is_some_and(|dot| dot.actor == actor)
+    }
+
+    /// Continues as an actor that is named after the random id of this start, unless that has happened already. Call it
+    /// before the first write of the start, whose new reservation stores the name.
+    pub(super) fn retire(&mut self, partition: PartitionId, me: Incarnation, start: u64) {
+        let last = Dot { actor: self.actor(partition, me), counter: self.used(partition) };
+        let reservation = self.reservation_mut(partition);
+        if core::mem::replace(&mut reservation.is_of_this_start, true) {
+            return;
+        }
+        assert!(reservation.used == reservation.end, "the next write stores a reservation");
+        // Halved, so that later renewals cannot overflow.
+        reservation.renewals = start / 2;
+        self.unclaimed.entry(partition).or_default().retired = (last.counter > 0).then_some(last);
+    }
+
     /// Adds to `batch` that this node is a new actor in a partition from now on, because it no longer has all
     /// of its own writes. The caller writes the batch to the log, then calls [`Self::confirm_renewal`].
     pub(super) fn renew(&self, partition: PartitionId, batch: &mut Batch) {
@@ -114,7 +153,7 @@ impl Counters {
 
     /// Marks a counter as used, once its batch is in the log.
     pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
-        let reservation = self.reservations.entry(partition).or_default();
+        let reservation = self.reservation_mut(partition);
         assert!(counter == reservation.used + 1, "counters are used in order");
         reservation.used = counter;
         if counter > reservation.end {
@@ -135,20 +174,36 @@ impl Counters {
 
     /// Notes that another owner holds the same values in a partition, so it has no write that this node has lost.
     pub(super) fn note_equal(&mut self, partition: PartitionId, owner: NodeId) {
-        if let Some(equal) = self.unclaimed.get_mut(&partition) {
-            equal.insert(owner);
+        if let Some(unclaimed) = self.unclaimed.get_mut(&partition) {
+            unclaimed.equal.insert(owner);
         }
     }
 
-    /// Claims the counters of the partitions in which that is true of all `others`.
-    pub(super) fn claim<I: Iterator<Item = NodeId>>(&mut self, others: impl Fn(PartitionId) -> I) {
-        self.unclaimed
-            .retain(|partition, equal| !others(*partition).all(|owner| equal.contains(&owner)));
+    /// Claims the counters of the partitions in which that is true of all `others`. Returns the last dots of their
+    /// retired actors, which belong in the partition clocks from now on.
+    pub(super) fn claim<I: Iterator<Item = NodeId>>(
+        &mut self,
+        others: impl Fn(PartitionId) -> I,
+    ) -> Vec<(PartitionId, Dot)> {
+        let claimed = self.unclaimed.extract(|partition, unclaimed| {
+            others(*partition).all(|owner| unclaimed.equal.contains(&owner))
+                || is_injected(Bug::LostWritesClaimed)
+        });
+        claimed.into_iter().filter_map(|(partition, it)| Some((partition, it.retired?))).collect()
     }
 
     /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.
     pub(super) fn position(&self, partition: PartitionId) -> LogPosition {
         self.reservation(partition).at
+    }
+
+    fn reservation_mut(&mut self, partition: PartitionId) -> &mut Reservation {
+        self.reservations.entry(partition).or_insert_with(|| {
+            if self.has_past {
+                self.unclaimed.insert(partition, Unclaimed::default());
+            }
+            Reservation::default()
+        })
     }
 
     fn reservation(&self, partition: PartitionId) -> Reservation {
@@ -194,7 +249,7 @@ mod tests {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
         for boot in 0..3 {
-            let mut counters = Counters::read(&store, &disk).unwrap().unwrap();
+            let mut counters = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
             assert_eq!(counters.used(PartitionId(7)), boot * RESERVED);
             for counter in boot * RESERVED + 1..=boot * RESERVED + 3 {
                 let mut batch = Batch::default();
@@ -228,7 +283,7 @@ mod tests {
             counters.renew(partition, &mut batch);
             store.apply(&batch, &mut disk).unwrap();
             counters.confirm_renewal(partition);
-            let read = Counters::read(&store, &disk).unwrap().unwrap();
+            let read = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
             assert_eq!(read.actor(partition, me), counters.actor(partition, me));
             actors.push(counters.actor(partition, me));
         }
@@ -236,6 +291,31 @@ mod tests {
         actors.sort();
         actors.dedup();
         assert_eq!(actors.len(), 4);
+    }
+
+    #[test]
+    fn counters_that_may_be_lost_are_claimed_only_after_a_comparison_with_all_owners() {
+        let mut disk = MemoryDisk::default();
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let (partition, me, owners) = (PartitionId(7), Incarnation(1), [NodeId(2), NodeId(3)]);
+        // The first start finds no reservation, and the second one retires the actor of the first.
+        for retired in [None, Some((partition, Dot { actor: me, counter: RESERVED }))] {
+            let mut counters = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
+            if retired.is_some() {
+                counters.retire(partition, me, 77);
+                assert_ne!(counters.actor(partition, me), me);
+            }
+            let mut batch = Batch::default();
+            let counter = counters.next(partition, &mut batch);
+            counters.confirm(partition, counter, store.apply(&batch, &mut disk).unwrap());
+            for owner in owners {
+                assert_eq!(counters.claim(|_| owners.into_iter()), []);
+                assert_eq!(counters.claimed(partition), 0);
+                counters.note_equal(partition, owner);
+            }
+            assert_eq!(counters.claim(|_| owners.into_iter()), retired.as_slice());
+            assert_eq!(counters.claimed(partition), counter);
+        }
     }
 
     #[test]
@@ -248,7 +328,7 @@ mod tests {
             let mut batch = Batch::default();
             batch.put(&key, value);
             store.apply(&batch, &mut disk).unwrap();
-            assert!(Counters::read(&store, &disk).unwrap().is_none(), "{key:?}");
+            assert!(Counters::read(&store, &disk, BootCount(2)).unwrap().is_none(), "{key:?}");
         }
     }
 }

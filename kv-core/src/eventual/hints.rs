@@ -339,13 +339,13 @@ impl Eventual {
     /// Removes objects that all owners have, unless they have changed since.
     fn remove_unowned<D: Disk>(&mut self, env: &mut Env<'_, D>, delivery: &Delivery) {
         let partition = delivery.partition;
-        let actor = self.counters.actor(partition, self.actor);
+        let is_own = |actor| self.counters.is_own(partition, self.actor, actor);
         let (mut changes, mut removed, mut has_own_writes) = (Changes::default(), 0, false);
         for (key, version) in &delivery.objects {
             if let Ok(Some((object, _))) = Self::load(env, partition, key)
                 && object.is_equivalent_to(version)
             {
-                has_own_writes |= object.clock().entries().any(|(known, _)| known == actor);
+                has_own_writes |= object.clock().entries().any(|(actor, _)| is_own(actor));
                 changes.remove(partition, key, &object);
                 removed += 1;
             }

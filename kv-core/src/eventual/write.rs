@@ -167,6 +167,9 @@ impl Eventual {
             return Err(RequestError::Busy);
         }
         let partition = operation.partition;
+        if let Some(start) = env.unchecked_start {
+            self.counters.retire(partition, self.actor, start);
+        }
         let mut changes = Changes::default();
         let counter = self.counters.next(partition, &mut changes.batch);
         let mut dot = Dot { actor: self.counters.actor(partition, self.actor), counter };

@@ -78,8 +78,22 @@ pub struct Actor {
     pub generation: Generation,
     /// The partitions of the shard.
     pub span: Span,
-    /// The position of the replica among those of the shard.
+    /// The position of the replica among those of the shard. A [temporary](Self::temporary) actor also sets the high byte.
     pub replica: u16,
+}
+
+impl Actor {
+    /// One of 255 other actors of the same replica, for a start at which it may have lost writes of its usual one.
+    #[must_use]
+    pub fn temporary(self, random: u64) -> Self {
+        Self { replica: self.replica | (1 + (random % 255) as u16) << 8, ..self }
+    }
+
+    /// The actor of the same replica that is not temporary.
+    #[must_use]
+    pub fn usual(self) -> Self {
+        Self { replica: self.replica & 0xff, ..self }
+    }
 }
 
 /// Consecutive partitions.

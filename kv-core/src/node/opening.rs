@@ -183,7 +183,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
     let restored = restored(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
-    let (counters, clocks) = counters_and_clocks(&store, &*disk)?;
+    let (counters, clocks) = counters_and_clocks(&store, &*disk, identity.boot)?;
     let (record, at) = record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
 
     let Identity { incarnation, boot: count, .. } = identity;
@@ -273,8 +273,9 @@ fn record_start(
 fn counters_and_clocks(
     store: &Store,
     disk: &impl Disk,
+    boot: BootCount,
 ) -> Result<(Counters, PartitionClocks), OpenError> {
-    let counters = Counters::read(store, disk)
+    let counters = Counters::read(store, disk, boot)
         .map_err(|fault| OpenError::Damaged("the counters", fault))?
         .ok_or(OpenError::Unreadable("a reservation"))?;
     let clocks =

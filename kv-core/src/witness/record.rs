@@ -36,6 +36,11 @@ impl Record {
         Self { starts, marks, is_saved: false, last_save: (0, 0) }
     }
 
+    /// The [`Start::id`] of the running process.
+    pub(super) fn start_id(&self) -> Option<u64> {
+        self.starts.last().map(|start| start.id)
+    }
+
     /// The past of this node's folder.
     #[must_use]
     pub fn past(&self, store: &Store) -> Past {

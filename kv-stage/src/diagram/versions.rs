@@ -138,11 +138,15 @@ impl Stage {
     fn causal_pair(&self, CausalDot { actor, counter }: CausalDot) -> (String, u64) {
         let writes_as = |node: &u16| {
             self.world.layout().and_then(|it| it.causal.actor(self.world.node_id(*node)))
-                == Some(actor)
+                == Some(actor.usual())
         };
         let Actor { generation, span, replica } = actor;
         let earlier = || format!("old {}.{}.{replica}", generation.0, span.start);
-        (self.nodes().find(writes_as).map_or_else(earlier, name), counter)
+        let current = |node| match actor == actor.usual() {
+            true => name(node),
+            false => format!("{}.{replica}", name(node)),
+        };
+        (self.nodes().find(writes_as).map_or_else(earlier, current), counter)
     }
 }
 

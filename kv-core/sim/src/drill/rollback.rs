@@ -49,18 +49,28 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     let (node, witness) = (cluster.index_of(owners[0]), cluster.index_of(owners[1]));
     let mut others = cluster.running();
     others.retain(|it| ![node, witness].contains(it));
-    let mut written = write(cluster, node, &[Keyspace::Eventual], 0..64)?;
+    // Without earlier writes, the image has no reservations.
+    let earlier = 64 * cluster.rng.below(2);
+    let mut written = write(cluster, node, &[Keyspace::Eventual], 0..earlier)?;
     cluster.run_for(cluster.span(2_000, 8));
     others.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
     // The Raft groups come to rest. If they lost committed entries here, they would stop and wait for an operator.
     cluster.run_for(cluster.span(25_000, 40));
     cluster.act(Action::TakeImage { node })?;
-    let shared = |key: &Bytes| layout.owners(layout.ring.partition_of(key))[..2] == owners[..2];
-    let mut keys = (64..).map(key).filter(shared);
-    for key in keys.by_ref().take(8) {
-        cluster.call_all([(node, Keyspace::Eventual.put(key.clone(), key.clone()))].into())?;
-        written.push((Keyspace::Eventual, key));
-    }
+    let shared = |key: Bytes| layout.owners(layout.ring.partition_of(&key))[..2] == owners[..2];
+    let mut eventual = (64..).filter(|number| shared(key(*number)));
+    let mut causal = shared_causal_keys(cluster, [node, witness]).into_iter();
+    let mut write_more = |cluster: &mut Cluster| -> Verdict {
+        written.extend(write(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))?);
+        written.extend(write(cluster, node, &[Keyspace::Causal], causal.by_ref().take(4))?);
+        // With tombstones, a node tells the other owners which of its own writes it has seen.
+        for (_, key) in write(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))? {
+            cluster.call_all([(node, Keyspace::Eventual.delete(key))].into())?;
+        }
+        cluster.run_for(cluster.span(10_000, 120));
+        Ok(())
+    };
+    write_more(cluster)?;
     cluster.act(Action::Revert { node, file: None })?;
     cluster.run_for(cluster.span(6_000, 4));
     cluster.act(Action::Crash { node: witness })?;
@@ -72,13 +82,7 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     cluster.call_all([(node, Keyspace::Causal.get(own))].into())?;
     others.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
     cluster.run_for(cluster.span(5_000, 20));
-    // With tombstones, a node tells the other owners which of its own writes it has seen.
-    for key in keys.take(8) {
-        let put = Keyspace::Eventual.put(key.clone(), key.clone());
-        cluster.call_all([(node, put)].into())?;
-        cluster.call_all([(node, Keyspace::Eventual.delete(key))].into())?;
-    }
-    cluster.run_for(cluster.span(10_000, 120));
+    write_more(cluster)?;
     require!(cluster.world.outdated_files(node).is_none(), "a second member has had the proof");
 
     cluster.act(Action::Restart { node: witness })?;
@@ -86,14 +90,23 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     require_values(cluster, &written)
 }
 
+/// The numbers of some causal keys that these two nodes and a third one replicate, if there are any.
+fn shared_causal_keys(cluster: &Cluster, nodes: [u16; 2]) -> Vec<u64> {
+    let is_shared = |number: &u64| {
+        let replicas = cluster.world.replicas(kv_core::Keyspace::Causal, &key(*number));
+        replicas.len() > 2 && nodes.iter().all(|node| replicas.contains(node))
+    };
+    (0..100).filter(is_shared).collect()
+}
+
 /// Writes the keys with these numbers through one node. Each key is its own value.
 fn write(
     cluster: &mut Cluster,
     node: u16,
     keyspaces: &[Keyspace],
-    numbers: core::ops::Range<u64>,
+    numbers: impl Iterator<Item = u64>,
 ) -> Verdict<Vec<(Keyspace, Bytes)>> {
-    let keys = keyspaces.iter().flat_map(|it| numbers.clone().map(|number| (*it, key(number))));
+    let keys = numbers.flat_map(|number| keyspaces.iter().map(move |it| (*it, key(number))));
     let written: Vec<_> = keys.collect();
     for some in written.chunks(8) {
         let puts =
