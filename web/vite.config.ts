@@ -12,12 +12,7 @@ const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 export default defineConfig({
   base: './',
   plugins: [svelte(), firstScene(), course(), consolePage(), delivery()],
-  resolve: {
-    alias: {
-      'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js'),
-      'kv-wasm-weakened': at('../kv-wasm/pkg-weakened/weakened.js'),
-    },
-  },
+  resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },
   // One script and one style sheet, which a page that is saved as one file contains.

@@ -8,6 +8,8 @@
 
 pub mod challenge;
 pub mod search;
+#[cfg(all(test, target_arch = "wasm32"))]
+mod tests;
 
 use kv_sim::{ActionRefused, share_link};
 use kv_stage::challenge::Game;

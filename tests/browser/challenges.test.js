@@ -8,8 +8,6 @@ const goal = (page) => page.locator('.goal');
 
 for (const challenge of CHALLENGES) {
   test(`the challenge "${challenge.name}" is solved with its goal in view`, async ({ page, open }) => {
-    const loaded = [];
-    page.on('request', (request) => loaded.push(request.url()));
     await page.setViewportSize({ width: 390, height: 664 });
     await open(`#challenge/${challenge.name}`);
     if (challenge.hasAttacks) {
@@ -23,9 +21,7 @@ for (const challenge of CHALLENGES) {
     if (challenge.hasAttacks) await button(page, 'Run 100 attacks').press('Enter');
     await page.locator('[data-status=solved]').waitFor();
     await expect(goal(page)).toBeInViewport({ ratio: 0.99 });
-    const removesRule = /^without /m.test(challenge.text);
-    expect(loaded.some((url) => url.includes('weakened'))).toBe(removesRule);
-    if (!removesRule) return;
+    if (!/^without /m.test(challenge.text)) return;
     await button(page, 'Replay against the correct core').press('Enter');
     await expect(goal(page)).toContainText('the same moves fail');
   });

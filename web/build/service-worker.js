@@ -12,8 +12,6 @@ const addressOf = (url) => new URL(url, registration.scope).href.replace(/(index
 const ADDRESSES = RELEASE.files.map(addressOf);
 /** The name of an asset changes with its contents. */
 const isAsset = (address) => address.startsWith(`${registration.scope}assets/`);
-/** The weakened core is large, and is kept only once a challenge has needed it. */
-const isOnDemand = (address) => address.startsWith(`${registration.scope}assets/weakened`);
 
 addEventListener('install', (event) => event.waitUntil(store()));
 addEventListener('activate', (event) => event.waitUntil(takeOver()));
@@ -24,8 +22,7 @@ addEventListener('fetch', (event) => {
 
 async function store() {
   const cache = await caches.open(CACHE);
-  const needed = ADDRESSES.filter((address) => !isOnDemand(address));
-  await cache.addAll(needed.map((address) => new Request(address, isAsset(address) ? {} : { cache: 'no-cache' })));
+  await cache.addAll(ADDRESSES.map((address) => new Request(address, isAsset(address) ? {} : { cache: 'no-cache' })));
 }
 
 async function takeOver() {
@@ -37,10 +34,6 @@ async function takeOver() {
 /** Everything but assets comes from the network if possible, so that a new release shows at once. */
 async function answer(request, address) {
   const stored = await caches.match(address, { cacheName: CACHE, ignoreVary: true });
-  if (stored !== undefined) return isAsset(address) ? stored : fetch(request).catch(() => stored);
-  const response = await fetch(request);
-  // If there is no room to keep it, it still works this time.
-  if (response.ok && isOnDemand(address))
-    await (await caches.open(CACHE)).put(address, response.clone()).catch(() => {});
-  return response;
+  if (stored === undefined) return fetch(request);
+  return isAsset(address) ? stored : fetch(request).catch(() => stored);
 }

@@ -11,7 +11,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 
-use crate::page::{self, Profile};
+use crate::page::{self, Effort, Profile};
 use crate::{shell, workspace};
 
 /// Names the folder of the page for the build script of kv-native.
@@ -20,7 +20,7 @@ const EMBED_PAGE: &str = "KV_EMBED_PAGE";
 /// Builds `target/dist/kv`, with or without profile-guided optimization.
 pub(crate) fn build(with_pgo: bool) -> Result<()> {
     ensure!(!with_pgo || cfg!(target_os = "linux"), "--pgo needs Linux; leave it out");
-    let page = page::build()?;
+    let page = page::build(Effort::Full)?;
     let kv = if with_pgo {
         pgo::build(&page)?
     } else {
@@ -40,7 +40,7 @@ pub(crate) fn build(with_pgo: bool) -> Result<()> {
 
 /// Installs `kv` in Cargo's folder for programs. Without Node.js, it has no page.
 pub(crate) fn install() -> Result<()> {
-    let page = page::build_if_possible()?;
+    let page = page::build_if_possible(Effort::Full)?;
     shell::step("install kv", "one file, beside Cargo's other programs", || {
         let mut cargo = workspace::cargo();
         cargo.args(["install", "--locked", "--path", "kv-native"]);
@@ -55,7 +55,7 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         let changes = shell::output(git.args(["status", "--porcelain"]))?;
         ensure!(changes.is_empty(), "nothing was published; first commit these files:\n{changes}");
     }
-    let page = page::build()?;
+    let page = page::build(Effort::Full)?;
     // Cargo caches packed crates by their version and build folder. In the folder of an earlier run, it would check
     // kv-native against that run's kv-core.
     let now = UNIX_EPOCH.elapsed()?.as_secs();

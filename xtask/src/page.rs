@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread;
 
 use anyhow::Result;
 use wasm_bindgen_cli_support::Bindgen;
@@ -22,23 +23,18 @@ pub(crate) enum Profile {
     Release,
 }
 
-/// Builds the WASM package into `kv-wasm/pkg`, and the one with the weakened core into `kv-wasm/pkg-weakened`.
-pub(crate) fn package(wasm: &Wasm) -> Result<()> {
-    shell::step("build the WASM package", "the page runs the simulator as WebAssembly", || {
-        package_directly(wasm, "release", "", &package_folder(), "kv_wasm")
-    })?;
-    shell::step("build the weakened core", "some challenges switch off a rule", || {
-        let folder = package_folder().with_file_name("pkg-weakened");
-        package_directly(wasm, "weakened", "bugs", &folder, "weakened")
-    })
+/// How much work goes into making the page small. It behaves the same either way.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effort {
+    /// For a browser on this machine.
+    Quick,
+    /// With link-time optimization, wasm-opt and the best compression.
+    Full,
 }
 
 /// Builds the page, and runs a script of `tests/browser` that uses it in Chromium.
 pub(crate) fn drive(script: &str, step: &str, why: &str) -> Result<()> {
-    setup::check_node()?;
-    let browser = Browser::ensure()?;
-    package(&Wasm::ensure()?)?;
-    let page = page()?;
+    let (browser, page) = (Browser::ensure()?, build(Effort::Full)?);
     shell::step(step, why, || shell::run(test::playwright(&browser, &page)?.args(["run", script])))
 }
 
@@ -49,61 +45,67 @@ pub(crate) fn package_folder() -> PathBuf {
 
 /// Takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
 /// same, except for the files that publish it with npm.
-fn package_directly(
-    wasm: &Wasm,
-    profile: &str,
-    features: &str,
-    folder: &Path,
-    name: &str,
-) -> Result<()> {
+fn package(wasm: &Wasm, effort: Effort) -> Result<()> {
     let mut cargo = wasm.command("cargo")?;
     cargo.args(["build", "--package", "kv-wasm", "--lib", "--target", "wasm32-unknown-unknown"]);
-    cargo.args(["--profile", profile, "--features", features]);
-    shell::run(setup::as_in_page(&mut cargo))?;
+    let profile = match effort {
+        Effort::Quick => "play",
+        Effort::Full => {
+            setup::as_in_page(&mut cargo);
+            "release"
+        }
+    };
+    shell::run(cargo.args(["--profile", profile]))?;
     let built = workspace::wasm_target_folder()?
         .join(format!("wasm32-unknown-unknown/{profile}/kv_wasm.wasm"));
     Bindgen::new()
         .input_path(built)
-        .out_name(name)
         .web(true)?
         .typescript(true)
         .omit_default_module_path(false)
-        .generate(folder)?;
-    let module = folder.join(format!("{name}_bg.wasm"));
+        .generate(package_folder())?;
+    if effort == Effort::Quick {
+        return Ok(());
+    }
+    let module = package_folder().join("kv_wasm_bg.wasm");
     let mut optimize = wasm.command("wasm-opt")?;
     optimize.arg(&module).arg("--output").arg(&module).args(workspace::wasm_opt_options()?);
     shell::run(&mut optimize)
 }
 
-/// Builds the page into `web/dist` and returns that folder. The WASM package must have been built before.
-pub(crate) fn page() -> Result<PathBuf> {
-    setup::install_packages("web")?;
+/// Builds the WASM package into `kv-wasm/pkg` and the page into `web/dist`, and returns the latter.
+pub(crate) fn build(effort: Effort) -> Result<PathBuf> {
+    setup::check_node()?;
+    let wasm = Wasm::ensure()?;
+    thread::scope(|scope| {
+        let npm = scope.spawn(|| setup::install_packages("web"));
+        shell::step(
+            "build the WASM package",
+            "the page runs the simulator as WebAssembly",
+            || package(&wasm, effort),
+        )?;
+        npm.join().expect("installing packages does not panic")
+    })?;
     shell::step("build the page", "static files for any web server", || {
-        shell::run(workspace::npm("web").args(["run", "build"]))
+        let mode = if effort == Effort::Quick { "quick" } else { "production" };
+        shell::run(workspace::npm("web").args(["run", "build", "--", "--mode", mode]))
     })?;
     Ok(workspace::root().join("web/dist"))
 }
 
-/// Builds the WASM package and the page, and returns the folder of the page.
-pub(crate) fn build() -> Result<PathBuf> {
-    setup::check_node()?;
-    package(&Wasm::ensure()?)?;
-    page()
-}
-
 /// Like [`build`], but without Node.js it only says what is missing.
-pub(crate) fn build_if_possible() -> Result<Option<PathBuf>> {
+pub(crate) fn build_if_possible(effort: Effort) -> Result<Option<PathBuf>> {
     if let Err(error) = setup::check_node() {
         eprintln!("warning: kv will work, but have no page: {error}");
         return Ok(None);
     }
-    build().map(Some)
+    build(effort).map(Some)
 }
 
 /// `cargo xtask page`: builds the page and exports it to a folder.
 pub(crate) fn export(folder: &Path) -> Result<()> {
     let folder = std::path::absolute(folder)?;
-    build()?;
+    build(Effort::Full)?;
     shell::step("export the page", "earlier releases stay below core/", || {
         shell::run(workspace::npm("web").args(["run", "--silent", "export", "--"]).arg(&folder))
     })

@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use crate::page::{self, Profile};
+use crate::page::{self, Effort, Profile};
 use crate::{shell, workspace};
 
 /// The number of nodes that `kv play` starts, at successive ports.
@@ -23,10 +23,10 @@ const NODES: u16 = 3;
 pub(crate) fn run() -> Result<()> {
     let page_port = free_port("KV_PLAY_PORT", 7700, 1)?;
     free_port("KV_PLAY_NODES", 7101, NODES)?;
-    println!("==> build kv in the background: the nodes and the client (about four minutes, once)");
+    println!("==> build kv in the background: the nodes and the client (a few minutes, once)");
     let mut kv =
         Background::start(shell::in_background(&page::build_kv(Profile::Play)).arg("--quiet"))?;
-    let page = page::build_if_possible()?;
+    let page = page::build_if_possible(Effort::Quick)?;
     let mut preview = None;
     if let Some(page) = &page
         && kv.0.try_wait()?.is_none()

@@ -46,7 +46,7 @@ impl Game {
         let bug = challenge.without.filter(|_| core == Core::AsWritten).map(|rule| rule.bug);
         if bug.is_some() && !cfg!(feature = "bugs") {
             return refuse(
-                "this challenge switches off a rule, which only the weakened core can do",
+                "this challenge switches off a rule, which needs a build with the feature `bugs`",
             )?;
         }
         // The preparation runs with all rules, so both cores begin in the same state.

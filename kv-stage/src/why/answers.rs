@@ -36,7 +36,7 @@ impl Why<'_> {
         missed: &MissedWrite<'_>,
     ) -> String {
         let value = missed.value.map_or_else(|| "the delete".into(), |value| text(value));
-        // A strong answer names no nodes. Only a weakened core gives one that is old.
+        // A strong answer names no nodes. It can be old only if a rule is switched off.
         let [holders, readers] =
             [missed.witness, record].map(|it| match it.operation.is_strong() {
                 true => vec![it.node],

@@ -6,7 +6,7 @@
   import { messageOf } from '../state/format';
   import { pack } from '../state/packing';
   import type { Game } from './game.svelte';
-  import { forPlayers, packSolution, variantOf } from './solution';
+  import { forPlayers, packSolution } from './solution';
 
   const { game, title }: { game: Game; title: string } = $props();
   const { source, moves } = $derived(game.solution);
@@ -50,7 +50,7 @@
     onfocus={({ currentTarget }) => currentTarget.select()} />
   <CopyButton label="Copy link" text={urlOf('page', fragment)} />
   <p class="more">
-    {#if variantOf(source) === 'correct'}<button class="link" onclick={save}>Download as one HTML file</button>{/if}
+    <button class="link" onclick={save}>Download as one HTML file</button>
     <a class="link" href="#write={packed}">Edit a copy</a>
   </p>
   {#if error}<p role="alert">{error}</p>{/if}

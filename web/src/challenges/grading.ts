@@ -4,7 +4,7 @@ import { Simulated } from '../source/simulated';
 import { Crashed } from '../source/source';
 import { parseAddress } from '../state/address';
 import { messageOf } from '../state/format';
-import { unpackSolution, unplayed, variantOf } from './solution';
+import { unpackSolution, unplayed } from './solution';
 
 export class Grading {
   private worker: Simulated;
@@ -13,7 +13,7 @@ export class Grading {
 
   /** `source` is the teacher's text of the challenge. */
   constructor(private readonly source: string) {
-    this.worker = new Simulated(variantOf(source));
+    this.worker = new Simulated();
   }
 
   /** The par of the challenge. Fails if its text has a mistake. */
@@ -39,7 +39,7 @@ export class Grading {
       if (address.kind !== 'solution') throw new Error('the link contains no moves; ask for the one behind “Hand in”');
       return await this.worker.call('grade', this.source, await unpackSolution(address));
     } catch (error) {
-      if (error instanceof Crashed) this.worker = new Simulated(variantOf(this.source));
+      if (error instanceof Crashed) this.worker = new Simulated();
       return { result: 'rejected', reason: messageOf(error), moves: undefined };
     }
   }

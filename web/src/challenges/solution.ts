@@ -1,15 +1,9 @@
 /** The texts of challenges, and the links of their solutions. Nothing in a link is trusted. */
 import type { Solution } from 'kv-wasm';
-import type { Variant } from '../source/core';
 import { pack, unpack } from '../state/packing';
 
 export function isChallenge(source: string): boolean {
   return /^\s*(goal|allow|attacks|par) /m.test(source);
-}
-
-/** The core that a script needs. */
-export function variantOf(source: string): Variant {
-  return /^\s*without /m.test(source) ? 'weakened' : 'correct';
 }
 
 /** A challenge as players get it: without its solution and its comments. */

@@ -1,6 +1,6 @@
 /** Plays the text in the editor in a worker of its own, because a text may keep that busy for a long time. */
 import type { Board, Scene } from 'kv-wasm';
-import { isChallenge, unplayed, variantOf } from '../challenges/solution';
+import { isChallenge, unplayed } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
 import { messageOf } from '../state/format';
 
@@ -18,7 +18,7 @@ export class Preview {
   /** Shows a challenge, or a step of a lesson, and then checks all of it. Returns whether it has no mistake. */
   async check(source: string, step: number): Promise<boolean> {
     this.stop();
-    const worker = (this.worker = new Simulated(variantOf(source)));
+    const worker = (this.worker = new Simulated());
     try {
       const game = await (isChallenge(source)
         ? worker.call('challenge', unplayed(source), 'as_written')

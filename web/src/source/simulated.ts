@@ -1,9 +1,8 @@
 /** A simulated cluster in a worker of its own. */
 import type { Subject } from 'kv-wasm';
-import { loadCore, type Variant } from './core';
+import { loadCore } from './core';
 import { Crashed, type Source, type Tape, type Wanted } from './source';
-import type { Answer, Calls } from './calls';
-import WeakenedWorker from './weakened-worker.ts?worker';
+import type { Answer, Calls } from './worker';
 // Inline, so that the page also works as a single file.
 import CoreWorker from './worker.ts?worker&inline';
 
@@ -17,17 +16,19 @@ export class Simulated implements Source {
     setTwin: (slider, value) => this.call('setTwin', slider, value),
   };
 
-  private worker: Worker | undefined;
+  private readonly worker = new CoreWorker();
   private readonly pending: ((answer: Answer) => void)[] = [];
   private readonly started: Promise<void>;
   private failure: Answer | null = null;
-  private isClosed = false;
 
-  constructor(variant: Variant = 'correct') {
-    // The usual worker starts while its core loads. The other one is a file, which exists only if its core does.
-    if (variant === 'correct') this.listenTo(new CoreWorker());
-    this.started = loadCore(variant).then(
-      (module) => void (this.isClosed || (this.worker ?? this.listenTo(new WeakenedWorker())).postMessage(module)),
+  constructor() {
+    this.worker.onmessage = ({ data }: MessageEvent<Answer>) => {
+      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
+      else this.pending.shift()?.(data);
+    };
+    this.worker.onerror = () => this.fail('the simulator could not be started; reload the page');
+    this.started = loadCore().then(
+      (module) => this.worker.postMessage(module),
       ({ message }: Error) => this.fail(message),
     );
   }
@@ -49,24 +50,14 @@ export class Simulated implements Source {
   }
 
   async call<Name extends keyof Calls>(name: Name, ...parameters: Parameters<Calls[Name]>) {
-    void this.started.then(() => this.failure ?? this.worker?.postMessage([name, parameters]));
+    void this.started.then(() => this.failure ?? this.worker.postMessage([name, parameters]));
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
     if ('error' in answer) throw new (answer.crashed ? Crashed : Error)(answer.error, { cause: answer.cause });
     return answer.value as ReturnType<Calls[Name]>;
   }
 
   close(): void {
-    this.isClosed = true;
-    this.worker?.terminate();
-  }
-
-  private listenTo(worker: Worker): Worker {
-    worker.onmessage = ({ data }: MessageEvent<Answer>) => {
-      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
-      else this.pending.shift()?.(data);
-    };
-    worker.onerror = () => this.fail('the simulator could not be started; reload the page');
-    return (this.worker = worker);
+    this.worker.terminate();
   }
 
   private fail(error: string): void {

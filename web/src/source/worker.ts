@@ -1,5 +1,95 @@
-/** The worker that runs the correct core. */
+/**
+ * The worker that runs the core. Its first message is the compiled module. It answers each further one with a result
+ * or an error, in order.
+ */
 import * as core from 'kv-wasm';
-import { serve } from './calls';
+import type { Snapshot, Wanted } from './source';
 
-serve(core);
+export type Calls = typeof calls;
+/** The `cause` of a mistake in a lesson is the number of its line. */
+export type Answer = { value: unknown } | { error: string; cause?: unknown; crashed: boolean };
+
+/** For how many milliseconds a call may play frames: for the next picture, and on the way to a moment. */
+const [PLAY_MS, WORK_MS] = [30, 70];
+
+let simulation: core.Simulation | null = null;
+let search: core.Search | null = null;
+
+const calls = {
+  start: (script: string, step: number) => void (simulation = new core.Simulation(script, step)),
+  load: (recording: core.Recording) => void (simulation = core.Simulation.load(recording)),
+  open: (step: number) => current().open(step),
+  act: (command: string) => current().act(command),
+  play: (frames: number) => current().play(frames, PLAY_MS),
+  seek: (frame: number) => current().seek(frame),
+  switchTo: (branch: number) => current().switch(branch),
+  pin: (slider: string, value: number) => current().pin(slider, value),
+  setTwin: (slider: string | undefined, value: number) => current().set_twin(slider, value),
+  why: (subject: core.Subject) => current().why(subject),
+  look({ traffic, overview, focus, panel }: Wanted): Snapshot | number {
+    const running = current();
+    if (running.work(WORK_MS)) return running.frame();
+    return {
+      scene: running.scene(traffic),
+      overview: overview ? running.overview() : undefined,
+      diagram: focus && running.diagram(focus),
+      details: panel && running.details(panel),
+    };
+  },
+  recording: () => current().recording(),
+  link: () => ({ run: current().link(), build: core.build() }),
+  lab: (nodes: number, seed: string) => core.lab_script(nodes, seed),
+  draft: (run: string) => core.draft_lesson(run),
+  origin: (run: string, build: string) => ({ ...core.read_link(run), ...(build && { build }), ownBuild: core.build() }),
+  /** Plays all steps of a lesson, and fails at its first mistake. */
+  check(script: string): void {
+    calls.start(script, 0);
+    const running = current();
+    running.open(running.scene('hidden').text.steps - 1);
+    running.act('go');
+    while (running.scene('hidden').text.phase === 'playing') running.play(1_000, Infinity);
+  },
+  challenge(solution: core.Solution, against: core.Core) {
+    simulation = core.Simulation.challenge(solution, against);
+    return { board: simulation.board(), build: core.build() };
+  },
+  make: (command: string) => changeGame((game) => game.make(command)),
+  undo: (moves: number) => changeGame((game) => game.undo(moves)),
+  attackSettings: () => changeGame((game) => game.attack(WORK_MS)),
+  grade: (source: string, solution: core.Solution) => core.grade(source, solution),
+  verify: (source: string) => core.verify(source),
+  /** Attacks the cluster of a seed. If the run breaks a guarantee, `shrink` makes it smaller step by step. */
+  attack: (attack: core.Attack, seed: number) => (search ??= new core.Search(attack)).attack(seed),
+  shrink(): core.Attempt {
+    if (search === null) throw new Error('no failing run has been found yet');
+    return search.shrink();
+  },
+  script: () => search?.script() ?? null,
+};
+
+function changeGame(change: (game: core.Simulation) => void): core.Board {
+  change(current());
+  return current().board();
+}
+
+function current(): core.Simulation {
+  if (simulation === null) throw new Error('no run has been started');
+  return simulation;
+}
+
+function answer([name, parameters]: [keyof Calls, unknown[]]): Answer {
+  try {
+    return { value: Reflect.apply(calls[name], null, parameters) };
+  } catch (error) {
+    // A panic throws a string, and a lack of memory traps.
+    if (!(error instanceof Error) || error instanceof WebAssembly.RuntimeError || error instanceof RangeError) {
+      return { error: String(error), crashed: true };
+    }
+    return { error: error.message, cause: error.cause, crashed: false };
+  }
+}
+
+self.onmessage = ({ data: module }: MessageEvent<WebAssembly.Module>) => {
+  core.initSync({ module });
+  self.onmessage = ({ data }) => self.postMessage(answer(data));
+};

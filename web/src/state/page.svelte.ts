@@ -3,7 +3,7 @@ import type { Core, Scene, Solution } from 'kv-wasm';
 import { MediaQuery } from 'svelte/reactivity';
 import firstScene from 'virtual:first-scene';
 import { Game } from '../challenges/game.svelte';
-import { forPlayers, packSolution, unpackSolution, unplayed, variantOf } from '../challenges/solution';
+import { forPlayers, packSolution, unpackSolution, unplayed } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
 import { currentFragment, handOver, parseAddress, parseMode, type Address } from './address';
 import {
@@ -292,7 +292,7 @@ export class Page {
     const script = forPlayers(solution.source);
     const entry = await entryWith((text) => forPlayers(text) === script);
     if (!isWanted()) return;
-    const source = new Simulated(core === 'correct' ? core : variantOf(script));
+    const source = new Simulated();
     [this.candidate, this.progress] = [source, 0];
     const { board, build } = await source.call('challenge', solution, core);
     const snapshot = await source.look({ traffic: 'hidden' });

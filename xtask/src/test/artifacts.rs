@@ -7,8 +7,8 @@ use std::thread;
 use anyhow::{Result, anyhow};
 
 use super::{Area, native};
-use crate::page;
-use crate::setup::{self, Browser, Wasm};
+use crate::page::{self, Effort};
+use crate::setup::{self, Browser};
 
 /// The tools and builds of one run of the tests.
 #[derive(Default)]
@@ -16,7 +16,6 @@ pub(super) struct Artifacts<'a> {
     areas: &'a [Area],
     programs: OnceLock<Result<()>>,
     node_tools: OnceLock<Result<NodeTools>>,
-    wasm: OnceLock<Result<Wasm>>,
     page: OnceLock<Result<PathBuf>>,
     browser: OnceLock<Result<Browser>>,
 }
@@ -63,14 +62,9 @@ impl<'a> Artifacts<'a> {
         })
     }
 
-    /// The tools that build WebAssembly.
-    pub(super) fn wasm(&self) -> Result<&Wasm> {
-        once(&self.wasm, || setup::check_node().and_then(|()| Wasm::ensure()))
-    }
-
     /// The folder of the built page.
     pub(super) fn page(&self) -> Result<&PathBuf> {
-        once(&self.page, || page::package(self.wasm()?).and_then(|()| page::page()))
+        once(&self.page, || page::build(Effort::Full))
     }
 
     /// Chromium and its driver.

@@ -16,13 +16,14 @@ pub(super) fn wasm(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
     setup::ensure_wasm_pack()?;
     // The page comes first, because it needs the same build folder, and other areas wait for it.
     artifacts.page()?;
-    let (wasm, browser) = (artifacts.wasm()?, artifacts.browser()?);
+    let (wasm, browser) = (&Wasm::ensure()?, artifacts.browser()?);
     no_std::check(wasm)?;
     compare_packages(wasm)?;
     shell::step("run the WASM tests", "the core behaves the same in Chromium", || {
         let mut command = wasm.command("wasm-pack")?;
         command.args(["test", "--headless", "--chrome", "--chromedriver"]).arg(&browser.driver);
-        command.args(["--mode", "no-install", "kv-wasm"]);
+        // With the page's settings, the tests run the code that readers get, and need not compile it again.
+        setup::as_in_page(command.args(["--release", "--mode", "no-install", "kv-wasm"]));
         // The default of 20 s is for all tests together, which need much longer.
         command.env("WASM_BINDGEN_TEST_TIMEOUT", "900");
         shell::run(command.envs(selection.size()))
@@ -58,7 +59,7 @@ pub(crate) fn playwright(browser: &Browser, page: &Path) -> Result<Command> {
     Ok(npm)
 }
 
-/// Checks that wasm-pack builds the same package as [`page::package`] has built without it.
+/// Checks that wasm-pack builds the same package as [`page::build`] has built without it.
 fn compare_packages(wasm: &Wasm) -> Result<()> {
     shell::step("build the WASM package with wasm-pack", "it must be the same", || {
         let folder = workspace::wasm_target_folder()?.join("package");

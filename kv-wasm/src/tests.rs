@@ -1,7 +1,5 @@
 //! The tests that run as WebAssembly in a browser.
 
-#![cfg(target_arch = "wasm32")]
-
 mod interface;
 mod parity;
 

@@ -3,13 +3,13 @@
 //!
 //! The test of the same name in the `tests` crate writes the expected hashes, and explains them.
 
-#[path = "../../tests/tests/parity/storage.rs"]
+#[path = "../../../tests/tests/parity/storage.rs"]
 mod storage;
 
 use kv_sim::nemesis;
 use wasm_bindgen_test::wasm_bindgen_test;
 
-const RECORD: &str = include_str!("../../tests/parity.txt");
+const RECORD: &str = include_str!("../../../tests/parity.txt");
 /// How many of the recorded runs are compared. `cargo xtask soak` compares all.
 const RUNS: usize = if option_env!("KV_SOAK").is_some() { 200 } else { 40 };
 

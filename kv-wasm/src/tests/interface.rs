@@ -2,11 +2,12 @@
 //! message.
 
 use js_sys::{JSON, Reflect};
-use kv_wasm::search::{Attack, Search};
-use kv_wasm::{Simulation, lab_script, read_link};
 use tsify::{Ts, Tsify};
 use wasm_bindgen::JsValue;
 use wasm_bindgen_test::wasm_bindgen_test;
+
+use crate::search::{Attack, Search};
+use crate::{Simulation, lab_script, read_link};
 
 #[wasm_bindgen_test]
 fn a_recording_passes_through_json_and_shows_the_same_scene() {
