@@ -147,17 +147,17 @@ fn quorums_that_do_not_overlap_cause_violations_that_shrink_to_a_few_actions() {
             let report = trial::of_seed(seed, &quorums(1, 1, property)).unwrap();
             report.violation.is_some().then_some(report)
         });
-        // Shrinking may end early if no single step helps, so the smallest of a few results counts.
-        let smallest = failed.take(4).map(|report| {
-            let mut shrinking = Shrinking::new(report).unwrap();
-            while !shrinking.is_done() {
-                shrinking.step();
+        // Shrinking may end early if no single step helps, so a few runs compete. The smallest takes the next step.
+        let mut runs: Vec<_> = failed.take(4).filter_map(Shrinking::new).collect();
+        let actions = |run: &Shrinking| run.best().schedule.actions.len();
+        let best = loop {
+            let open = runs.iter_mut().filter(|run| !run.is_done());
+            let run = open.min_by_key(|run| actions(run)).expect("no run shrinks to six actions");
+            run.step();
+            if run.is_done() && actions(run) <= 6 {
+                break run.best();
             }
-            shrinking.best().clone()
-        });
-        let best = smallest.min_by_key(|report| report.schedule.actions.len());
-        let best = best.expect("no run has a violation");
-        assert!(best.schedule.actions.len() <= 6, "{:?}", best.schedule.actions);
+        };
         assert_eq!(best.run.actions, best.schedule.actions, "the run contains further actions");
         for seed in 0..test_or_soak(4, 20) {
             let report = trial::of_seed(seed, &quorums(2, 2, property)).unwrap();
