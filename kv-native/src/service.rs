@@ -32,13 +32,14 @@ pub(crate) mod users;
 pub(crate) mod watch;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::settings::Setting;
 use kv_core::node::NodeView;
-use tokio::sync::watch::Receiver;
+use tokio::sync::watch::{Receiver, Sender};
 
 use crate::server::driver::{Caller, Handle, PublishedState};
 use crate::server::limits::Reservation;
@@ -63,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) own_addresses: Vec<String>,
     /// Whether other machines can connect to any address that it listens on.
     pub(crate) listens_to_others: bool,
+    /// When a proxy that serves other machines last asked for the ring.
+    pub(crate) open_proxy_seen: Sender<Option<Instant>>,
     /// The shards of the `causal` keyspace that the node was started with.
     pub(crate) first_shards: Option<ShardingChange>,
     /// Becomes true when the node stops, which ends all watches.

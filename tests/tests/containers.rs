@@ -279,7 +279,8 @@ fn each_service_lists_the_addresses_of_all_nodes() {
         let own = format!("{}@{}", service.name, service.flags["--advertise"]);
         assert!(listed.contains(&own.as_str()), "{own}");
 
-        let [(_, inside)] = service.ports.as_slice() else { panic!("one port") };
+        let [(outside, inside)] = service.ports.as_slice() else { panic!("one port") };
+        assert!(outside.starts_with("127.0.0.1:"), "other machines can reach {outside}");
         assert_eq!(split(&service.flags["--listen"]).1, *inside);
         let [(volume, folder), shared] = service.volumes.as_slice() else { panic!("two volumes") };
         assert!(volumes.contains(volume) && volumes.contains(&shared.0), "{volume}");
@@ -341,5 +342,6 @@ fn the_commands_of_the_services_start_one_cluster() {
             let all = services.iter().all(|service| names.contains(service.name.as_str()));
             if all && names.len() == 3 { Ok(()) } else { Err(members.to_string()) }
         });
+        node.get("/ws/peer").is(403).expect("a link needs the secret");
     }
 }

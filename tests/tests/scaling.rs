@@ -97,5 +97,13 @@ fn the_command_of_the_pods_founds_a_cluster_that_a_fourth_pod_joins() {
     for node in &cluster.nodes {
         eventually("the pod is ready", || node.get(probe).is(200));
         assert_eq!(node.get("/v1/status").json()["cluster"]["partitions"], 256);
+        node.get("/ws/peer").is(403).expect("a link needs the secret");
+    }
+    let administrator = br#"{"password":"correct horse","roles":["root"]}"#;
+    cluster.nodes[0].put("/v1/auth/users/ann", administrator).is(200).unwrap();
+    cluster.nodes[0].put("/v1/auth/enabled", b"true").is(200).unwrap();
+    for node in &cluster.nodes {
+        eventually("a client needs a token", || node.get("/v1/strong/keys/k").is(401));
+        eventually("the probe needs none", || node.get(probe).is(200));
     }
 }

@@ -134,6 +134,8 @@ pub enum Exposure {
     PrivateNetworks,
     /// All that reach the port.
     Everyone,
+    /// Those that a `kv proxy` lets in.
+    ProxyClients,
 }
 
 impl fmt::Display for Exposure {
@@ -141,6 +143,7 @@ impl fmt::Display for Exposure {
         f.write_str(match self {
             Self::PrivateNetworks => "every machine on a private network",
             Self::Everyone => "every machine that reaches the port",
+            Self::ProxyClients => "every machine that uses its proxy",
         })
     }
 }

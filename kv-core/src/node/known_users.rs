@@ -44,9 +44,6 @@ pub(super) struct KnownUsers {
     others: Set<NodeId>,
     /// The epoch of this node's layout.
     epoch: Epoch,
-    has_users: bool,
-    /// Whether this node has caught up with the metadata group at any time since it started or joined.
-    has_caught_up: bool,
     /// The nodes that may have a later layout.
     awaited: Map<NodeId, Awaited>,
     /// Until when the messages that arrive may be old ones, which have piled up.
@@ -90,16 +87,15 @@ impl KnownUsers {
     }
 
     /// Takes in the first layout of a cluster, after a start or a join. Every member may have a later one.
-    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, has_users: bool, others: Set<NodeId>) {
-        self.has_caught_up = false;
+    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: Set<NodeId>) {
         self.reads.before_doubt = self.reads.begun;
         self.awaited.clear();
         others.iter().for_each(|node| self.await_node(*node, now + SLOW_WAIT));
-        (self.epoch, self.has_users, self.others) = (epoch, has_users, others);
+        (self.epoch, self.others) = (epoch, others);
     }
 
     /// Takes in a later layout of the same cluster.
-    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, has_users: bool, others: Set<NodeId>) {
+    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, others: Set<NodeId>) {
         if !self.is_current() {
             let added: Vec<NodeId> =
                 others.iter().copied().filter(|node| !self.others.contains(node)).collect();
@@ -109,7 +105,7 @@ impl KnownUsers {
             others.contains(node) && awaited.epoch.is_none_or(|theirs| epoch < theirs)
         });
         self.backlog_until = self.backlog_until.filter(|_| !others.is_empty());
-        (self.epoch, self.has_users, self.others) = (epoch, has_users, others);
+        (self.epoch, self.others) = (epoch, others);
     }
 
     /// Records that a timer of the node is due at this time.
@@ -172,11 +168,6 @@ impl KnownUsers {
         }
     }
 
-    /// Records that this node has applied what the leader of the metadata group has committed.
-    pub(super) fn on_caught_up(&mut self) {
-        self.has_caught_up = true;
-    }
-
     /// Begins a check. `patience` is how long the metadata group may take to confirm the users.
     pub(super) fn check(
         &mut self,
@@ -216,7 +207,6 @@ impl KnownUsers {
         if self.reads.before_doubt < read {
             self.awaited.clear();
             self.backlog_until = None;
-            self.has_caught_up = true;
         }
     }
 
@@ -249,12 +239,10 @@ impl KnownUsers {
         self.awaited.is_empty() && self.backlog_until.is_none() || is_injected(Bug::OldUsersTrusted)
     }
 
-    /// A cluster without users has no rights to protect, but only a node that has caught up once knows that it is in one.
+    /// A layout without users needs a read too: the cluster may have got its first ones since.
     fn passes(&self, check: &Check) -> bool {
         self.is_current()
-            && (check.certainty == Certainty::Current
-                || check.after_read < self.reads.succeeded
-                || self.has_caught_up && !self.has_users)
+            && (check.certainty == Certainty::Current || check.after_read < self.reads.succeeded)
     }
 
     fn expect_backlog(&mut self, now: Mono) {

@@ -285,12 +285,12 @@ impl Node {
     /// Takes note of the users and members of a new layout, which may be the first since a start or a join.
     pub(super) fn note_users(&mut self, now: Now, is_first: bool) {
         let Some(layout) = self.cluster.layout() else { return };
-        let (me, has_users) = (self.cluster.hello().node, !layout.auth.users.is_empty());
+        let me = self.cluster.hello().node;
         let members = self.cluster.membership().into_iter().flat_map(|it| it.members.keys());
         let others = members.copied().filter(|node| *node != me).collect();
         match is_first {
-            true => self.known_users.begin(now.mono, layout.epoch, has_users, others),
-            false => self.known_users.adopt(now.mono, layout.epoch, has_users, others),
+            true => self.known_users.begin(now.mono, layout.epoch, others),
+            false => self.known_users.adopt(now.mono, layout.epoch, others),
         }
     }
 
@@ -325,9 +325,6 @@ impl Node {
     /// Takes the finished reads. They count only if the layout contains all that the group has handed out.
     pub(super) fn finish_metadata_reads(&mut self) {
         let is_applied = self.groups.unapplied(METADATA) == 0;
-        if is_applied && self.groups.get(METADATA).is_some_and(Group::is_caught_up) {
-            self.known_users.on_caught_up();
-        }
         while let Some((read, result)) = self.groups.next_read_of(METADATA) {
             if is_applied && result.is_ok() {
                 self.known_users.on_read(read);

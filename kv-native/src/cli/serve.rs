@@ -154,6 +154,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         security: Arc::clone(&security),
         own_addresses: setup.own_addresses.clone(),
         listens_to_others: listens_to_others(&listeners),
+        open_proxy_seen: watch::Sender::new(None),
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
         counts: Counts::default(),

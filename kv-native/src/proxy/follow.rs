@@ -1,5 +1,6 @@
 //! Finds out where keys are: asks the servers whether they are in a cluster, and for its ring.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use kv_core::model::error::Code;
 use tokio::time::{sleep, timeout};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::Proxy;
 use super::placement::Placement;
@@ -27,10 +28,12 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 impl Proxy {
     /// Asks all servers again and again. Their answers also show which of them are up. Never returns.
     pub(super) async fn follow_servers(self: Arc<Self>) {
+        let mut refusals = BTreeSet::new();
         loop {
             let current = Arc::clone(&self.placement.borrow());
             let asked = current.all_servers(&self.servers).into_iter();
             let answers = join_all(asked.map(|server| self.ring_of(server))).await;
+            refusals = log_refusals(&refusals, answers.iter().filter_map(|it| it.as_ref().err()));
             let failure = answers.iter().find_map(|answer| answer.as_ref().err().cloned());
             let rings: Vec<(Arc<Server>, Ring)> = answers.into_iter().flatten().collect();
             let is_unknown = matches!(*current, Placement::Unknown(_));
@@ -55,9 +58,38 @@ impl Proxy {
         let answer = timeout(WAIT, call).await.map_err(|_| server.late())??;
         match serde_json::from_slice(&answer.body) {
             Ok(ring) if answer.status == StatusCode::OK => Ok((server, ring)),
-            _ => Err(answer.failure(&server)),
+            _ => Err(for_operator(answer.failure(&server), &server)),
         }
     }
+}
+
+/// Rewords a refusal of the proxy's own request. The server's advice is for clients, who can do nothing about it.
+fn for_operator(failure: Failure, server: &Server) -> Failure {
+    let advice = match failure.code() {
+        Code::Unauthenticated | Code::TokenEnded | Code::PermissionDenied => {
+            "start the proxy with --token-file and a valid token of a user with the role view"
+        }
+        Code::InsecureConnection => {
+            "let that node accept plain HTTP from it, with --plain-http-from"
+        }
+        _ => return failure,
+    };
+    let message = format!(
+        "{} refuses the proxy itself; nothing was changed. The operator must {advice}",
+        server.address
+    );
+    Failure::new(failure.code(), message)
+}
+
+/// Logs the refusals that are new since the last round, and returns all of this round.
+fn log_refusals<'a>(
+    before: &BTreeSet<String>,
+    failures: impl Iterator<Item = &'a Failure>,
+) -> BTreeSet<String> {
+    let refusals = failures.filter(|failure| failure.status().is_client_error());
+    let refusals: BTreeSet<String> = refusals.map(|failure| failure.message().into()).collect();
+    refusals.difference(before).for_each(|message| warn!("{message}"));
+    refusals
 }
 
 /// The placement as long as no server has said where keys are, with the failure of one of them.

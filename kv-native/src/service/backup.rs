@@ -14,6 +14,8 @@ use kv_core::model::id::{NodeId, PartitionId};
 use super::{Error, Service};
 use crate::server::auth::new_key;
 
+const NO_CREDENTIALS: &str = "passwords and tokens are left out, because the node could not confirm its users; after kv node --restore, begin with kv auth reset";
+
 impl Service {
     /// The page at a position, or the first one. With `stale`, no quorum is needed, and the page may come with a
     /// description of what is left out.
@@ -44,8 +46,8 @@ impl Service {
         }
     }
 
-    /// The first page has the keys that sign tokens, so it needs confirmed users, like a token. A stale backup that
-    /// cannot have them gets new keys instead.
+    /// The first page has the hashes of passwords and the keys that sign tokens, so it needs confirmed users, like a
+    /// token. A stale backup that cannot have them gets no passwords, and new keys.
     async fn first_page(&self, stale: bool) -> Result<(Progress, Option<String>), Error> {
         let is_confirmed = match self.users().confirm_administrator().await {
             Err(RequestError::Unavailable(_)) if stale => false,
@@ -57,7 +59,8 @@ impl Service {
         if !is_confirmed {
             for user in Arc::make_mut(&mut layout.auth).users.values_mut() {
                 user.key = new_key().map_err(Error::System)?;
-                gap = Some("tokens (users must log in again)".into());
+                user.password = None;
+                gap = Some(NO_CREDENTIALS.into());
             }
         }
         Ok((Progress::first(&layout, &view.choices), gap))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kv_core::model::auth::{Auth, AuthChange, Grant};
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::admin::{AdminRequest, Certainty};
 use tracing::warn;
 
@@ -77,9 +77,14 @@ impl Users<'_> {
     /// All users and roles. This includes keys and password hashes, which no client may see.
     pub(crate) fn list(self) -> Result<Arc<Auth>, Error> {
         // Read first: the check is then by these users or by later ones.
-        let auth = self.auth();
+        let auth = self.of_member();
         self.0.check_administrator()?;
-        Ok(auth)
+        Ok(auth?)
+    }
+
+    /// Whether the cluster requires tokens. Anybody may ask.
+    pub(crate) fn are_required(self) -> Result<bool, Error> {
+        Ok(self.of_member()?.enabled)
     }
 
     /// Sets whether the cluster requires tokens.
@@ -165,6 +170,13 @@ impl Users<'_> {
 
     async fn change(self, change: AuthChange) -> Result<(), Error> {
         self.0.cluster().request(AdminRequest::ChangeAuth(change)).await.map(drop)
+    }
+
+    /// Only a member knows the users of its cluster.
+    fn of_member(self) -> Result<Arc<Auth>, Unavailable> {
+        let status = self.0.status();
+        let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
+        status.is_member().then(|| Arc::clone(&layout.auth)).ok_or(Unavailable::Removed)
     }
 
     fn auth(self) -> Arc<Auth> {

@@ -1,6 +1,7 @@
 //! A node that has missed changes of the users: it was stopped, paused or cut off.
 
 use std::fs;
+use std::process::Stdio;
 use std::thread;
 
 use kv_tests::cluster::Cluster;
@@ -103,7 +104,10 @@ fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
 
 #[test]
 fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
+    const HASH: &str = "$argon2";
     let mut secured = with_bob();
+    let confirmed = secured.ask(0, "ann", "GET", "/v1/backup?stale=1", "");
+    assert!(String::from_utf8_lossy(&confirmed.body).contains(HASH));
     let bob = secured.token("bob");
     secured.cluster.nodes[2].stop("TERM");
     remove_bob(&secured);
@@ -112,6 +116,12 @@ fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
     let read = ("GET", "/v1/eventual/keys/k?r=1", "");
     eventually("the node serves by the users that it has", || call(node, &bob, read).is(404));
     let (node, bob) = (&*node, &bob);
+    let backup =
+        command(&["backup", "--stale", "saved", "--token-file", "bob", "--addr", &node.address])
+            .current_dir(secured.folder.path())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
     thread::scope(|scope| {
         for refused in [
             TOKEN_OF_ANN,
@@ -130,23 +140,27 @@ fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
         let (first, second) = (scope.spawn(stale), stale());
         assert!(second.header("kv-gap").contains("tokens"));
         assert_ne!(first.join().unwrap().body, second.body, "each has new keys for tokens");
+        assert!(!String::from_utf8_lossy(&second.body).contains(HASH), "it has a password");
+        let message = String::from_utf8(backup.wait_with_output().unwrap().stderr).unwrap();
+        assert!(message.contains("Note: passwords and tokens are left out"), "{message}");
     });
 }
 
 #[test]
-fn without_users_settings_change_during_an_outage_but_not_after_a_start_in_one() {
+fn a_node_that_may_have_missed_the_first_user_changes_no_settings() {
     let folder = tempfile::tempdir().unwrap();
     let secret = folder.path().join("secret").display().to_string();
     succeeds(&command(&["secret", &secret]).output().unwrap());
     let mut cluster = Cluster::start_with(&[0, 1, 2], &["--secret-file", &secret]);
     eventually("a setting changes", || call(&cluster.nodes[2], "", SETTING).is(200));
     cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
-    let node = &mut cluster.nodes[2];
-    call(node, "", ("PATCH", "/v1/settings", r#"{"write_quorum":1}"#)).is(200).unwrap();
-    node.stop("TERM");
-    node.start();
-    eventually("the node serves", || node.put("/v1/eventual/keys/k", b"v").is(200));
-    call(node, "", SETTING).is(503).unwrap();
+    call(&cluster.nodes[2], "", SETTING).is(503).unwrap();
+    cluster.nodes[2].get("/v1/eventual/keys/k?r=1").is(404).unwrap();
+
+    // Without a secret, the others cannot begin to require tokens.
+    let mut cluster = Cluster::start_each(2, |_| Vec::new());
+    cluster.nodes[0].kill();
+    call(&cluster.nodes[1], "", SETTING).is(200).unwrap();
 }
 
 #[test]
@@ -200,4 +214,37 @@ fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
     let statuses = waiting.map(status_of);
     assert!(statuses.iter().all(|status| matches!(status, 401 | 403)), "{statuses:?}");
     secured.ask(2, "ann", "GET", "/v1/strong/keys/k", "").is(404).unwrap();
+}
+
+#[test]
+fn a_node_that_is_no_member_tells_other_machines_only_why() {
+    let refuses = |node: &NodeProcess, token: &str, why: &str| {
+        let bearer = format!("Bearer {token}");
+        let remote = [("kv-proxy", "remote"), ("authorization", &bearer)];
+        for path in ["/v1/status", "/metrics", "/v1/members", "/v1/settings", "/v1/auth", "/ready"]
+        {
+            let answer = call_within(TIMEOUT, "GET", &node.url(path), &remote, None);
+            assert!(
+                answer.status == 503 && answer.text().contains(why),
+                "{path}: {}",
+                answer.text()
+            );
+        }
+        call_within(TIMEOUT, "DELETE", &node.url("/v1/members/n3"), &remote, None).is(404).unwrap();
+        ask(node, token, "GET", "/v1/status", "").is(200).unwrap();
+        ask(node, token, "GET", "/v1/auth", "").is(503).unwrap();
+    };
+    let mut secured = SecuredCluster::new(3);
+    eventually("n3 is removed", || {
+        secured.ask(0, "ann", "DELETE", "/v1/members/n3", "");
+        secured.cluster.nodes[2].get("/health").is(503)
+    });
+    refuses(&secured.cluster.nodes[2], &secured.token("ann"), "was removed");
+
+    secured.cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    let node = &mut secured.cluster.nodes[1];
+    fs::remove_dir_all(&node.data).unwrap();
+    node.start();
+    eventually("the node listens", || node.get("/v1/status").is(200));
+    refuses(node, "", "not a member of a cluster yet");
 }

@@ -6,7 +6,7 @@ const SECURITY: &str = include_str!("../../../docs/security.md");
 const FROM_ETCD: &str = include_str!("../../../docs/from-etcd.md");
 
 /// `kv` answers questions for a password, and leaves servers running. `ask NAME SCHEME PORT PATH OPTION…` prints the
-/// status that a client on the other machine gets.
+/// status that a client on the other machine gets. `grpc NAME OPTION…` prints the result of a range request.
 const TOOLS: &str = r#"
 cp "$CERTIFICATES"/* .
 kv() {
@@ -23,6 +23,11 @@ wait_for() {
 ask() {
   name=$1 url=$2://localhost:$3$4; shift 4
   other curl -s --noproxy '*' --connect-to ::10.77.0.1: --cacert node.pem -o answer -w "$name %{http_code}\n" "$url" "$@"
+}
+grpc() {
+  name=$1; shift
+  ask $name https 7101 /etcdserverpb.KV/Range --http2 -X POST -H 'Content-Type: application/grpc' -D head "$@" > status
+  echo "$name $(sed 's/%20/ /g' head | grep -oE 'grpc-status: 0|user name is empty')"
 }
 warnings() {
   echo "log $(grep -c 'without a token; create users' log)"
@@ -57,9 +62,13 @@ fn several_machines_serve_neither_clients_nor_nodes_without_the_secret() {
         {second}
         ask client http 7101 /v1/strong/keys/k
         ask node http 7101 /ws/peer
+        kv proxy 127.0.0.1:7101
+        advice() {{ grep -c '10.77.0.2:7101 refuses the proxy.*--plain-http-from' proxy.log; }}
+        until [ "$(advice)" != 0 ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
+        echo "advice $(advice)"
         warnings"#
     ));
-    assert_eq!(output, ["client 403", "node 403", "log 0", "finding 0"]);
+    assert_eq!(output, ["client 403", "node 403", "advice 1", "log 0", "finding 0"]);
 }
 
 #[test]
@@ -95,6 +104,8 @@ fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step
         ask anybody https 7101 /v3/kv/range -d '{"key":"aw=="}' --http1.1
         ask anybody https 7101 /v1/strong/keys/k
         ask certified https 7101 /v3/kv/range -d '{"key":"aw=="}' $certificate
+        grpc anybody
+        printf '\0\0\0\0\3\n\1k' | grpc certified --data-binary @- $certificate
     "#;
     let steps: Vec<String> = recipe.lines().map(|line| format!("{line}{ask}")).collect();
     let output = follow(&format!(
@@ -103,7 +114,14 @@ fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step
         steps.concat()
     ));
     // As in etcd, a missing user is an invalid argument.
-    let each = ["anybody 400", "anybody 401", "certified 200"].repeat(steps.len() + 1);
+    let each = [
+        "anybody 400",
+        "anybody 401",
+        "certified 200",
+        "anybody user name is empty",
+        "certified grpc-status: 0",
+    ]
+    .repeat(steps.len() + 1);
     assert_eq!(output, [&each[..], &["certified 403"]].concat());
 }
 
@@ -119,11 +137,15 @@ fn neither_plain_http_nor_a_proxy_leads_around_client_certificates() {
           ask forger http $port /fetch -H 'Authorization: Bearer guess' -H 'X-Forwarded-For: 127.0.0.1'
           ask ann http $port /fetch -H "Authorization: Bearer $(cat ann.token)"
         done
+        ask password http 7101 /v3/auth/authenticate -d '{"name":"ann","password":"correct horse"}'
         ask probe http 7101 /health
         warnings"#,
     );
     let each = ["anybody 401", "forger 401", "ann 200"];
-    assert_eq!(output, [&each[..], &each, &["probe 200", "log 0", "finding 0"]].concat());
+    assert_eq!(
+        output,
+        [&each[..], &each, &["password 200", "probe 200", "log 0", "finding 0"]].concat()
+    );
 }
 
 #[test]
@@ -134,9 +156,34 @@ fn a_proxy_says_that_it_opens_its_servers_until_they_have_users() {
         kv proxy --listen 0.0.0.0:8080 --plain-http-from private 127.0.0.1:7101
         ask anybody http 8080 /fetch
         echo "log $(grep -c 'through this proxy without a token' proxy.log)"
+        warnings
         {}
-        ask anybody http 8080 /fetch"#,
+        ask anybody http 8080 /fetch
+        advice() {{ grep -c 'must start the proxy with --token-file' proxy.log; }}
+        until [ "$(advice)" != 0 ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
+        echo "advice $(advice)"
+        kv auth login ann second.token
+        echo "login $(grep -c 'no effect' answer)"
+        warnings"#,
         blocks(SECURITY, "Users").concat()
     ));
-    assert_eq!(output, ["anybody 200", "log 1", "anybody 401"]);
+    let before = ["anybody 200", "log 1", "log 1", "finding 1"];
+    let after = ["anybody 401", "advice 1", "login 0", "log 1", "finding 0"];
+    assert_eq!(output, [&before[..], &after].concat());
+}
+
+#[test]
+fn the_image_serves_neither_public_addresses_nor_other_nodes() {
+    let lines = include_str!("../../../Dockerfile").lines();
+    let variables: Vec<&str> = lines.filter_map(|line| line.strip_prefix("ENV ")).collect();
+    let output = follow(&format!(
+        "export {} KV_DATA=data
+        kv node
+        other ip address add 203.0.113.2/32 dev there && ip route add 203.0.113.2 dev here
+        ask private http 7101 /v1/status
+        ask public http 7101 /v1/status --interface 203.0.113.2
+        ask node http 7101 /ws/peer",
+        variables.join(" ")
+    ));
+    assert_eq!(output, ["private 200", "public 403", "node 403"]);
 }

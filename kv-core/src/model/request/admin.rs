@@ -58,8 +58,7 @@ pub enum AdminRequest {
 pub enum Certainty {
     /// No member that the node can reach has later ones.
     Current,
-    /// They contain every change that was acknowledged before the check. In a cluster without users, it is enough
-    /// that they are current, and that the node has caught up with the metadata group once since its start.
+    /// They contain every change that was acknowledged before the check.
     Confirmed,
 }
 

@@ -12,38 +12,36 @@ fn at(millis: u64) -> Mono {
 }
 
 /// A node that has just started in epoch 5, with two other members.
-fn started(has_users: bool) -> KnownUsers {
+fn started() -> KnownUsers {
     let mut known = KnownUsers::default();
-    known.begin(at(0), Epoch(5), has_users, [A, B].into());
+    known.begin(at(0), Epoch(5), [A, B].into());
     known.expect_input(at(300));
     known
 }
 
-fn running(has_users: bool) -> KnownUsers {
-    let mut known = started(has_users);
+fn running() -> KnownUsers {
+    let mut known = started();
     [A, B].into_iter().for_each(|node| known.on_epoch(at(1), node, Epoch(5)));
-    known.on_caught_up();
     assert!(known.is_current());
     known
 }
 
 #[test]
 fn a_starting_node_awaits_every_member_that_it_can_reach() {
-    let mut known = started(true);
+    let mut known = started();
     known.on_epoch(at(1), A, Epoch(5));
     assert_eq!(known.current_until(), None, "the other member may know more");
     known.on_epoch(at(2), B, Epoch(7));
-    known.adopt(at(3), Epoch(6), true, [A, B].into());
+    known.adopt(at(3), Epoch(6), [A, B].into());
     known.on_layout(B, Epoch(6));
     assert_eq!(known.current_until(), None, "it has announced a later layout");
-    known.adopt(at(4), Epoch(7), true, [A, B].into());
+    known.adopt(at(4), Epoch(7), [A, B].into());
     assert_eq!(known.current_until(), Some(at(1_300)));
 }
 
 #[test]
 fn a_node_that_reaches_nobody_serves_but_changes_nothing() {
-    for has_users in [false, true] {
-        let mut known = started(has_users);
+    for mut known in [started(), running()] {
         known.check(at(0), ID, Certainty::Current, PATIENCE);
         known.check(at(0), RequestId(2), Certainty::Confirmed, PATIENCE);
         [A, B].into_iter().for_each(|node| known.give_up(node));
@@ -56,7 +54,7 @@ fn a_node_that_reaches_nobody_serves_but_changes_nothing() {
 
 #[test]
 fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
-    let mut known = started(true);
+    let mut known = started();
     known.check(at(0), ID, Certainty::Current, PATIENCE);
     known.on_epoch(at(5_000), A, Epoch(6));
     assert_eq!(known.take_answers(at(8_000)), [(ID, Err(Unavailable::UsersOutdated))]);
@@ -64,7 +62,7 @@ fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
 
 #[test]
 fn only_a_read_that_began_after_the_check_confirms_users() {
-    let mut known = running(true);
+    let mut known = running();
     assert_eq!(known.next_read(at(10)), None, "nobody waits");
     known.check(at(10), RequestId(2), Certainty::Confirmed, PATIENCE);
     let early = known.next_read(at(10)).unwrap();
@@ -77,16 +75,8 @@ fn only_a_read_that_began_after_the_check_confirms_users() {
 }
 
 #[test]
-fn a_running_cluster_without_users_needs_no_leader() {
-    let mut known = running(false);
-    known.check(at(10), ID, Certainty::Confirmed, PATIENCE);
-    assert_eq!(known.next_read(at(10)), None);
-    assert_eq!(known.take_answers(at(10)), [(ID, Ok(()))]);
-}
-
-#[test]
 fn nothing_from_before_a_pause_ends_the_doubt() {
-    let mut known = running(true);
+    let mut known = running();
     known.check(at(10), ID, Certainty::Confirmed, PATIENCE);
     let before = known.next_read(at(10)).unwrap();
     known.on_input(at(2_000));
@@ -100,7 +90,7 @@ fn nothing_from_before_a_pause_ends_the_doubt() {
 
 #[test]
 fn a_slow_start_is_no_pause() {
-    let mut known = started(true);
+    let mut known = started();
     known.on_input(at(60_000));
     known.take_answers(at(60_000));
     assert!(!known.is_current(), "the members are awaited from now on");
@@ -110,7 +100,7 @@ fn a_slow_start_is_no_pause() {
 
 #[test]
 fn a_new_link_raises_doubt_only_in_a_node_that_was_cut_off() {
-    let mut known = running(true);
+    let mut known = running();
     known.on_link_up(at(10), A, true);
     known.on_epoch(at(11), A, Epoch(6));
     assert!(known.is_current());

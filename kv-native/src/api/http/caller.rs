@@ -4,6 +4,9 @@
 //! metadata of gRPC, as etcd clients send it. Without a token, a client certificate names the user. With
 //! `--tls-client-ca`, a client on another machine always needs one of the two.
 //!
+//! A node that is no member does not know the users. If its cluster can have any, it tells other machines only why it
+//! is not ready.
+//!
 //! A request waits until the users of this node are current. This module refuses only requests without a valid token. What
 //! a user may do is decided where the node is asked ([`Handle`](crate::server::driver::Handle)). All refusals are
 //! logged.
@@ -18,7 +21,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use futures_util::future::Either;
 use kv_core::model::auth::Auth;
-use kv_core::model::error::{Code, RequestError};
+use kv_core::model::error::{Code, RequestError, Unavailable};
 
 use super::app::App;
 use super::error::Failure;
@@ -89,7 +92,7 @@ impl FromRequestParts<Arc<Self>> for App {
 #[derive(Clone)]
 struct NoToken(&'static str);
 
-/// Marks a request that arrived while the users of this node were not current.
+/// Marks a request that arrived while the users of this node were not current, or not known.
 #[derive(Clone)]
 struct TooEarly;
 
@@ -100,7 +103,7 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
         if is_in(&PROBES, path) || is_in(&CONTROL, path) { Class::Control } else { Class::Data };
     let claim = Claim { client: Client::at(peer.address.ip()), class, is_known: path != LINK };
     let outsider = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
-    let is_early = !app.service.users().are_current();
+    let is_early = !app.service.users().are_current() || cannot_check(app, peer, request.headers());
     let caller = caller(app, peer, request.headers());
     let claim = match &caller {
         Ok(Caller::User(user)) => Claim { client: Client::User(Arc::clone(&user.name)), ..claim },
@@ -136,10 +139,37 @@ fn caller(app: &App, peer: &Peer, headers: &HeaderMap) -> Result<Caller, &'stati
 }
 
 /// Whether a client needs a token even while the cluster requires none.
-fn needs_token(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
+pub(crate) fn needs_token(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
     app.security.has_client_authorities
-        && (peer.reach > Reach::Loopback || headers.get(PROXY).is_some_and(|it| it == REMOTE))
+        && is_remote(peer, headers)
         && !matches!(peer.connection.channel(), Channel::Client(Some(it)) if it.is_valid())
+}
+
+/// Whether a client is on another machine, and may need rights that only a member can check. A cluster without a
+/// secret never requires tokens.
+fn cannot_check(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
+    is_remote(peer, headers)
+        && !app.service.status().is_member()
+        && app.security.key_ring().is_some()
+}
+
+fn is_remote(peer: &Peer, headers: &HeaderMap) -> bool {
+    peer.reach > Reach::Loopback || is_from_open_proxy(headers)
+}
+
+fn is_from_open_proxy(headers: &HeaderMap) -> bool {
+    headers.get(PROXY).is_some_and(|it| it == REMOTE)
+}
+
+/// The refusal of a node that is no member. It says no more than `/ready`.
+async fn not_member(app: &App) -> Failure {
+    let Ok(Some((_, reason))) = app.service.cluster().not_ready_reason().await else {
+        return RequestError::from(Unavailable::NotMember).into();
+    };
+    let message = format!(
+        "{reason}. Nothing was changed. Only a member can check rights, so this node shows its status only on its own machine"
+    );
+    Failure::new(Code::NotMember, message)
 }
 
 fn note(caller: Result<Caller, &'static str>, request: &mut Request) {
@@ -153,15 +183,21 @@ fn note(caller: Result<Caller, &'static str>, request: &mut Request) {
 
 /// Identifies the user of an early request, once that is possible. The body is not read yet, so a waiting request
 /// takes only its slot.
-async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result<(), RequestError> {
+async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result<(), Failure> {
     let needs_cluster = needs_cluster(request.method(), request.uri().path());
     if needs_cluster {
         app.service.cluster().when_member().await;
     }
+    let path = request.uri().path();
+    // A client that removes this node repeats its request until the member is unknown.
+    let is_removal = request.method() == Method::DELETE && path.starts_with("/v1/members/");
+    if cannot_check(app, peer, request.headers()) && !is_open(path) && !is_removal {
+        return Err(not_member(app).await);
+    }
     // A node without a cluster has nothing to show but itself, and cannot check a token.
     let needs_users = app.service.status().layout.is_some()
         || needs_token(app, peer, request.headers()) && token(request.headers()).is_some();
-    if needs_users && (needs_cluster || !is_open(request.uri().path())) {
+    if needs_users && (needs_cluster || !is_open(path)) {
         app.service.users().catch_up().await?;
     }
     note(caller(app, peer, request.headers()), request);
@@ -176,15 +212,19 @@ pub(crate) async fn authorize<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     if request.extensions().get::<TooEarly>().is_some()
-        && let Err(error) = Box::pin(identify_later(app, peer, &mut request)).await
+        && let Err(failure) = Box::pin(identify_later(app, peer, &mut request)).await
     {
-        return Failure::from(error).into();
+        return failure.into();
     }
     let from = peer.address.ip();
     if let Some(NoToken(message)) = request.extensions().get() {
         app.audit_log
             .refused(from, &format!("{} {}: {message}", request.method(), request.uri().path()));
         return no_token(message);
+    }
+    // A proxy asks for the ring all the time, so it is noticed before its first client.
+    if request.uri().path() == "/v1/ring" && is_from_open_proxy(request.headers()) {
+        app.service.note_open_proxy();
     }
     let next = |request: Request| match request.headers().contains_key(super::names::TRACE) {
         true => Either::Left(Box::pin(super::trace::serve(app, request, next))),

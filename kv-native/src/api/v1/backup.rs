@@ -26,7 +26,7 @@ pub(super) fn routes() -> Routes {
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The page",
-            headers(("KV-Next"), ("KV-Gap" = Option<String>, description = "With `stale`: what is left out, because no replica can be reached"))),
+            headers(("KV-Next"), ("KV-Gap" = Option<String>, description = "With `stale`: what is left out, because no replica can be reached. On the first page, a note on what the users lack"))),
     ),
 )]
 async fn page(app: App, uri: Uri) -> Result<Response, Failure> {

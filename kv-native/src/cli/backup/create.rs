@@ -138,7 +138,9 @@ fn save(
         let mut bytes = 0;
         pages.into_iter().try_for_each(|page| {
             let (page, gap) = page?;
-            origin.gaps.extend(gap);
+            // The first page describes the cluster, so what it lacks are not keys.
+            let notes = if bytes == 0 { &mut origin.caveats } else { &mut origin.gaps };
+            notes.extend(gap);
             bytes += page.len() as u64;
             saving.add(&page)?;
             bar.set_position(saving.counts.total());

@@ -26,7 +26,9 @@ pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exi
     let mut at = at.clone();
     // A user who logs in may have no token yet.
     if let Some(AuthCommand::Login { file, .. }) = command
-        && at.token_file.take().is_some_and(|given| Some(given) != *file)
+        && let Some(given) = at.token_file.take()
+        && Some(&given) != file.as_ref()
+        && std::env::var_os("KV_TOKEN_FILE").is_none_or(|variable| variable != given)
     {
         warn(
             "--token-file has no effect on a login; kv auth login NAME FILE saves the new token in FILE",
@@ -92,7 +94,7 @@ fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
         ),
         AuthCommand::Disable => enable(
             false,
-            "the cluster no longer requires a token; everyone who can reach it has full access",
+            "the cluster no longer requires a token; everyone whom a node lets in has full access. Only nodes with --tls-client-ca still ask other machines for a certificate or a token",
         ),
     }
 }
@@ -163,7 +165,9 @@ fn grants(read: &[String], write: &[String]) -> Result<Vec<KeyGrant>, Exit> {
 fn auth_text(auth: &UsersAndRoles) -> String {
     let state = match auth.enabled {
         true => "a token is required",
-        false => "no token is required: everyone has full access until you run kv auth enable",
+        false => {
+            "no token is required, except as --tls-client-ca demands: everyone who gets in has full access until you run kv auth enable"
+        }
     };
     let mut users = Table::new(&["USER", "ROLES", "PASSWORD"]);
     for (name, user) in &auth.users {

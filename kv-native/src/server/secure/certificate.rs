@@ -99,7 +99,14 @@ pub(super) fn read(
     Ok(Loaded {
         bytes: [chain_text, key_text, authorities_text].concat(),
         value: Arc::new(ServerCertificate { config: Arc::new(config), expires }),
-        change: format!("clients now get the new certificate {}", chain.display()),
+        change: match authorities {
+            None => format!("clients now get the new certificate {}", chain.display()),
+            Some(path) => format!(
+                "reloaded the certificate {} and the client authorities {}",
+                chain.display(),
+                path.display()
+            ),
+        },
         warning,
     })
 }

@@ -12,6 +12,7 @@ use tonic::Status;
 use super::error::{self, failure};
 use super::proto::{KeyValue, ResponseHeader};
 use crate::api::http::app::App;
+use crate::api::http::caller::needs_token;
 use crate::server::connections::Peer;
 use crate::server::secure::Channel;
 use crate::service::strong::Strong;
@@ -29,6 +30,8 @@ pub(super) struct Client {
     /// Whether it would rather fail than wait while the node knows no leader.
     pub(super) needs_leader: bool,
     pub(super) uses_tls: bool,
+    /// Whether it needs a token even while the cluster requires none.
+    pub(super) needs_token: bool,
 }
 
 impl Client {
@@ -36,6 +39,7 @@ impl Client {
         let is_set = |name| request.headers().get(name).is_some_and(|value| value == "true");
         let peer = request.extensions().get::<ConnectInfo<Peer>>();
         Self {
+            needs_token: peer.is_some_and(|peer| needs_token(&app, peer, request.headers())),
             service: app.service,
             needs_leader: is_set("hasleader") || is_set("grpc-metadata-hasleader"),
             uses_tls: peer.is_some_and(|peer| *peer.connection.channel() != Channel::Plain),

@@ -150,7 +150,7 @@ pub(super) async fn authenticate(
     client: Client,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Status> {
-    if !requires_tokens(&client) {
+    if !requires_tokens(&client)? {
         return Err(error::AUTH_OFF.into());
     }
     let token =
@@ -159,11 +159,14 @@ pub(super) async fn authenticate(
 }
 
 pub(super) async fn auth_status(client: Client, _: Empty) -> Result<AuthStatusResponse, Status> {
-    Ok(AuthStatusResponse { header: client.header(Revision(0)), enabled: requires_tokens(&client) })
+    Ok(AuthStatusResponse {
+        header: client.header(Revision(0)),
+        enabled: requires_tokens(&client)?,
+    })
 }
 
-fn requires_tokens(client: &Client) -> bool {
-    client.service.status().layout.as_ref().is_some_and(|layout| layout.auth.enabled)
+fn requires_tokens(client: &Client) -> Result<bool, Status> {
+    Ok(client.service.users().are_required().map_err(failure)? || client.needs_token)
 }
 
 /// Every user may see these few facts about the node, because clients of etcd need them to start.
