@@ -7,6 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
+use core::ops::Range;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -15,23 +16,34 @@ use thiserror::Error;
 use super::position::{Progress, saved};
 use crate::causal::stored::key_at;
 use crate::eventual::{object_key, parse_object_key, values_of};
-use crate::format::backup::{Page, Part};
-use crate::format::keys::{IDENTITY, LAYOUT, SETTINGS};
+use crate::format::backup::{Description, Page, Part};
+use crate::format::keys::{self, IDENTITY, LAYOUT, SETTINGS};
 use crate::format::node::Identity;
 use crate::format::{self, Entry};
+use crate::model::auth::Auth;
 use crate::model::causality::PARTITIONS;
 use crate::model::error::ReadFault;
-use crate::model::id::{NodeId, PartitionId, Replica, ShardId};
+use crate::model::id::{
+    ClusterId, FileId, FileKind, Incarnation, NodeId, PartitionId, Replica, ShardId,
+};
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::request::eventual::Record;
-use crate::model::ring::layout::Layout;
+use crate::model::ring;
+use crate::model::ring::layout::{Layout, SHARDS};
+use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::Wall;
-use crate::storage::disk::Disk;
+use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{self, Direction, Store, StoreOptions};
 use crate::strong::Remains;
 
 /// The size after which a page ends, in bytes.
 const PAGE_BYTES: usize = 1 << 20;
+
+/// The number of partitions if the layout is lost. The keys of `eventual` fit any number.
+const ASSUMED_PARTITIONS: u16 = 64;
+
+const WITHOUT_LAYOUT: &str = "the layout is lost, so the backup has NO USERS OR ROLES, and the numbers of shards, \
+    partitions and replicas are guesses. A cluster that is restored from it needs no token until kv auth enable";
 
 /// The data folder of a stopped node, while a backup reads it.
 #[derive(Debug)]
@@ -60,9 +72,14 @@ pub enum Unusable {
     /// Not even the list of its tables can be read.
     #[error(transparent)]
     Store(#[from] storage::OpenError),
-    /// A record that every backup needs is damaged.
-    #[error("{}; use the folder of another node", describe(.0))]
-    Unreadable(ReadFault),
+    /// The list of its tables is gone.
+    #[error(
+        "0.root and 1.root, which list its tables, are missing; put one of them back, or use the folder of another node"
+    )]
+    NoRoot,
+    /// Too little can be read, for this reason.
+    #[error("{0}; use the folder of another node")]
+    Unreadable(String),
     /// It has no layout.
     #[error("its node has never been in a cluster, or its log is lost, so it has no keys")]
     NoCluster,
@@ -86,29 +103,54 @@ impl StoppedNode {
         // No job runs, so the memtable must take all that the Raft logs add.
         let options = StoreOptions { memtable_bytes: 1 << 56, ..options };
         let (store, damage) = Store::open_remains(options, disk)?;
-        let identity: Option<Identity> = read(&store, IDENTITY, "the identity of the node", disk)?;
-        let layout: Option<Layout> = read(&store, LAYOUT, "the layout", disk)?;
-        let (Identity { name, incarnation, .. }, layout) =
-            identity.zip(layout).ok_or(Unusable::NoCluster)?;
-        if !Release::default().supports(layout.version) {
-            return Err(Unusable::Version(layout.version));
-        }
+        let mut node = Self { store, now, steps: VecDeque::new(), contents: Contents::default() };
+        let damage =
+            damage.map(|(damage, _)| format!("{damage}; everything after that place is missing"));
+        node.contents.caveats.extend(damage.clone());
+        let layout = match read::<Layout>(&node.store, LAYOUT, "the layout", disk) {
+            Ok(None) if has_lost_root(disk) => return Err(Unusable::NoRoot),
+            Ok(None) => return Err(damage.map_or(Unusable::NoCluster, Unusable::Unreadable)),
+            Ok(Some(layout)) if !Release::default().supports(layout.version) => {
+                return Err(Unusable::Version(layout.version));
+            }
+            Ok(Some(layout)) => Ok(layout),
+            Err(fault @ ReadFault::Unreadable(_)) if node.has_data(disk) => Err(fault),
+            Err(fault) => return Err(Unusable::Unreadable(describe(&fault, disk))),
+        };
+        let identity = read::<Identity>(&node.store, IDENTITY, "the identity", disk).ok().flatten();
+        let (name, incarnation) = identity
+            .map_or_else(|| ("its node".into(), Incarnation(0)), |it| (it.name, it.incarnation));
         let me = Replica { node: NodeId::of_name(&name), incarnation };
-        let mut contents = Contents { node: name, ..Contents::default() };
-        contents.caveats.extend(
-            damage.map(|(damage, _)| format!("{damage}; everything after that place is missing")),
-        );
-        let settings = read(&store, SETTINGS, "the settings", disk).unwrap_or_else(|fault| {
-            contents
-                .caveats
-                .push(format!("{}; all settings have their defaults", describe(&fault)));
+        node.contents.node = name;
+        let settings = read(&node.store, SETTINGS, "the settings", disk).unwrap_or_else(|fault| {
+            node.note(&fault, "all settings have their defaults", disk);
             None
         });
-        let first = Progress::first(&layout, &settings.unwrap_or_default()).page;
-        let mut node = Self { store, now, steps: [Step::Page(first)].into(), contents };
-        node.add_strong(&layout, me, disk);
-        node.add_causal(&layout, me, disk);
-        node.add_eventual(&layout, me, disk);
+        match layout {
+            Ok(layout) => {
+                node.steps.push_back(Step::Page(
+                    Progress::first(&layout, &settings.unwrap_or_default()).page,
+                ));
+                node.add_strong(0..layout.shards.len() as u32, me, disk);
+                node.note_gaps(&layout, me, disk);
+            }
+            Err(fault) => {
+                node.note(&fault, WITHOUT_LAYOUT, disk);
+                node.begin_without_layout(settings.unwrap_or_default(), me, disk);
+            }
+        }
+        node.add_keyspace(
+            "causal",
+            Part::Causal(0),
+            (key_at(0, &[]), key_at(PARTITIONS, &[])),
+            disk,
+        );
+        node.add_keyspace(
+            "eventual",
+            Part::Eventual,
+            (start_of(0), start_of(*ring::PARTITIONS.end())),
+            disk,
+        );
         Ok(node)
     }
 
@@ -126,8 +168,9 @@ impl StoppedNode {
             Some(Step::Range(part, start, end)) => (part, start, end),
         };
         let mut scan = self.store.scan(&start, Some(&end), Direction::Forward).skipping_damage();
+        let unusable = |fault: ReadFault| Unusable::Unreadable(describe(&fault, disk));
         let (mut found, mut bytes) = (Vec::new(), 0);
-        while let Some(item) = scan.next(disk).map_err(ReadFault::from)? {
+        while let Some(item) = scan.next(disk).map_err(|fault| unusable(fault.into()))? {
             if PAGE_BYTES <= bytes {
                 self.steps.push_front(Step::Range(part, item.key.to_vec(), end));
                 break;
@@ -137,15 +180,34 @@ impl StoppedNode {
         }
         let entries = found.iter().map(|(key, value)| Entry { key, value });
         let page = match part {
-            Part::Eventual => Page::Keys(saved(live_records(entries, self.now)?)),
+            Part::Eventual => Page::Keys(saved(live_records(entries, self.now).map_err(unusable)?)),
             Part::Strong(_) | Part::Causal(_) => Page::Entries(entries.collect()),
         };
         Ok(Some(format::encode(&page).into()))
     }
 
-    fn add_strong(&mut self, layout: &Layout, me: Replica, disk: &impl Disk) {
+    /// Adds the shards that can be found, after the description of a cluster that their keys fit into.
+    fn begin_without_layout(&mut self, settings: SettingsDocument, me: Replica, disk: &impl Disk) {
+        let last = (0..*SHARDS.end()).rfind(|it| Remains::exist(ShardId(*it), &self.store, disk));
+        let found = last.unwrap_or(0) + 1;
+        self.add_strong(0..found, me, disk);
+        let fewest = (0..found).map(|it| Remains::fewest_shards(ShardId(it), &self.store, disk));
+        let shards = fewest.fold(found, u32::max);
+        self.add_strong(found..shards, me, disk);
+        let description = Description {
+            cluster: ClusterId(0),
+            partitions: ASSUMED_PARTITIONS,
+            shards,
+            replicas: Settings::default().get(Setting::Replicas),
+            settings,
+            auth: Auth::default(),
+        };
+        self.steps.push_front(Step::Page(format::encode(&Page::Cluster(description)).into()));
+    }
+
+    fn add_strong(&mut self, shards: Range<u32>, me: Replica, disk: &impl Disk) {
         let mut all_doubtful = 0;
-        for shard in (0..layout.shards.len() as u32).map(ShardId) {
+        for shard in shards.map(ShardId) {
             let (name, mut ranges) =
                 (format!("shard {} of strong", shard.0), Remains::ranges(shard));
             match Remains::of(shard, me, self.now, &mut self.store, disk) {
@@ -155,7 +217,7 @@ impl StoppedNode {
                 }
                 Remains::Intact { doubtful } => all_doubtful += doubtful,
                 Remains::Damaged(fault) => {
-                    self.note_damage(&format!("{name}, and its leases are missing"), &fault);
+                    self.note_damage(&format!("{name}, and its leases are missing"), &fault, disk);
                 }
             }
             self.add_part(Part::Strong(shard), ranges);
@@ -168,36 +230,32 @@ impl StoppedNode {
         }));
     }
 
-    fn add_causal(&mut self, layout: &Layout, me: Replica, disk: &impl Disk) {
-        let is_member = layout.is_member(me.node, me.incarnation);
+    /// Names the parts of `causal` and `eventual` that are empty here, and may not be on other nodes.
+    fn note_gaps(&mut self, layout: &Layout, me: Replica, disk: &impl Disk) {
+        let (is_member, mut gaps) = (layout.is_member(me.node, me.incarnation), Vec::new());
         for (shard, replicas) in layout.causal.shards.iter().enumerate() {
             let span = layout.causal.span(shard);
             if !(is_member && replicas.contains(&me.node))
                 && self.is_empty(&key_at(span.start, &[]), &key_at(span.end, &[]), disk)
             {
-                self.contents.gaps.push(format!("shard {shard} of causal"));
+                gaps.push(format!("shard {shard} of causal"));
             }
         }
-        self.add_keyspace(
-            "causal",
-            Part::Causal(0),
-            (key_at(0, &[]), key_at(PARTITIONS, &[])),
-            disk,
-        );
-    }
-
-    fn add_eventual(&mut self, layout: &Layout, me: Replica, disk: &impl Disk) {
-        let (all, is_member) =
-            (layout.ring.partitions(), layout.is_member(me.node, me.incarnation));
-        let start = |partition| object_key(PartitionId(partition), &[]);
         let is_missing = |partition: &u16| {
             !(is_member && layout.readers(PartitionId(*partition)).contains(&me.node))
-                && self.is_empty(&start(*partition), &start(partition + 1), disk)
+                && self.is_empty(&start_of(*partition), &start_of(partition + 1), disk)
         };
+        let all = layout.ring.partitions();
         let missing = (0..all).filter(is_missing).count();
-        let gap = (missing > 0).then(|| format!("{missing} of {all} partitions of eventual"));
-        self.contents.gaps.extend(gap);
-        self.add_keyspace("eventual", Part::Eventual, (start(0), start(all)), disk);
+        gaps.extend((missing > 0).then(|| format!("{missing} of {all} partitions of eventual")));
+        if is_member {
+            self.contents.gaps.extend(gaps);
+        } else if !gaps.is_empty() {
+            self.contents.caveats.push(format!(
+                "the folder no longer says what its node was a replica of, so these are either empty or on other nodes: {}",
+                gaps.join(", ")
+            ));
+        }
     }
 
     fn add_keyspace(
@@ -208,7 +266,7 @@ impl StoppedNode {
         disk: &impl Disk,
     ) {
         if let Some(fault) = self.store.first_damage(&range.0, &range.1, disk) {
-            self.note_damage(name, &fault.into());
+            self.note_damage(name, &fault.into(), disk);
         }
         self.add_part(part, vec![range]);
     }
@@ -218,9 +276,19 @@ impl StoppedNode {
         self.steps.extend(ranges.into_iter().map(|(start, end)| Step::Range(part, start, end)));
     }
 
-    fn note_damage(&mut self, part: &str, fault: &ReadFault) {
-        let fault = describe(fault);
-        self.contents.caveats.push(format!("{fault}; keys may be missing or outdated in {part}"));
+    fn note_damage(&mut self, part: &str, fault: &ReadFault, disk: &impl Disk) {
+        self.note(fault, &format!("keys may be missing or outdated in {part}"), disk);
+    }
+
+    fn note(&mut self, fault: &ReadFault, consequence: &str, disk: &impl Disk) {
+        self.contents.caveats.push(format!("{}; {consequence}", describe(fault, disk)));
+    }
+
+    /// Whether anything of a keyspace can be read.
+    fn has_data(&self, disk: &impl Disk) -> bool {
+        [keys::OBJECTS, keys::GROUPS, &[keys::SHARDS], &[keys::VERSIONS]].into_iter().any(|it| {
+            matches!(self.store.scan_prefix(it, it).skipping_damage().next(disk), Ok(Some(_)))
+        })
     }
 
     fn is_empty(&self, start: &[u8], end: &[u8], disk: &impl Disk) -> bool {
@@ -228,10 +296,15 @@ impl StoppedNode {
     }
 }
 
-impl From<ReadFault> for Unusable {
-    fn from(fault: ReadFault) -> Self {
-        Self::Unreadable(fault)
-    }
+/// The first store key of a partition of `eventual`.
+fn start_of(partition: u16) -> Vec<u8> {
+    object_key(PartitionId(partition), &[])
+}
+
+fn has_lost_root(disk: &impl Disk) -> bool {
+    let files = disk.list().unwrap_or_default();
+    files.iter().any(|file| file.kind() == Some(FileKind::Table))
+        && !FileId::ROOTS.iter().any(|root| files.contains(root))
 }
 
 /// The keys of `eventual` that have a value.
@@ -260,8 +333,11 @@ fn read<T: format::Record + DeserializeOwned>(
     store.peek(key, disk)?.map(decode).transpose()
 }
 
-fn describe(fault: &ReadFault) -> String {
+fn describe(fault: &ReadFault, disk: &impl Disk) -> String {
     match fault {
+        ReadFault::Unreadable(fault) if disk.len(fault.file) == Err(DiskError::NotFound) => {
+            format!("{} is missing", fault.file)
+        }
         ReadFault::Unreadable(fault) => format!("{fault}"),
         ReadFault::Undecodable(what) => format!("{what} cannot be read"),
     }

@@ -11,11 +11,13 @@ use super::state::{NotApplied, State};
 use super::store_key::{self, Expiring};
 use super::{Strong, commits, era};
 use crate::format;
+use crate::format::keys::GROUPS;
 use crate::format::strong::{Chunk, End, Stored, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, Replica, ShardId};
 use crate::model::message::raft::{Entry, EntryId, Payload};
+use crate::model::ring::layout::{FOUNDED_AT, SHARDS};
 use crate::model::time::{LogTime, Mono, Wall};
 use crate::raft::{Group, Limits, OpenError, Opened};
 use crate::storage::disk::Disk;
@@ -54,6 +56,29 @@ impl Remains {
         })
     }
 
+    /// Whether any part of a shard can be read.
+    pub(crate) fn exist(shard: ShardId, store: &Store, disk: &impl Disk) -> bool {
+        let log = [&GROUPS[..], &shard.group().0.to_be_bytes()].concat();
+        [&log[..], &store_key::prefix(shard)].into_iter().any(|prefix| {
+            matches!(store.scan_prefix(prefix, prefix).skipping_damage().next(disk), Ok(Some(_)))
+        })
+    }
+
+    /// The fewest shards with which the keys of this one belong to it. They also do with any number from that up to
+    /// the true one.
+    pub(crate) fn fewest_shards(shard: ShardId, store: &Store, disk: &impl Disk) -> u32 {
+        let (prefix, mut shards) = (store_key::kind(shard, store_key::DATA), shard.0 + 1);
+        let mut scan = store.scan_prefix(&prefix, &prefix).skipping_damage();
+        while let Ok(Some(item)) = scan.next(disk) {
+            while shards < *SHARDS.end()
+                && ShardId::of_key(&item.key[prefix.len()..], shards) < shard
+            {
+                shards += 1;
+            }
+        }
+        shards
+    }
+
     /// The ranges of keys in the store that a backup of a shard contains.
     #[must_use]
     pub fn ranges(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -75,8 +100,20 @@ fn replay(
     let Some(opened) = opened.filter(|opened| Index(0) < opened.log().last().index) else {
         return Ok(Remains::Nothing);
     };
-    let stream = stream_of(shard, store, disk)?.unwrap_or_default();
-    let is_present = has_state_in_tables(&opened, stream, store);
+    let (stream, is_present) = match stream_of(shard, store, disk).map(Option::unwrap_or_default) {
+        Ok(stream) => (stream, has_state_in_tables(&opened, stream, store)),
+        // The log can still be applied if it continues a received snapshot, or the state.
+        Err(fault) => {
+            let reached = match opened.installed() {
+                Some(manifest) => manifest.last.index,
+                None => State::open(shard, 0, store, disk)?.applied().max(FOUNDED_AT),
+            };
+            if reached < opened.log().base().index {
+                return Err(fault.into());
+            }
+            (0, opened.installed().is_none())
+        }
+    };
     let chunks = opened.installed().map(|manifest| manifest.chunks.len() as u32);
     let mut group = Group::open(opened, Limits::default(), 0, Mono(0));
     if !is_present {

@@ -56,6 +56,7 @@ fn the_keys_of_a_removed_node_are_saved() {
         "{printed}"
     );
     assert_eq!(printed.matches("as n3 last stored them").count(), 2, "{printed}");
+    assert!(!printed.contains("NO KEYS"), "{printed}");
     assert!(content(&data) == before, "the folder has changed");
 
     let scratch = restored(&cluster, "scratch", &backup);
@@ -100,4 +101,36 @@ fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
     save(&["10 in causal and 10 in strong", "everything after that place is missing"]);
     log.set_len(end.offset + 10).unwrap();
     has_keys(&restored(&cluster, "cut", &save(&["10 in causal and 10 in strong"]).backup()));
+}
+
+#[test]
+fn a_folder_is_saved_without_its_layout_and_missing_files_are_named() {
+    let mut cluster = Cluster::start_with(&[0], &["--shards", "3"]);
+    fill(&cluster);
+    // The layout is in the first block of the table. This value ends that block before the Raft logs begin.
+    cluster.nodes[0].put("/v1/eventual/keys/large", &[7; 20_000]).is(200).unwrap();
+    assert_eq!(Section::empty().shell("kv compact", &cluster.nodes[0]).0, Some(0));
+    fill(&cluster);
+    cluster.nodes[0].put("/v1/strong/keys/logged", b"v").is(200).unwrap();
+    cluster.nodes[0].kill();
+    let save = |succeeds: bool, expected: &str| {
+        let shell = Section::empty();
+        let (code, printed) = shell.shell("kv backup --from $DATA $BACKUP", &cluster.nodes[0]);
+        assert!((code == Some(0)) == succeeds && printed.contains(expected), "{printed}");
+        shell
+    };
+    let data = &cluster.nodes[0].data;
+    let is_table = |path: &PathBuf| path.extension().is_some_and(|it| it == "sst");
+    let table = content(data).into_keys().find(is_table).unwrap();
+    fs::File::options().write(true).open(&table).unwrap().write_all_at(b"XXXX", 100).unwrap();
+    let node = restored(&cluster, "new", &save(true, "NO USERS OR ROLES").backup());
+    has_keys(&node);
+    node.get("/v1/strong/keys/logged").is(200).unwrap();
+
+    let aside = table.with_extension("aside");
+    fs::rename(&table, &aside).unwrap();
+    save(true, "is missing; the layout is lost");
+    fs::rename(aside, table).unwrap();
+    ["0.root", "1.root"].iter().for_each(|root| fs::remove_file(data.join(root)).unwrap());
+    save(false, "which list its tables, are missing");
 }

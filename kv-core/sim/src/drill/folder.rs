@@ -56,7 +56,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
         disk.write_at(file, cluster.rng.below(bytes), &[0x55; 8]).map_err(|it| it.to_string())?;
     }
     let pages = match save(&disk, now) {
-        // The damage has hit the layout.
+        // The damage has left nothing to read.
         Err(Unusable::Unreadable(_)) if is_damaged => return Ok(()),
         saved => saved.map_err(|error| error.to_string())?.0,
     };

@@ -146,6 +146,11 @@ pub const SHARDS: core::ops::RangeInclusive<u32> = 1..=1_024;
 const SMALL_MAX: Limit = Limit { usual: 12, lowest: 2 };
 
 impl ShardId {
+    /// The shard of a key, among this many.
+    pub(crate) fn of_key(key: &[u8], shards: u32) -> Self {
+        Self(((u128::from(position_of(key)) * u128::from(shards)) >> 64) as u32)
+    }
+
     /// The Raft group of the shard. Group 0 is the metadata group.
     #[must_use]
     pub const fn group(self) -> GroupId {
@@ -440,8 +445,7 @@ impl Layout {
     /// tag in braces share a shard.
     #[must_use]
     pub fn shard_of(&self, key: &[u8]) -> Option<ShardId> {
-        let shards = u128::try_from(self.shards.len()).ok().filter(|shards| *shards > 0)?;
-        Some(ShardId(((u128::from(position_of(key)) * shards) >> 64) as u32))
+        (!self.shards.is_empty()).then(|| ShardId::of_key(key, self.shards.len() as u32))
     }
 
     /// The members that are assigned a shard. There are none if the shard does not exist.
