@@ -24,6 +24,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub use self::namesakes::{BadClaim, claims_place};
 pub use self::pending::PendingChange;
 pub use crate::format::node::Promise;
 

@@ -69,6 +69,8 @@ pub enum Founding {
         /// any order.
         nodes: Vec<String>,
     },
+    /// Like [`Self::Join`], for a node that has set an outdated folder aside. It says so while it waits.
+    Rejoin,
 }
 
 /// Something that happened to a node.

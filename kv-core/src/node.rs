@@ -42,6 +42,8 @@ pub use queues::Queue;
 pub use readiness::NotReady;
 pub use view::{NodeView, PeerView};
 
+pub use crate::cluster::{BadClaim, claims_place};
+
 use crate::causal::{self, Causal};
 use crate::checks::Checks;
 use crate::cluster::Cluster;
@@ -115,7 +117,7 @@ pub enum Halt {
     /// Its release is too old for its cluster.
     TooOld,
     /// Its data folder lacks something that it has acknowledged or announced. The shell must set the files aside, and
-    /// open the node on an empty disk with [`Founding::Join`](crate::io::Founding::Join).
+    /// open the node on an empty disk with [`Founding::Rejoin`](crate::io::Founding::Rejoin).
     Outdated,
 }
 
@@ -565,7 +567,10 @@ impl Node {
     /// Halts because a message of another node has proved that the data folder is outdated.
     fn halt_as_outdated(&mut self, by: NodeId) {
         let (event, layout) = (EventKind::Outdated { by }, self.cluster.layout());
-        let name = |node: NodeId| layout.map_or_else(|| node.to_string(), |it| it.name_of(node));
+        let name = |node: NodeId| match self.witness.peer(node) {
+            Some(peer) => crate::text::line(&peer.name),
+            None => layout.map_or_else(|| node.to_string(), |it| it.name_of(node)),
+        };
         self.halt(Halt::Outdated, event.describe(name), event);
     }
 

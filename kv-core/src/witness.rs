@@ -5,7 +5,8 @@
 //! remembers that as a *mark* ([`Record`]). On a new link, each node sends its own past and its mark of the other. Both
 //! then know whether either folder is outdated, and the protocols get the link only if neither is.
 //!
-//! A member that starts first waits for the checks of all other members, but only briefly: they may be down.
+//! A member that starts first waits for the checks of all other members, but only briefly: they may be down. The only
+//! member waits too if its shell asks for that, because its folder may be from before the others joined.
 //!
 //! As in Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), a node does not decide alone
 //! that what it lacks was never promised. Left out: restoring only the lost part. The node begins again as a new
@@ -33,7 +34,7 @@ use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::TimerTable;
 
-/// How long a member that starts waits for the checks of the others.
+/// How long a member that starts waits for the checks of the others, unless its shell needs longer.
 const START_WAIT: Micros = Micros::from_millis(300);
 
 /// How long a node waits for a check before it asks for one.
@@ -66,6 +67,7 @@ pub struct Env<'a> {
 pub struct Witness {
     record: Record,
     phase: Phase,
+    start_wait: Micros,
     links: Map<NodeId, (Hello, LinkState)>,
     /// The links that the protocols may use, but do not know yet.
     admitted: Vec<NodeId>,
@@ -111,7 +113,29 @@ impl Witness {
         let members = layout.into_iter().flat_map(|layout| &layout.members);
         let others = members.filter(|(node, _)| **node != me.node);
         let unheard = others.map(|(node, member)| (*node, member.incarnation)).collect();
-        Self { record, phase, links: Map::new(), admitted: Vec::new(), unheard, timers }
+        Self {
+            record,
+            phase,
+            start_wait: START_WAIT,
+            links: Map::new(),
+            admitted: Vec::new(),
+            unheard,
+            timers,
+        }
+    }
+
+    /// Makes a node that has just restarted wait this long for checks, even if it knows no other member.
+    pub fn wait_at_start(&mut self, env: &Env<'_>, wait: Micros) {
+        if env.layout.is_some() && BootCount(1) < env.me.boot && checks_folders(env.me) {
+            (self.phase, self.start_wait) = (Phase::Opening, wait);
+            self.timers.set(START_TIMER, env.now);
+        }
+    }
+
+    /// How a linked node has introduced itself.
+    #[must_use]
+    pub fn peer(&self, node: NodeId) -> Option<&Hello> {
+        self.links.get(&node).map(|(peer, _)| peer)
     }
 
     /// The starts and marks that this node knows.
@@ -241,7 +265,7 @@ impl Witness {
         if self.timers.take_due(START_TIMER, env.now) {
             if self.phase == Phase::Opening {
                 self.phase = Phase::Waiting;
-                self.timers.set(START_TIMER, env.now + START_WAIT);
+                self.timers.set(START_TIMER, env.now + self.start_wait);
             } else {
                 self.end_start(env);
             }
@@ -286,7 +310,11 @@ impl Witness {
             *node == env.me.node
                 || self.links.get(node).is_some_and(|(_, state)| *state != LinkState::Unchecked)
         };
-        if self.is_starting() && env.layout.is_none_or(|it| it.members.keys().all(has_checked)) {
+        let is_checked = |layout: &Layout| {
+            layout.members.keys().any(|it| *it != env.me.node)
+                && layout.members.keys().all(has_checked)
+        };
+        if self.is_starting() && env.layout.is_none_or(is_checked) {
             self.end_start(env);
         }
     }

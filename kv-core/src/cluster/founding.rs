@@ -60,7 +60,7 @@ impl Ballot {
     pub(super) fn new(founding: &Founding, entropy: u64) -> Self {
         let names: &[String] = match founding {
             Founding::Listed { nodes } => nodes,
-            Founding::Alone | Founding::Join => &[],
+            Founding::Alone | Founding::Join | Founding::Rejoin => &[],
         };
         let nodes = names.iter().map(|name| (NodeId::of_name(name), name.clone())).collect();
         Self { nodes, last_round: entropy, ..Self::default() }
@@ -123,7 +123,9 @@ impl Cluster {
     fn knows_cluster(&self) -> bool {
         let mut listed =
             self.joining.ballot.nodes.iter().filter_map(|(node, _)| self.linked.get(node));
-        self.joining.known_member.is_some() || listed.any(|peer| peer.cluster.is_some())
+        self.joining.known_member.is_some()
+            || self.joining.is_unreached
+            || listed.any(|peer| peer.cluster.is_some())
     }
 
     /// The listed nodes that are in no cluster, as far as this node can see, in the order of the list.
@@ -144,6 +146,7 @@ impl Cluster {
             return;
         }
         if self.linked.get(&peer).is_some_and(|peer| peer.cluster.is_some()) {
+            self.joining.is_unreached = false;
             self.ask_to_join(peer, out);
         }
         if let Some((_, promised)) = &mut self.joining.ballot.asking {
@@ -272,6 +275,19 @@ impl Cluster {
         if let Some(reason) = &self.joining.refusal {
             return format!("it was refused: {reason}");
         }
+        if self.joining.is_unreached {
+            return format!(
+                "it has the name of a member, but the others do not reach it at {}: if it is that \
+                 member, check --listen and the network; otherwise give it a --name of its own",
+                self.me.address
+            );
+        }
+        if self.joining.was_outdated {
+            return String::from(
+                "its data folder was outdated, so it waits for its cluster to admit it again: start \
+                 all other members, and see \"Outdated folder\" in the runbook if that does not help",
+            );
+        }
         if let Some(member) = self.joining.known_member {
             let member = self.name_of(member);
             return format!(
@@ -300,8 +316,9 @@ impl Cluster {
                      start one of them, or correct --join",
                 ),
                 false => format!(
-                    "it is waiting for a cluster to join, but {} cannot offer one: start one node \
-                     without --join, or wait for the one that restores a backup",
+                    "it is waiting for a cluster to join, but {} cannot offer one: start the members \
+                     of the cluster, or wait for the node that restores a backup. Only if there is \
+                     no cluster yet, start one node without --join",
                     list(&mut self.linked.keys().copied())
                 ),
             };

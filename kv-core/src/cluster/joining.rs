@@ -14,14 +14,14 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::founding::Ballot;
-use super::{Adoption, CHANGE_TIMEOUT, Cluster, PendingChange, change};
+use super::{Adoption, BadClaim, CHANGE_TIMEOUT, Cluster, PendingChange, change};
 use crate::collections::{Map, Set};
 use crate::format::backup::Description;
 use crate::io::Founding;
 use crate::model::auth::Auth;
 use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
 use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId, RequestId};
+use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId, Replica, RequestId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
 use crate::model::ring::layout::Member;
@@ -40,6 +40,10 @@ pub(super) struct Joining {
     /// A node that has answered and belongs to a cluster. There is thus a cluster to join, and none to
     /// found.
     pub(super) known_member: Option<NodeId>,
+    /// Whether this node begins anew because its folder was outdated.
+    pub(super) was_outdated: bool,
+    /// Whether a member has refused a link because this node does not answer at its address.
+    pub(super) is_unreached: bool,
     pub(super) ballot: Ballot,
     /// The node through which this cluster of one joins another, and until when it tries.
     merging: Option<(NodeId, Mono)>,
@@ -55,6 +59,8 @@ impl Joining {
             restored: None,
             opened,
             known_member: None,
+            was_outdated: *founding == Founding::Rejoin,
+            is_unreached: false,
             ballot,
             merging: None,
             refusal: None,
@@ -191,6 +197,21 @@ impl Cluster {
         if let Some(layout) = &self.layout {
             self.namesakes.note(now, layout, who);
         }
+    }
+
+    /// Checks the claim of a node to the place of a member. `found` has answered at the address that it states.
+    pub fn check_claim(
+        &mut self,
+        now: Mono,
+        who: &Hello,
+        found: Option<Replica>,
+    ) -> Result<(), BadClaim> {
+        self.layout.as_ref().map_or(Ok(()), |it| self.namesakes.check_claim(now, it, who, found))
+    }
+
+    /// Remembers that a member has found this node's own claim unproven.
+    pub fn note_unreached(&mut self) {
+        self.joining.is_unreached = true;
     }
 
     /// The names of the members whose namesakes were refused lately, each with the address of the latest one.

@@ -3,13 +3,15 @@
 //! Silence does not tell a lost disk from a restart, so the address decides. A new data folder at the member's address
 //! is that machine with a new disk, and takes the member's place. A node at another address must wait until an
 //! operator has removed the member. So must a node that was seen while the member answered, whatever address it states.
+//!
+//! Copied options state the member's address too. So that is only a *claim*, until the node has answered there.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
 
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Incarnation, NodeId};
+use crate::model::id::{Incarnation, NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::time::{Micros, Mono};
@@ -19,6 +21,23 @@ const REPORTED_FOR: Micros = Micros::from_millis(600_000);
 
 /// The most namesakes that are remembered. Another one replaces the one that has been silent for the longest time.
 const REMEMBERED_MAX: usize = 64;
+
+/// Why a node that claims the place of a member gets no link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BadClaim {
+    /// It does not answer at the member's address. It may do so later, for example once DNS has caught up.
+    Unproven,
+    /// Another machine with its name has answered, now or earlier.
+    Disproven,
+}
+
+/// Whether a node from outside the cluster states the name and the address of a member.
+#[must_use]
+pub fn claims_place(layout: &Layout, who: &Hello) -> bool {
+    let member = layout.members.get(&who.node);
+    who.cluster != Some(layout.cluster)
+        && member.is_some_and(|it| it.incarnation != who.incarnation && it.address == who.address)
+}
 
 /// The namesakes that one node has refused since it was started, the latest one last.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +51,8 @@ struct Refusal {
     /// The incarnation and the address of the member. The refusal is void once either has changed.
     member: (Incarnation, String),
     at: Mono,
+    /// Whether it holds even if the node later answers at the member's address.
+    is_final: bool,
 }
 
 impl Namesakes {
@@ -41,8 +62,9 @@ impl Namesakes {
         layout: &Layout,
         (node, incarnation, address): (NodeId, Incarnation, &str),
     ) -> bool {
-        let was_refused =
-            |it: &Refusal| it.is_of(node, incarnation, address) && it.member(layout).is_some();
+        let was_refused = |it: &Refusal| {
+            it.is_final && it.is_of(node, incarnation, address) && it.member(layout).is_some()
+        };
         layout.members.get(&node).is_some_and(|member| {
             member.incarnation != incarnation
                 && (member.address != address || self.0.iter().any(was_refused))
@@ -50,8 +72,29 @@ impl Namesakes {
         })
     }
 
+    /// Checks the claim of a node, if it makes one. `found` has answered at the address that it states.
+    pub(super) fn check_claim(
+        &mut self,
+        now: Mono,
+        layout: &Layout,
+        who: &Hello,
+        found: Option<Replica>,
+    ) -> Result<(), BadClaim> {
+        if !claims_place(layout, who) || found == Some(who.replica()) {
+            return Ok(());
+        }
+        let is_final = found.is_some_and(|it| it.node == who.node)
+            || self.includes(layout, (who.node, who.incarnation, &who.address));
+        self.remember(now, layout, who, is_final);
+        Err(if is_final { BadClaim::Disproven } else { BadClaim::Unproven })
+    }
+
     /// Remembers that a node was refused, if it has the name of a member.
     pub(super) fn note(&mut self, now: Mono, layout: &Layout, who: &Hello) {
+        self.remember(now, layout, who, true);
+    }
+
+    fn remember(&mut self, now: Mono, layout: &Layout, who: &Hello, is_final: bool) {
         let member = layout.members.get(&who.node);
         let Some(member) = member.filter(|it| it.incarnation != who.incarnation) else { return };
         self.0.retain(|it| !it.is_of(who.node, who.incarnation, &who.address));
@@ -64,6 +107,7 @@ impl Namesakes {
             address: who.address.clone(),
             member: (member.incarnation, member.address.clone()),
             at: now,
+            is_final,
         });
     }
 

@@ -21,6 +21,7 @@ const EVIDENCE_MAX: usize = 12;
 pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) -> Vec<Finding> {
     let of_cluster = [
         silent(seen, so_far),
+        unadmitted(seen),
         unconfirmed(seen),
         links(seen),
         failures(seen),
@@ -48,8 +49,10 @@ pub(super) fn all(seen: &Observations<'_>, so_far: &Diagnosis, lost: &[Quorum]) 
 }
 
 fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
-    let members: Vec<u16> =
-        seen.members().filter(|it| seen.presence(*it) == Presence::Silent).collect();
+    let members: Vec<u16> = seen
+        .members()
+        .filter(|it| seen.presence(*it) == Presence::Silent && !seen.is_unadmitted(*it))
+        .collect();
     let first = seen.name(*members.first()?);
     let silences =
         seen.reports().filter_map(|(_, report)| report.suspected.get(first).filter(|ms| **ms > 0));
@@ -99,9 +102,27 @@ fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
     })
 }
 
+/// The incarnation that is a member stays silent for good, although its machine runs.
+fn unadmitted(seen: &Observations<'_>) -> Option<Finding> {
+    let members: Vec<u16> = seen.members().filter(|it| seen.is_unadmitted(*it)).collect();
+    let witnesses = seen.reports().filter(|(_, report)| !report.unadmitted.is_empty());
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::Silent,
+        summary: format!("{} {} to be admitted again.", seen.names(&members), by_number(&members, "waits", "wait")),
+        consequence: "A node whose data folder was outdated or lost counts in no quorum until a majority admits it.".into(),
+        advice: "Start all members that are down. If that does not help, see \"Lost majority\" in the runbook.".into(),
+        evidence: witnesses
+            .map(|(_, it)| format!("{} has a link to a new incarnation of {}.", it.name, listed(&it.unadmitted)))
+            .collect(),
+        members,
+    })
+}
+
 fn unconfirmed(seen: &Observations<'_>) -> Option<Finding> {
-    let members: Vec<u16> =
-        seen.members().filter(|it| seen.presence(*it) == Presence::Unconfirmed).collect();
+    let members: Vec<u16> = seen
+        .members()
+        .filter(|it| seen.presence(*it) == Presence::Unconfirmed && !seen.is_unadmitted(*it))
+        .collect();
     (!members.is_empty()).then(|| Finding {
         problem: Problem::Unconfirmed,
         summary: format!("There is no report from {}.", seen.names(&members)),
@@ -146,17 +167,30 @@ fn no_quorum(
         missing
             .extend(quorum.members().into_iter().filter(|member| !quorum.may_count(seen, *member)));
     }
-    let missing: Vec<u16> = missing.into_iter().collect();
+    let (unadmitted, missing): (Vec<u16>, Vec<u16>) =
+        missing.into_iter().partition(|it| seen.is_unadmitted(*it));
+    let lacks_replica = |member: &u16| {
+        let mut groups = lost.iter().filter(|it| it.service == service);
+        seen.works(*member) && groups.all(|it| seen.replica(it.shard, *member).is_none())
+    };
     let advice = match service {
         Service::Strong | Service::Metadata
             if lost.iter().any(|it| it.service == service && it.has_stuck_replica(seen)) =>
         {
             "Begin with the finding about the replicas that differ.".into()
         }
+        _ if missing.is_empty() && !unadmitted.is_empty() => {
+            format!("Begin with the finding about {}.", seen.names(&unadmitted))
+        }
         _ if missing.is_empty() => "Repair the links between the replicas.".into(),
         Service::Eventual | Service::Causal => {
             format!("Bring {} back to work.", seen.names(&missing))
         }
+        Service::Strong | Service::Metadata if missing.iter().all(lacks_replica) => format!(
+            "{} {} no replica that may vote, as after the loss of a data folder. If this lasts, see \"Lost majority\" in the runbook.",
+            seen.names(&missing),
+            by_number(&missing, "runs, but has", "run, but have")
+        ),
         Service::Strong | Service::Metadata => {
             format!(
                 "Bring {} back to work. If that is impossible, see \"Lost majority\" in the runbook.",

@@ -87,6 +87,12 @@ impl<'a> Observations<'a> {
         }
     }
 
+    /// Whether the machine of a member runs with a new data folder, and waits to be admitted again.
+    pub(super) fn is_unadmitted(&self, member: u16) -> bool {
+        let mut names = self.reports().flat_map(|(_, report)| &report.unadmitted);
+        self.report(member).is_none() && names.any(|name| name == self.name(member))
+    }
+
     /// Whether a member takes requests, as far as anybody knows.
     pub(super) fn works(&self, member: u16) -> bool {
         self.report(member)

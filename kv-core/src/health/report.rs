@@ -52,6 +52,9 @@ pub struct MemberReport {
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, String>))]
     pub namesakes: Map<String, String>,
+    /// The members that are linked to it with a new data folder, and wait to be admitted again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unadmitted: Vec<String>,
     /// What its server measures. A simulated node has none.
     pub vitals: Option<Vitals>,
 }

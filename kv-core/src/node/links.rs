@@ -5,11 +5,17 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::{DropReason, EventKind};
 use crate::model::id::NodeId;
 use crate::model::message::{Envelope, Hello, Message};
-use crate::model::time::Now;
+use crate::model::time::{Micros, Now};
 use crate::storage::disk::Disk;
 use crate::witness::{self, Witness};
 
 impl Node {
+    /// Says how long running members need to link to this node, including those that its folder does not know. After
+    /// a restart, it waits that long for a proof that the folder is outdated. Call this before the first input.
+    pub fn expect_links_within(&mut self, now: Now, wait: Micros) {
+        self.with_witness(now, |witness, env| witness.wait_at_start(env, wait));
+    }
+
     /// Runs the machine that checks folders with what it needs.
     pub(super) fn with_witness<R>(
         &mut self,

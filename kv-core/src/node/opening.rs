@@ -166,7 +166,7 @@ fn has_other_members(boot: &Boot, disk: &impl Disk) -> bool {
     }
     let has_others = match &boot.founding {
         Founding::Alone => false,
-        Founding::Join => true,
+        Founding::Join | Founding::Rejoin => true,
         Founding::Listed { nodes } => nodes.len() > 1,
     };
     // The last readable layout may be from before the others joined.

@@ -1,12 +1,15 @@
 //! Builds the report that a node contributes to the [health](crate::health) of its cluster.
 
 use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 
-use super::Node;
+use super::{BadClaim, Node, claims_place};
 use crate::collections::Set;
 use crate::health::{Disagreement, GroupReport, MemberReport};
 use crate::model::id::{Replica, ShardId};
 use crate::model::message::Hello;
+use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 
@@ -78,8 +81,30 @@ impl Node {
             missed_writes: view.repairs.missed_writes(),
             outdated: None,
             namesakes: self.cluster.namesakes(now),
+            unadmitted: self.unadmitted(layout),
             vitals: None,
         })
+    }
+
+    fn unadmitted(&self, layout: &Layout) -> Vec<String> {
+        let new = self.cluster.linked().values().filter(|peer| peer.cluster.is_none());
+        new.filter(|peer| claims_place(layout, peer)).map(|peer| peer.name.clone()).collect()
+    }
+
+    /// Whether a peer may have a link. If it [claims the place](claims_place) of a member, the shell first dials the
+    /// address that it states, and passes the node that it has `found` there.
+    pub fn check_claim(
+        &mut self,
+        now: Mono,
+        peer: &Hello,
+        found: Option<Replica>,
+    ) -> Result<(), BadClaim> {
+        self.cluster.check_claim(now, peer, found)
+    }
+
+    /// Tells the node that a member has refused it as [`BadClaim::Unproven`]. It says so, and founds no cluster.
+    pub fn note_unreached(&mut self) {
+        self.cluster.note_unreached();
     }
 
     /// Tells the node that the shell has refused a link, because another machine with the same name still answers. The

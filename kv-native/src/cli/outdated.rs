@@ -38,11 +38,10 @@ pub(super) fn announce(data: &Path, reason: &str) -> Result<(), Exit> {
 }
 
 /// Tells the operator why the node is not a member yet.
-pub(super) fn explain(data: &Path, files: &OutdatedFiles) {
+pub(super) fn explain(files: &OutdatedFiles) {
     warn!(
-        "this node has lost data that it had acknowledged ({}). Its old files are in {}. It joins its cluster as a new incarnation, and copies its data from the others. If they have no majority without it, stop it and run kv recover {}",
+        "this node has lost data that it had acknowledged ({}). Its old files are in {}. It joins its cluster as a new incarnation, and copies its data from the others. If it keeps waiting, start all other members: they may have writes that it has lost. If that does not help, see \"Outdated folder\" in the runbook",
         files.reason(),
-        files.path.display(),
-        data.display()
+        files.path.display()
     );
 }

@@ -37,7 +37,7 @@ use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
 use crate::server::recorder::Recorder;
 use crate::server::secure::{Reach, Security, is_local_name};
-use crate::server::transport::{Transport, keep_dialling};
+use crate::server::transport::{LINKED_WITHIN, Transport, keep_dialling};
 use crate::server::{config, driver, log};
 use crate::service::monitor::MonitorState;
 use crate::service::strong::Counts;
@@ -242,15 +242,16 @@ fn open(
     let outdated = OutdatedFiles::latest(data);
     if outdated.is_some() {
         // This node's cluster exists. With other such nodes, it could found an empty one beside it.
-        boot.founding = Founding::Join;
+        boot.founding = Founding::Rejoin;
     }
-    let node = Node::open(boot, clock.now(), &mut disk).map_err(|error| match error {
+    let mut node = Node::open(boot, clock.now(), &mut disk).map_err(|error| match error {
         OpenError::Outdated(reason) => outdated::renew(data, &reason),
         // The error names a segment by its number, which is also the name of its file.
         _ => Exit::failed(format!("the data folder {} cannot be used: {error}", data.display())),
     })?;
+    node.expect_links_within(clock.now(), LINKED_WITHIN);
     if let Some(files) = outdated.filter(|_| node.layout().is_none()) {
-        outdated::explain(data, &files);
+        outdated::explain(&files);
     }
     if let Some(restorer) = restorer {
         // With its old data, this node would keep the old cluster alive.

@@ -47,9 +47,10 @@ use kv_core::io::{Input, Output};
 use kv_core::model::error::Unavailable;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
-use kv_core::model::message::Hello;
+use kv_core::model::message::cluster::ClusterMessage;
+use kv_core::model::message::{Hello, Message};
 use kv_core::model::time::{Micros, Mono};
-use kv_core::node::{Halt, Node};
+use kv_core::node::{BadClaim, Halt, Node, claims_place};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::warn;
@@ -57,6 +58,7 @@ use tracing::warn;
 use super::clock::Clock;
 use super::disk::FileDisk;
 use super::limits::Limits;
+use super::link::CloseReason;
 use super::meter::Meter;
 use super::recorder::Recorder;
 use super::workers::Workers;
@@ -286,6 +288,7 @@ impl Driver {
             // The peer may have an old layout, so a node that was admitted keeps dialling.
             Control::NameTaken => {}
             Control::Namesake(peer) => self.node.note_namesake(self.clock.now().mono, &peer),
+            Control::Unreached => self.node.note_unreached(),
             Control::View(to) => {
                 let _ = to.send(self.node.view(self.clock.now().mono));
             }
@@ -351,7 +354,7 @@ impl Driver {
         match arrival {
             Arrival::Connected { connection, verdict } => {
                 self.warn_of_foreign_cluster(&connection.peer);
-                let (decision, inputs) = self.links.admit(*connection, self.own);
+                let (decision, inputs) = self.admit(*connection);
                 // Published at once: log lines name the peer, and the side that dialled looks for the link.
                 self.status_stale = true;
                 self.publish();
@@ -360,7 +363,9 @@ impl Driver {
             }
             Arrival::Messages { connection, envelopes, room } => {
                 for envelope in envelopes {
-                    if self.links.is_current(envelope.from, connection) {
+                    if self.is_unchecked_claim(&envelope.message) {
+                        self.change_links(|links| links.remove(connection));
+                    } else if self.links.is_current(envelope.from, connection) {
                         self.first_dials.end();
                         self.handle(Input::Message(envelope));
                     }
@@ -368,6 +373,22 @@ impl Driver {
                 drop(room);
             }
         }
+    }
+
+    fn admit(&mut self, new: Connection) -> (Verdict, Vec<Input>) {
+        let reason = match self.node.check_claim(self.clock.now().mono, &new.peer, new.at_address) {
+            Ok(()) => return self.links.admit(new, self.own),
+            Err(BadClaim::Unproven) => CloseReason::Unreached,
+            Err(BadClaim::Disproven) => CloseReason::NameTaken,
+        };
+        (Verdict::Refused(reason), Vec::new())
+    }
+
+    /// Whether a peer asks for the place of a member that this node did not know when their link came up. The claim
+    /// is checked with the next connection.
+    fn is_unchecked_claim(&self, message: &Message) -> bool {
+        let Message::Cluster(ClusterMessage::Join { who, .. }) = message else { return false };
+        self.node.layout().is_some_and(|it| claims_place(it, who)) && !self.links.is_at_address(who)
     }
 
     /// Warns if a linked node belongs to another cluster. Usually, one of the two was started with an old

@@ -18,7 +18,7 @@ mod dial;
 mod handshake;
 mod parts;
 
-pub(crate) use dial::{DialError, keep_dialling};
+pub(crate) use dial::{DialError, LINKED_WITHIN, keep_dialling};
 use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
@@ -32,6 +32,7 @@ use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream, StreamExt};
 use kv_core::codec::{self, DecodeError};
 use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::node::claims_place;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;
@@ -157,14 +158,21 @@ impl Transport {
         &self.counters
     }
 
-    /// Offers a connection to the driver. If it becomes the link, returns what [`Self::run`] needs.
+    /// Offers a connection to the driver. If it becomes the link, returns what [`Self::run`] needs. `dialled` is
+    /// the address, unless the peer has dialled.
     async fn offer(
         &self,
         (peer, process): (&Hello, Process),
         trust: Trust,
-        dialled_by_peer: bool,
+        dialled: Option<&str>,
         sink: &mut (impl Sink<Out, Error = String> + Unpin),
     ) -> Option<Running> {
+        let is_claim = self.handle.status().layout.iter().any(|it| claims_place(it, peer));
+        let at_address = match dialled {
+            Some(address) if address == peer.address => Some(peer.replica()),
+            _ if is_claim => self.who_is_at(&peer.address).await,
+            _ => None,
+        };
         let id = self.next_connection.fetch_add(1, Ordering::Relaxed);
         let (urgent, urgent_out) = mpsc::unbounded_channel();
         let (bulk, bulk_out) = mpsc::unbounded_channel();
@@ -179,7 +187,8 @@ impl Transport {
             is_member: status.layout.iter().any(|it| it.is_member(peer.node, peer.incarnation)),
             process,
             pings: Arc::clone(&pings),
-            dialled_by_peer,
+            dialled_by_peer: dialled.is_none(),
+            at_address,
             urgent,
             bulk,
             large,
@@ -300,6 +309,9 @@ impl Transport {
                 warn!(who, "connection closed: {error}");
                 if *reason == CloseReason::NameTaken && *trust != Trust::None {
                     self.handle.control(Control::NameTaken);
+                }
+                if *reason == CloseReason::Unreached && *trust != Trust::None {
+                    self.handle.control(Control::Unreached);
                 }
                 let ending = match reason {
                     CloseReason::Outdated => Some(Ending::Outdated(format!(

@@ -58,6 +58,18 @@ fn a_namesake_takes_the_place_of_a_silent_member_only_after_its_removal() {
     has_keys(cluster.nodes[2].start());
     is_reported(&cluster.nodes[2], &namesake.address);
 
+    // A copy that states the address of the member waits, until the member answers there.
+    cluster.nodes[2].stop("TERM");
+    let mut copy = self::namesake(&cluster, "copy", 0);
+    copy.add_arguments(&["--advertise", &cluster.nodes[2].address]).start();
+    eventually("the copy says why it waits", || {
+        let text = copy.get("/ready").text();
+        text.contains("the others do not reach it at").then_some(()).ok_or(text)
+    });
+    is_reported(&cluster.nodes[0], &cluster.nodes[2].address);
+    has_keys(cluster.nodes[2].start());
+    assert_eq!(copy.wait_exit().code(), Some(2), "{}", copy.log_tail());
+
     // The same machine with a new disk needs no operator.
     cluster.nodes[2].kill();
     fs::remove_dir_all(&cluster.nodes[2].data).unwrap();

@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use kv_tests::cluster::Cluster;
 use kv_tests::process::{NodeProcess, eventually};
@@ -121,6 +122,15 @@ fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
     // The first node has admitted neither of them when it is lost, because it has no majority.
     cluster.nodes[1..].iter_mut().for_each(|node| _ = node.start());
     cluster.nodes[1..].iter().for_each(wait_until_renewed);
+    for (node, expected) in
+        cluster.nodes.iter().zip(["wait to be admitted again", "its data folder was outdated"])
+    {
+        eventually("the status says why they wait", || {
+            let (_, text) = Section::empty().shell("kv status", node);
+            let misleads = text.contains("Check the process") || text.contains("back to work");
+            (text.contains(expected) && !misleads).then_some(()).ok_or(text)
+        });
+    }
     cluster.nodes[0].kill();
     cluster.nodes[1].stop("TERM");
     let (code, printed) = Section::empty().shell("kv recover $DATA --yes", &cluster.nodes[1]);
@@ -128,6 +138,33 @@ fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
     has_keys(cluster.nodes[1].start());
     has_keys(cluster.nodes[2].wait_healthy());
     assert!(!cluster.nodes[2].log().contains("founded cluster"));
+}
+
+#[test]
+fn a_founder_that_returns_to_its_time_alone_acknowledges_nothing() {
+    let mut cluster = Cluster::start_separately(1);
+    write(&cluster.nodes[0], &["strong"], 0..1);
+    let snapshot = take_snapshot(&cluster.nodes[0]);
+    (0..2).for_each(|_| cluster.join());
+    cluster.wait_settled(3);
+    cluster.nodes[0].stop("TERM");
+    // The others dial only once the founder listens.
+    cluster.nodes[1..].iter().for_each(NodeProcess::pause);
+    restore(&mut cluster.nodes[0], &snapshot).start();
+    let (started, founder) = (Instant::now(), cluster.nodes[0].wait_healthy());
+    std::thread::scope(|scope| {
+        scope.spawn(|| cluster.nodes[1..].iter().for_each(NodeProcess::resume));
+        write(founder, &["strong"], 1..2);
+    });
+    // On a slow machine, the others may miss the wait that the manual promises.
+    let may_be_lost = Duration::from_millis(800) <= started.elapsed()
+        && !founder.data.join("outdated-1").exists();
+    wait_until_renewed(founder);
+    read(&cluster.nodes[1], &["strong"], 0..if may_be_lost { 1 } else { 2 });
+    let reason = fs::read_to_string(founder.data.join("outdated-1/reason.txt")).unwrap();
+    assert!(reason.contains("n2") || reason.contains("n3"), "{reason}");
+    let log = founder.log();
+    assert!(!log.contains("--join") && !log.contains("kv recover"), "{log}");
 }
 
 /// Copies the folder of a running node as it is at one moment.

@@ -91,7 +91,7 @@ impl NodeConfig {
             {
                 Some("--cluster")
             }
-            Founding::Alone | Founding::Join | Founding::Listed { .. } => None,
+            Founding::Alone | Founding::Join | Founding::Rejoin | Founding::Listed { .. } => None,
         };
         warnings.extend(other_cluster.filter(|_| was_member).map(|option| format!(
             "{option} has no effect on the members, because the data folder already belongs to a cluster; to merge two clusters, use kv members add"

@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kv_core::io::Input;
-use kv_core::model::id::{BootCount, Incarnation, NodeId};
+use kv_core::model::id::{BootCount, Incarnation, NodeId, Replica};
 use kv_core::model::message::{Envelope, Hello};
 use kv_core::witness::checks_folders;
 use tokio::sync::{mpsc, oneshot};
@@ -47,6 +47,8 @@ pub(crate) struct Connection {
     pub(crate) peer: Hello,
     /// Whether the peer was a member when it sent its hello.
     pub(crate) is_member: bool,
+    /// The node that has answered at the address which the peer states, if that was dialled.
+    pub(crate) at_address: Option<Replica>,
     /// The process of the peer.
     pub(crate) process: Process,
     /// The pings that show whether that process still runs.
@@ -171,6 +173,11 @@ impl Links {
         self.links.get(&peer).is_some_and(|link| link.id == connection)
     }
 
+    /// Whether a linked node has answered at the address that it states.
+    pub(crate) fn is_at_address(&self, peer: &Hello) -> bool {
+        self.links.get(&peer.node).is_some_and(|link| link.at_address == Some(peer.replica()))
+    }
+
     /// The hello of every linked node.
     pub(crate) fn hellos(&self) -> BTreeMap<NodeId, Hello> {
         let dormant = self.dormant.values().map(|link| &link.peer);
@@ -245,6 +252,7 @@ pub(super) mod tests {
             id,
             peer,
             is_member: false,
+            at_address: None,
             process: (boot, 0),
             pings: Arc::default(),
             dialled_by_peer,

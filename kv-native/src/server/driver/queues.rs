@@ -32,6 +32,8 @@ pub(crate) enum Control {
     NameTaken,
     /// A peer was refused a link for that reason.
     Namesake(Box<Hello>),
+    /// This node was refused a link, because it does not answer at its address.
+    Unreached,
     /// Requests the state of the node.
     View(oneshot::Sender<NodeView>),
     /// Requests the report of the node with its layout, if it is a member.

@@ -14,14 +14,23 @@ pub(crate) enum CloseReason {
     Outdated = 4003,
     /// Another machine with the peer's name still answers.
     NameTaken = 4010,
+    /// The peer claims the place of a member, but does not answer at its address.
+    Unreached = 4011,
 }
 
 impl CloseReason {
     /// The reason with this close code, if there is one.
     pub(crate) fn of_code(code: u16) -> Option<Self> {
-        [Self::Unused, Self::SameName, Self::Copied, Self::Outdated, Self::NameTaken]
-            .into_iter()
-            .find(|reason| *reason as u16 == code)
+        [
+            Self::Unused,
+            Self::SameName,
+            Self::Copied,
+            Self::Outdated,
+            Self::NameTaken,
+            Self::Unreached,
+        ]
+        .into_iter()
+        .find(|reason| *reason as u16 == code)
     }
 
     /// The reason for people. A close frame has room for 123 bytes.
@@ -29,6 +38,9 @@ impl CloseReason {
         match self {
             Self::SameName | Self::NameTaken => {
                 "another node already has this name; give each node a --name of its own"
+            }
+            Self::Unreached => {
+                "a new node has the name of a member, but does not answer at that member's address"
             }
             Self::Copied => "another process is using this data folder or a copy of it",
             Self::Outdated => "this is an old copy of the node's data folder",
@@ -42,7 +54,9 @@ impl CloseReason {
             Self::Copied => Some(
                 "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
             ),
-            Self::Unused | Self::Outdated | Self::SameName | Self::NameTaken => None,
+            Self::Unused | Self::Outdated | Self::SameName | Self::NameTaken | Self::Unreached => {
+                None
+            }
         }
     }
 }

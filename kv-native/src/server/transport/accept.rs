@@ -39,7 +39,7 @@ impl Transport {
             Ok(((peer, process), turn)) => {
                 // While the link exists, its connection counts as in use.
                 let _link = from.connection.begin(true);
-                let running = self.offer((&peer, process), trust, true, &mut sink).await;
+                let running = self.offer((&peer, process), trust, None, &mut sink).await;
                 drop(turn);
                 if let Some(running) = running {
                     self.run(running, sink, stream).await;

@@ -13,8 +13,9 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
-use kv_core::model::id::NodeId;
+use kv_core::model::id::{NodeId, Replica};
 use kv_core::model::message::Hello;
+use kv_core::model::time::Micros;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,6 +30,7 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
+use super::handshake::{WHO, receive};
 use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};
 use crate::server::driver::{Control, PublishedState};
 use crate::server::link::{CloseReason, FRAME_BYTES_MAX, LINK, tune};
@@ -44,6 +46,12 @@ const YIELDING_PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause between two dials.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The same for an address that does not answer, so that a node which starts there is found within [`LINKED_WITHIN`].
+const SILENT_PAUSE_MAX: Duration = Duration::from_millis(400);
+/// In a large cluster, that pause is this long for each member instead. One of them still dials in time.
+const SILENT_PAUSE_EACH: Duration = Duration::from_millis(40);
+/// How long running members need to link to a node that starts: a pause with its jitter, and a handshake.
+pub(crate) const LINKED_WITHIN: Micros = Micros::from_millis(800);
 
 /// How long a link must last before the pauses start small again.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
@@ -128,7 +136,7 @@ impl Transport {
             let message = format!("{address} now belongs to another node, {:?}", peer.name);
             return Err(DialError::Refused(message));
         }
-        if let Some(running) = self.offer((&peer, process), trust, false, &mut sink).await {
+        if let Some(running) = self.offer((&peer, process), trust, Some(address), &mut sink).await {
             let transport = self.clone();
             tokio::spawn(async move { transport.run(running, sink, stream).await });
         }
@@ -137,6 +145,18 @@ impl Transport {
 }
 
 impl Transport {
+    /// The node that answers at an address, if any. This makes no link, so it disturbs none.
+    pub(super) async fn who_is_at(&self, address: &str) -> Option<Replica> {
+        let asking = async {
+            let (mut socket, _) = self.connect(address).await.ok()?;
+            socket.send(Message::Binary(Bytes::from_static(WHO))).await.ok()?;
+            let mut stream =
+                socket.map(|message| message.map(frame).map_err(|error| super::error_of(&error)));
+            Some(receive(&mut stream).await.ok()?.0.replica())
+        };
+        timeout(DIAL_WAIT, asking).await.ok()?
+    }
+
     /// Opens a WebSocket connection for a link. If the cluster has a secret, also returns the key that the
     /// peer has authenticated with.
     async fn connect(
@@ -264,7 +284,7 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
                 });
                 let target = targets.values_mut().find(|target| target.dial == Some(dial));
                 if let Some(target) = target {
-                    target.dialled(result);
+                    target.dialled(result, current.addresses.len() as u32);
                 }
             }
             () = tokio::time::sleep_until(next) => {}
@@ -338,7 +358,10 @@ impl Target {
             || self.linked.is_some_and(|linked| now - linked <= STABLE_AFTER)
     }
 
-    fn dialled(&mut self, result: Result<Hello, DialError>) {
+    fn dialled(&mut self, result: Result<Hello, DialError>, members: u32) {
+        if matches!(result, Err(DialError::Unreachable(_))) {
+            self.pause = self.pause.min(SILENT_PAUSE_MAX.max(SILENT_PAUSE_EACH * members));
+        }
         self.dial = None;
         let first = self.pause == PAUSE_MIN;
         let now = Instant::now();

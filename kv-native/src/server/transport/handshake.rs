@@ -21,6 +21,9 @@ use crate::server::link::{CloseReason, Process};
 /// How long the peer may take to send its hello.
 const HELLO_WAIT: Duration = Duration::from_secs(5);
 
+/// Sent instead of a hello, to get that of the peer without a link. Release 0.2.0 answers too, but logs a warning.
+pub(super) const WHO: &[u8] = b"who?";
+
 impl Transport {
     /// Sends this node's hello, and receives that of the peer with its process. `who` names the peer in log
     /// lines.
@@ -91,10 +94,13 @@ impl Transport {
     }
 }
 
-async fn receive(
+pub(super) async fn receive(
     stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
 ) -> Result<(Hello, Process), ConnectionError> {
     let first = timeout(HELLO_WAIT, next_binary(stream));
     let frame = first.await.map_err(|_| ConnectionError::Lost("it sent no hello".into()))??;
+    if frame == WHO {
+        return Err(ConnectionError::Lost("it only asked who answers here".into()));
+    }
     codec::decode_frame(&frame).map_err(|error| unreadable("hello", error))
 }
