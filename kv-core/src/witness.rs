@@ -285,7 +285,7 @@ impl Witness {
     pub fn save(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
         let (layout, links) = (env.layout, &self.links);
         self.record.retain_marks(|of| {
-            links.contains_key(&of.node)
+            links.get(&of.node).is_some_and(|(peer, _)| peer.replica() == of)
                 || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
         });
         self.timers.stop(SAVE_TIMER);

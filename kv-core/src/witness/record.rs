@@ -20,7 +20,9 @@ const STARTS_MAX: usize = 32;
 #[derive(Clone, Debug)]
 pub struct Record {
     starts: Vec<Start>,
-    marks: Map<NodeId, (Incarnation, Mark)>,
+    /// For each name, the folders in the order in which they were met. Only the first is stored, so that a namesake
+    /// cannot erase the mark of a member.
+    marks: Map<NodeId, Vec<(Incarnation, Mark)>>,
     is_saved: bool,
     /// The sequence number of the last batch that saved this record, and that of the last other change before it.
     last_save: (u64, u64),
@@ -33,6 +35,7 @@ impl Record {
         let Pasts { mut starts, marks } = stored.unwrap_or_default();
         starts.drain(..starts.len().saturating_sub(STARTS_MAX - 1));
         starts.push(start);
+        let marks = marks.into_iter().map(|(node, mark)| (node, [mark].into())).collect();
         Self { starts, marks, is_saved: false, last_save: (0, 0) }
     }
 
@@ -56,30 +59,33 @@ impl Record {
     /// How far another folder is known to have got.
     #[must_use]
     pub fn mark(&self, of: Replica) -> Option<Mark> {
-        let (incarnation, mark) = self.marks.get(&of.node)?;
-        (*incarnation == of.incarnation).then_some(*mark)
+        self.marks.get(&of.node)?.iter().find(|it| it.0 == of.incarnation).map(|it| it.1)
     }
 
     /// Replaces the mark of a folder by one that includes it.
     pub(super) fn set_mark(&mut self, of: Replica, mark: Mark) {
-        let new = (of.incarnation, mark);
-        self.is_saved &= self.marks.insert(of.node, new) == Some(new);
+        self.is_saved &= self.mark(of) == Some(mark);
+        match self.mark_mut(of) {
+            Some(known) => *known = mark,
+            None => self.marks.entry(of.node).or_default().push((of.incarnation, mark)),
+        }
     }
 
     /// Notes that a running node has made this batch durable.
     pub(super) fn raise_mark(&mut self, of: Replica, seq: u64) {
-        if let Some((incarnation, mark)) = self.marks.get_mut(&of.node)
-            && *incarnation == of.incarnation
+        if let Some(mark) = self.mark_mut(of)
             && mark.seq < seq
         {
-            (mark.seq, self.is_saved) = (seq, false);
+            mark.seq = seq;
+            self.is_saved = false;
         }
     }
 
     /// Forgets the marks of all other folders.
     pub(super) fn retain_marks(&mut self, keep: impl Fn(Replica) -> bool) {
-        self.marks.retain(|node, (incarnation, _)| {
-            keep(Replica { node: *node, incarnation: *incarnation })
+        self.marks.retain(|&node, folders| {
+            folders.retain(|&(incarnation, _)| keep(Replica { node, incarnation }));
+            !folders.is_empty()
         });
     }
 
@@ -90,7 +96,8 @@ impl Record {
 
     /// Adds the record to a batch that the caller writes.
     pub fn add_to(&mut self, batch: &mut Batch) {
-        batch.put_record(PAST, &Pasts { starts: self.starts.clone(), marks: self.marks.clone() });
+        let marks = self.marks.iter().map(|(node, folders)| (*node, folders[0])).collect();
+        batch.put_record(PAST, &Pasts { starts: self.starts.clone(), marks });
         self.is_saved = true;
     }
 
@@ -105,6 +112,14 @@ impl Record {
         if self.is_saved {
             self.last_save = (store.last_change_seq(), before);
         }
+    }
+
+    fn mark_mut(&mut self, of: Replica) -> Option<&mut Mark> {
+        self.marks
+            .get_mut(&of.node)?
+            .iter_mut()
+            .find(|it| it.0 == of.incarnation)
+            .map(|it| &mut it.1)
     }
 
     fn last_other_change(&self, store: &Store) -> u64 {
@@ -128,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn saved_marks_survive_restarts_and_are_not_announced() {
+    fn saved_marks_survive_restarts_and_namesakes_and_are_not_announced() {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
         let mut batch = Batch::default();
@@ -137,6 +152,8 @@ mod tests {
         let mut record = Record::new(None, start(1));
         assert_eq!(record.announced(&store), 0, "nothing is durable yet");
         record.set_mark(PEER, Mark { boot: BootCount(1), start: 7, seq: 0 });
+        let namesake = Replica { incarnation: Incarnation(3), ..PEER };
+        record.set_mark(namesake, Mark { boot: BootCount(1), start: 8, seq: 0 });
         for seq in [5, 9, 8] {
             record.raise_mark(PEER, seq);
             record.save(&mut store, &mut disk);
@@ -151,7 +168,7 @@ mod tests {
             record.save(&mut store, &mut disk);
         }
         assert_eq!(record.mark(PEER).map(|mark| mark.seq), Some(9));
-        assert_eq!(record.mark(Replica { incarnation: Incarnation(3), ..PEER }), None);
+        assert_eq!(record.mark(namesake), None);
         assert_eq!(record.past(&store).starts, (8..40).map(start).collect::<Vec<_>>());
     }
 }
