@@ -49,6 +49,7 @@ fn long_runs_that_once_failed_have_no_violation() {
         (12_066, false, "a recovery waited for owners that had refused its epoch"),
         (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
         (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
+        (40_831, false, "a check hashed the old state while a busy store held up its snapshot"),
     ] {
         let plan = Plan { moves, varied: true, ..Plan::default() };
         assert_eq!(trial::of_seed(seed, &plan).unwrap().violation, None, "{fault}");

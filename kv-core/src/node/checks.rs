@@ -51,7 +51,7 @@ impl Node {
         let (Some(group), Some(layout)) = (self.groups.get(METADATA), self.cluster.layout()) else {
             return;
         };
-        let is_settled = self.groups.unapplied(METADATA) == 0 && group.to_install().is_none();
+        let is_settled = self.groups.unapplied(METADATA) == 0 && !group.is_installing();
         if let Some(at) = self.checks.wanted_at(METADATA)
             && is_settled
             && at <= group.applied()
@@ -63,7 +63,7 @@ impl Node {
         if self.checks.agreement(METADATA) != Agreement::Differs {
             return;
         }
-        if !group.awaits_snapshot() && group.to_install().is_none() {
+        if !group.awaits_snapshot() && !group.is_installing() {
             self.groups.request_snapshot(METADATA);
         } else if let Some(successor) = self.checks.successor(group, self.gossip.reachable())
             && let Some(group) = self.groups.touch(METADATA).filter(|it| !it.is_handing_over())

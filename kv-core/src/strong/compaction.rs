@@ -56,7 +56,7 @@ impl Strong {
             && !is_injected(Bug::LogCompactedDuringTransfer);
         let Some(group) = env.groups.touch(shard.group()) else { return };
         if group.has_installed_chunks()
-            && group.to_install().is_none()
+            && !group.is_installing()
             && group.log().base().index <= in_tables
         {
             group.forget_chunks();

@@ -105,7 +105,7 @@ impl Strong {
     /// Whether a replica could serve its shard without getting a snapshot first.
     fn has_state(&self, shard: ShardId, group: &Group) -> bool {
         let is_intact = self.replicas.get(&shard).is_some_and(|replica| !replica.awaits_snapshot);
-        Index(0) < group.log().last().index && (is_intact || group.to_install().is_some())
+        Index(0) < group.log().last().index && (is_intact || group.is_installing())
     }
 
     /// Deletes a replica. If a crash or a full disk undoes that, it is found to be outdated again.

@@ -76,7 +76,7 @@ impl Strong {
         let is_there = self.replicas.get(&shard).is_some_and(|replica| {
             at == applied && replica.state.applied() <= at && !replica.awaits_snapshot
         });
-        if is_there && group.to_install().is_none() && !self.shards.damaged.contains(&shard) {
+        if is_there && !group.is_installing() && !self.shards.damaged.contains(&shard) {
             let (start, end) = Self::range(shard);
             env.checks.digest_range(group, (&start, &end), env.store);
         } else {
@@ -99,7 +99,7 @@ impl Strong {
             if group.is_leader() {
                 let successor = env.checks.successor(group, env.reachable).map(|it| it.node);
                 transfer_leadership(env, shard, |node| Some(node) == successor);
-            } else if group.leader().is_some() && group.to_install().is_none() && !is_waiting {
+            } else if group.leader().is_some() && !group.is_installing() && !is_waiting {
                 env.groups.request_snapshot(shard.group());
                 self.stop_serving(env, shard);
                 if !env.checks.is_stopped(shard.group()) {
