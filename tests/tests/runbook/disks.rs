@@ -68,7 +68,7 @@ fn one_of_three_damaged_logs_is_saved() {
     assert_eq!(section.try_run(&cluster.nodes[1]).0, Some(11));
     let node = &mut cluster.nodes[1];
     wait_until_renewed(node.start());
-    assert!(node.log().contains("kv recover"), "{}", node.log_tail());
+    assert!(node.log().contains("\"Outdated folder\" in the runbook"), "{}", node.log_tail());
     node.stop("TERM");
     let printed = section.run(node);
     assert!(printed.contains("The log will be cut there"), "{printed}");
