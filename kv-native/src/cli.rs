@@ -9,6 +9,7 @@ mod exit;
 mod mgmt;
 mod outdated;
 mod output;
+mod overview;
 mod play;
 mod probe;
 mod proxy;
@@ -43,7 +44,7 @@ use simulate::SimArgs;
 
 /// A distributed key-value store: try it with kv play, run it with kv node.
 #[derive(Parser, Debug)]
-#[command(name = "kv", version, about, max_term_width = 100)]
+#[command(name = "kv", version, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -304,7 +305,11 @@ pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
 
 /// Parses the arguments, and chooses the format of the output. Ends the process after printing help.
 fn parse(arguments: &[OsString]) -> Result<Command, Exit> {
-    let matches = definition().try_get_matches_from(arguments);
+    let definition = match arguments {
+        [_, only] if only == "help" => definition(),
+        _ => definition().help_template(overview::template()),
+    };
+    let matches = definition.try_get_matches_from(arguments);
     let mut options = arguments.iter().take_while(|argument| *argument != "--");
     match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => {
