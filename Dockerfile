@@ -18,6 +18,7 @@ COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY kv-core kv-core
 COPY kv-native kv-native
+COPY kv-sim kv-sim
 COPY kv-stage kv-stage
 COPY kv-wasm kv-wasm
 COPY web web

@@ -6,7 +6,7 @@
 //! build.
 //!
 //! To add a bug, append it to [`Bug`] and to one of its lists, and check [`is_injected`] in the code that
-//! it affects. `bugs.rs` and `drills.rs` in `kv-core/sim/tests`, and `kv-core/tests/raft/bugs.rs`, then
+//! it affects. `bugs.rs` and `drills.rs` in `kv-sim/tests`, and `kv-core/tests/raft/bugs.rs`, then
 //! require that a search finds it.
 
 #[cfg(feature = "bugs")]

@@ -60,7 +60,7 @@ pub(super) fn core(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
     })
 }
 
-/// Runs the tests in `kv-core/sim/tests`.
+/// Runs the tests in `kv-sim/tests`.
 pub(super) fn simulator(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
     artifacts.programs()?;
     shell::step("test simulated clusters", "scripts, seeds and injected bugs", || {

@@ -25,7 +25,7 @@ fn named_test(command: &str) -> Option<(&str, &str)> {
     match words[..] {
         ["-p", _, "--test", _, module] if module.ends_with("::") => None,
         ["-p", _, "--test", "core", test] => Some(("kv-core/tests/", test)),
-        ["-p", _, "--test", "sim", test] => Some(("kv-core/sim/tests/", test)),
+        ["-p", _, "--test", "sim", test] => Some(("kv-sim/tests/", test)),
         ["-p", _, "--test", "nodes", test] => Some(("tests/tests/", test)),
         ["-p", _, "--test", unknown, test] => Some((unknown, test)),
         ["-p", _, "--lib", test] => Some(("/src/", test)),

@@ -1,4 +1,4 @@
-//! Converts actions to and from commands of scenario scripts (`kv-core/sim/tests/scripts`).
+//! Converts actions to and from commands of scenario scripts (`kv-sim/tests/scripts`).
 //!
 //! A command has a name, arguments and pairs, as in `link n1 n2 latency=5ms lose=1/10`. Nodes are counted
 //! from n1. When a command is read, settings without a pair keep their current values. When it is written, it

@@ -1,6 +1,6 @@
 //! Turns a trial into a scenario script, so that a failure can be read and kept as a regression test.
 //!
-//! The script uses the language of `kv-core/sim/tests/scripts`: the initial configuration, each action with
+//! The script uses the language of `kv-sim/tests/scripts`: the initial configuration, each action with
 //! its time, the answers that clients got, and the verdict of the checkers. It includes the transcript that
 //! the test runner would write with the same core, so the test passes at first. Once the bug is fixed, the
 //! last line of the transcript changes.

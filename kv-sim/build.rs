@@ -1,0 +1,1 @@
+../kv-core/build.rs
