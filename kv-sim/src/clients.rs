@@ -1,276 +1,324 @@
-//! The operations of the clients in a simulated run, and their outcomes.
+//! The clients of a simulated cluster.
 //!
-//! A client runs on the same machine as the node that it asks. If the node crashes or does not answer for a
-//! long time, the client cannot know whether its request was carried out, and the outcome is
-//! [`RequestError::Unknown`].
+//! There are generated clients ([`workload`]), [`mixed`] ones, an [`operator`], and those of drills. Each says
+//! what it wants to send as a [`Call`], and later gets an [`Outcome`]. [`Clients`] passes each outcome to the
+//! kind that has asked. It runs no node itself, but returns what should be sent.
 
-mod requests;
-pub(crate) mod sessions;
-pub(crate) mod workload;
+mod disk_losses;
+pub(crate) mod history;
+pub(crate) mod mixed;
+pub(crate) mod operations;
+mod operator;
+pub(crate) mod reminders;
+pub(crate) mod requests;
+mod sessions;
+mod workload;
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
-use kv_core::model::causality::CausalContext;
-use kv_core::model::error::RequestError;
-use kv_core::model::id::{RequestId, ShardId};
-use kv_core::model::request::causal::CausalReply;
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
-use kv_core::model::request::strong::{
-    self, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
-};
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::time::Mono;
-use kv_core::model::version::Context;
+use kv_core::io::Input;
+use kv_core::model::error::{Unavailable, Unknown};
+use kv_core::model::event::EventKind;
+use kv_core::model::id::RequestId;
+use kv_core::model::request::Request;
+use kv_core::model::request::strong::{SessionSeq, StrongRequest};
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Ratio;
 
-use crate::action::{ClientOperation, StrongOperation};
-use crate::causal::CausalClient;
-use crate::queue::Ticket;
-use crate::recent_log::RecentLog;
+use crate::clients::disk_losses::DiskLosses;
+use crate::clients::mixed::{MixedClients, Situation};
+use crate::clients::operations::Operations;
+use crate::clients::operator::Operator;
+use crate::clients::reminders::{Due, Reminders};
+use crate::clients::requests::{Call, Outcome, Purpose, Requests};
+use crate::clients::sessions::Sessions;
+use crate::clients::workload::Generators;
+use crate::testbed::Testbed;
+use crate::testbed::action::ClientOperation;
+use crate::testbed::config::{SimConfig, Workload};
+use crate::testbed::machine::Machine;
 
-/// How a request ended.
-pub type Outcome = Result<Reply, RequestError>;
+/// The delay before the first settings are tried again after a failure.
+const RETRY: Micros = Micros::from_millis(100);
 
-/// One operation of a client, with its outcome.
-#[derive(Clone, Debug)]
-pub struct OperationRecord {
-    /// The position of this operation in the run, counted from 0.
-    pub number: u64,
-    /// The generated client that sent the request, counted from 0; `None` for an action without a client.
-    pub client: Option<u16>,
-    /// The node that received the request.
-    pub node: u16,
-    /// What the client asked for.
-    pub operation: ClientOperation,
-    /// Whether this is a write with the context of an earlier write, which does not read first.
-    pub by_context: bool,
-    /// When the client sent the request.
-    pub called: Mono,
-    /// The answer and when it arrived; `None` while the client waits.
-    pub outcome: Option<(Mono, Outcome)>,
-}
-
-/// Why a request was sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// The operation with this number, and the generated client that waits for it, if any.
-    Operation { number: u64, client: Option<u16> },
-    /// A generated client opens a session in a shard.
-    Session { client: u16, shard: ShardId },
-    /// An action changes settings or shards.
-    Settings,
-    /// The initial settings of the run are applied.
-    FirstSettings,
-    /// An action removes a node from the cluster. `force` skips the move of its data.
-    Removal { node: u16, force: bool },
-    /// A drill has sent the request, and finds its outcome under this number.
-    Drill(u64),
-    /// One of the mixed clients has sent the request.
-    Mixed(usize),
-}
-
-/// The operations and the open requests of all clients.
 #[derive(Clone, Debug)]
 pub(crate) struct Clients {
-    records: RecentLog<OperationRecord>,
-    open: Map<RequestId, Open>,
-    requests: u64,
-    /// The key of each client's last write in the `eventual` keyspace, and the latest context that it has for it.
-    contexts: Map<u16, (Bytes, Context)>,
-    pub(crate) causal: Map<u16, CausalClient>,
-    /// Whether any operation has used the `causal` keyspace.
-    pub(crate) uses_causal: bool,
-    /// Whether a request waits for a busy node, as on a server: for half of its timeout.
-    pub(crate) waits_while_busy: bool,
+    requests: Requests,
+    reminders: Reminders,
+    operations: Operations,
+    disk_losses: DiskLosses,
+    generators: Generators,
+    sessions: Sessions,
+    operator: Operator,
+    /// The mixed clients, once they have been started.
+    mixed: Option<Box<MixedClients>>,
     /// The outcomes that a drill has not taken yet.
-    pub(crate) of_drill: Map<u64, Outcome>,
-    pub(crate) operator_errors: Vec<RequestError>,
+    of_drill: Map<u64, Outcome>,
 }
-
-/// A request that has not been answered yet.
-#[derive(Clone, Debug)]
-pub(crate) struct Open {
-    pub(crate) node: u16,
-    pub(crate) purpose: Purpose,
-    /// The queue entry at which the client gives up, if it does.
-    pub(crate) gives_up: Option<Ticket>,
-    /// The request, which is repeated if it has too little room or the node is busy.
-    pub(crate) request: Box<Request>,
-    /// Until when it is repeated for a busy node.
-    pub(crate) patient_until: Mono,
-    /// When it was first sent.
-    pub(crate) sent: Mono,
-}
-
-/// The number of recent operations that are always kept.
-const RECORDS: u64 = 1_000;
 
 impl Clients {
-    pub(crate) fn new() -> Self {
-        let records = RecentLog::keeping(RECORDS);
+    pub(crate) fn new(config: &SimConfig) -> Self {
         Self {
-            records,
-            open: Map::new(),
-            requests: 0,
-            contexts: Map::new(),
-            causal: Map::new(),
-            uses_causal: false,
-            waits_while_busy: true,
+            requests: Requests::new(),
+            reminders: Reminders::default(),
+            operations: Operations::new(),
+            disk_losses: DiskLosses::default(),
+            generators: Generators::new(config.seed, config.workload),
+            sessions: Sessions::default(),
+            operator: Operator::new(config),
+            mixed: None,
             of_drill: Map::new(),
-            operator_errors: Vec::new(),
         }
     }
 
-    /// The operations from this number on, as far as they are still kept.
-    pub(crate) fn since(&self, number: u64) -> impl Iterator<Item = &OperationRecord> {
-        self.records.since(number)
+    pub(crate) fn operations(&self) -> &Operations {
+        &self.operations
     }
 
-    /// Records the beginning of an operation. Returns its number.
-    pub(crate) fn call(
-        &mut self,
-        called: Mono,
-        client: Option<u16>,
-        node: u16,
-        operation: ClientOperation,
-        by_context: bool,
-    ) -> u64 {
-        self.uses_causal |= matches!(operation, ClientOperation::Causal(_));
-        let (number, outcome) = (self.records.end(), None);
-        let record =
-            OperationRecord { number, client, node, operation, by_context, called, outcome };
-        self.records.push(record);
-        number
+    pub(crate) fn generators(&self) -> &Generators {
+        &self.generators
     }
 
-    /// The context for a write that does not read first. Clients with odd numbers send their latest context
-    /// if their last write was to the same key.
-    pub(crate) fn context(
-        &self,
-        client: Option<u16>,
-        operation: &ClientOperation,
-    ) -> Option<Context> {
-        let (ClientOperation::Put { key, .. } | ClientOperation::Delete { key }) = operation else {
-            return None;
-        };
-        let (last, context) = self.contexts.get(&client?)?;
-        (last == key).then(|| context.clone())
+    pub(crate) fn operator(&self) -> &Operator {
+        &self.operator
     }
 
-    /// Returns a new request id.
-    pub(crate) fn next_id(&mut self) -> RequestId {
-        self.requests += 1;
-        RequestId(self.requests)
+    pub(crate) fn mixed(&self) -> Option<&MixedClients> {
+        self.mixed.as_deref()
     }
 
-    pub(crate) fn open(&mut self, id: RequestId, request: Open) {
-        self.open.insert(id, request);
+    pub(crate) fn mixed_mut(&mut self) -> Option<&mut MixedClients> {
+        self.mixed.as_deref_mut()
+    }
+
+    pub(crate) fn open_requests(&self) -> impl Iterator<Item = (u16, Purpose)> {
+        self.requests.iter()
     }
 
     /// The key of an open request, if the request is an operation.
     pub(crate) fn key_of(&self, id: RequestId) -> Option<&Bytes> {
-        let Purpose::Operation { number, .. } = self.open.get(&id)?.purpose else { return None };
-        self.records.since(number).next().map(|record| record.operation.key())
+        let Purpose::Operation { number, .. } = self.requests.purpose(id)? else { return None };
+        self.operations.since(number).next().map(|record| record.operation.key())
     }
 
-    /// Closes a request that was answered or given up. Returns `None` if it was closed before.
-    pub(crate) fn close(&mut self, id: RequestId) -> Option<Open> {
-        self.open.remove(&id)
+    pub(crate) fn has_drill_outcome(&self, number: u64) -> bool {
+        self.of_drill.contains_key(&number)
     }
 
-    /// Closes all requests of a node that has crashed.
-    pub(crate) fn lose_node(&mut self, node: u16) -> Vec<Open> {
-        let lost = self.open.extract(|_, open| open.node == node);
-        lost.into_iter().map(|(_, open)| open).collect()
+    pub(crate) fn take_drill_outcome(&mut self, number: u64) -> Option<Outcome> {
+        self.of_drill.remove(&number)
     }
 
-    /// Whether a request to this node is open.
-    pub(crate) fn waits_for(&self, node: u16) -> bool {
-        self.open.values().any(|open| open.node == node)
+    /// From now on, no request waits for a busy node.
+    pub(crate) fn fail_while_busy(&mut self) {
+        self.requests.fail_while_busy();
     }
 
-    pub(crate) fn awaits_settings(&self) -> bool {
-        self.open.values().any(|open| matches!(open.purpose, Purpose::Settings))
+    pub(crate) fn set_causal_share(&mut self, share: Ratio) {
+        self.generators.causal = share;
     }
 
-    /// Records the outcome of an operation.
-    pub(crate) fn end(&mut self, now: Mono, number: u64, outcome: Outcome) {
-        let Some(record) = self.records.get_mut(number) else { return };
-        if let (Ok(Reply::Eventual(reply)), Some(client)) = (&outcome, record.client)
-            && !client.is_multiple_of(2)
-        {
-            let key = record.operation.key();
-            let is_last_written = self.contexts.get(&client).is_some_and(|(last, _)| last == key);
-            match reply {
-                EventualReply::Written { context, .. } => {
-                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
-                }
-                // The next write must replace what the client has read since its last one.
-                EventualReply::Read { context, .. } if is_last_written => {
-                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
-                }
-                _ => {}
+    /// Changes the workload of the generated clients.
+    pub(crate) fn generate(&mut self, testbed: &mut Testbed, workload: Workload) {
+        self.reminders.withdraw_all(testbed, |due| matches!(due, Due::Generated(_)));
+        for (client, at) in self.generators.change(testbed.now(), workload) {
+            self.reminders.set(testbed, at, Due::Generated(client));
+        }
+    }
+
+    pub(crate) fn switch_mixed(&mut self, testbed: &mut Testbed, on: bool) {
+        self.reminders.withdraw_all(testbed, |due| matches!(due, Due::Mixed(_)));
+        self.disk_losses.begin_noting();
+        let new = || Box::new(MixedClients::new(testbed.config().seed));
+        for client in self.mixed.get_or_insert_with(new).switch(on) {
+            self.reminders.set(testbed, testbed.now() + Micros(1), Due::Mixed(client));
+        }
+    }
+
+    /// What is due, when the testbed has reached a reminder.
+    pub(crate) fn take_due(&mut self) -> Option<Due> {
+        self.reminders.take()
+    }
+
+    /// The next operation of a generated client, and its node.
+    pub(crate) fn next_operation(
+        &mut self,
+        testbed: &Testbed,
+        client: u16,
+    ) -> Option<(u16, ClientOperation)> {
+        let nodes = testbed.nodes();
+        let (chosen, operation) = self.generators.begin(testbed.now(), client, nodes)?;
+        // If the node is down, the client tries the next one. It learns of an added node once that has joined.
+        let node = (chosen..nodes).chain(0..chosen).find(|node| is_used(testbed, *node));
+        Some((node.unwrap_or(chosen), operation))
+    }
+
+    pub(crate) fn next_mixed(&mut self, testbed: &mut Testbed, client: usize) -> Option<Call> {
+        let (situation, mixed) = (self.situation(testbed), self.mixed.as_mut()?);
+        let call = mixed.begin(&situation, client);
+        if call.is_none() {
+            self.reminders.set(testbed, testbed.now() + mixed.pause(client), Due::Mixed(client));
+        }
+        call
+    }
+
+    pub(crate) fn first_settings(&mut self, testbed: &mut Testbed) -> Option<Call> {
+        let call = Call::set(0, Purpose::FirstSettings, testbed.config().settings.clone());
+        self.unless_down(testbed, call)
+    }
+
+    /// The session and number for the next write of a client, if it uses sessions. Until all its sessions are
+    /// open, its writes go without one, and this returns the call that opens the next.
+    pub(crate) fn next_in_session(
+        &mut self,
+        testbed: &Testbed,
+        client: u16,
+        node: u16,
+    ) -> (Option<SessionSeq>, Option<Call>) {
+        let shards = testbed.config().shards;
+        let next = self.sessions.next(client, shards);
+        let shard = self.sessions.next_to_open(client, shards).filter(|_| testbed.is_up(node));
+        let call = shard.map(|shard| Call {
+            node,
+            purpose: Purpose::Session { client, shard },
+            request: Request::Strong {
+                request: StrongRequest::OpenSession { shard },
+                timeout: None,
+            },
+        });
+        (next, call)
+    }
+
+    /// Begins an operation. `waits` tells whether a generated client waits for the answer before its next one.
+    pub(crate) fn operate(
+        &mut self,
+        testbed: &mut Testbed,
+        (client, node): (Option<u16>, u16),
+        waits: bool,
+        operation: ClientOperation,
+        session: Option<SessionSeq>,
+    ) -> Option<Call> {
+        if matches!(operation, ClientOperation::Causal(_)) {
+            self.disk_losses.begin_noting();
+        }
+        let quorum = self.generators.quorum();
+        let (number, request) =
+            self.operations.begin(testbed.now(), (client, node), operation, quorum, session);
+        let purpose = Purpose::Operation { number, client: client.filter(|_| waits) };
+        self.unless_down(testbed, Call { node, purpose, request })
+    }
+
+    /// Opens the request of a call, and returns the input for its node.
+    pub(crate) fn open(&mut self, testbed: &mut Testbed, call: Call) -> Input {
+        self.requests.open(testbed, &mut self.reminders, call)
+    }
+
+    pub(crate) fn answered(&mut self, testbed: &mut Testbed, id: RequestId, outcome: Outcome) {
+        if !self.requests.repeat(testbed, id, &outcome) {
+            self.close(testbed, id, outcome);
+        }
+    }
+
+    /// Ends a request, and returns its node; `None` if it has ended before.
+    pub(crate) fn close(
+        &mut self,
+        testbed: &mut Testbed,
+        id: RequestId,
+        outcome: Outcome,
+    ) -> Option<u16> {
+        let (node, purpose) = self.requests.close(testbed, &mut self.reminders, id)?;
+        self.ended(testbed, purpose, outcome);
+        Some(node)
+    }
+
+    /// Ends all requests of a node that has crashed or halted.
+    pub(crate) fn lose_requests(&mut self, testbed: &mut Testbed, node: u16, cause: &Unknown) {
+        for id in self.requests.at(node) {
+            self.close(testbed, id, Err(cause.clone().into()));
+        }
+    }
+
+    pub(crate) fn note_event(&mut self, testbed: &mut Testbed, node: u16, event: &EventKind) {
+        if matches!(event, EventKind::CausalDamaged) {
+            self.note_disk_loss(testbed, node);
+        }
+        if self.operator.observe(node, event) {
+            self.reminders.set(testbed, testbed.now() + Micros(1), Due::FirstSettings);
+        }
+    }
+
+    /// Notes that the cluster loses what is on a node's disk, or a part of it.
+    pub(crate) fn note_disk_loss(&mut self, testbed: &Testbed, node: u16) {
+        self.disk_losses.note(testbed, node);
+    }
+
+    pub(crate) fn note_wipe(&mut self, testbed: &Testbed, node: u16) {
+        if !self.operator.forget(node) {
+            self.note_disk_loss(testbed, node);
+        }
+    }
+
+    /// A call to a node that is down fails at once.
+    fn unless_down(&mut self, testbed: &mut Testbed, call: Call) -> Option<Call> {
+        if testbed.is_up(call.node) {
+            return Some(call);
+        }
+        let machine = testbed.machines().get(usize::from(call.node));
+        let down = Unavailable::Down { node: machine.map_or("the node", Machine::name).into() };
+        self.ended(testbed, call.purpose, Err(down.into()));
+        None
+    }
+
+    fn ended(&mut self, testbed: &mut Testbed, purpose: Purpose, outcome: Outcome) {
+        if let Some((at, due)) = self.pass_on(testbed, purpose, outcome) {
+            self.reminders.set(testbed, at, due);
+        }
+    }
+
+    /// Gives an outcome to the client that has asked. Returns what that client does next, and when.
+    fn pass_on(
+        &mut self,
+        testbed: &Testbed,
+        purpose: Purpose,
+        outcome: Outcome,
+    ) -> Option<(Mono, Due)> {
+        let now = testbed.now();
+        match purpose {
+            Purpose::Operation { number, client: Some(client) } => {
+                self.sessions.answered(client, &outcome);
+                self.operations.end(now, number, outcome);
+                return Some((self.generators.ended(now, client)?, Due::Generated(client)));
             }
+            Purpose::Mixed(client) => {
+                let situation = self.situation(testbed);
+                let pause = self.mixed.as_mut()?.answered(&situation, client, &outcome)?;
+                return Some((now + pause, Due::Mixed(client)));
+            }
+            Purpose::FirstSettings => {
+                return outcome.is_err().then(|| (now + RETRY, Due::FirstSettings));
+            }
+            Purpose::Operation { number, client: None } => {
+                self.operations.end(now, number, outcome)
+            }
+            Purpose::Session { client, shard } => self.sessions.opened(client, shard, &outcome),
+            Purpose::Settings | Purpose::Removal { .. } => self.operator.answered(purpose, outcome),
+            Purpose::Drill(number) => drop(self.of_drill.insert(number, outcome)),
         }
-        if let (Ok(Reply::Causal(CausalReply::Key(reply))), Some(client)) =
-            (&outcome, record.client)
-        {
-            self.causal.entry(client).or_default().learn(record, reply);
-        }
-        record.outcome = Some((now, outcome));
+        None
+    }
+
+    fn situation<'a>(&self, testbed: &'a Testbed) -> Situation<'a> {
+        let (quorum, has_lost_disk) = (self.generators.quorum(), self.disk_losses.any());
+        Situation { testbed, quorum, has_lost_disk }
     }
 }
 
-/// Builds the request for an operation. Without a `quorum`, the settings of the cluster apply. A write in
-/// `eventual` may have a context, and a write in `strong` may belong to a session. Operations in `causal`
-/// send what their client has `seen`.
-pub(crate) fn request(
-    operation: &ClientOperation,
-    quorum: Option<u32>,
-    context: Option<Context>,
-    session: Option<SessionSeq>,
-    seen: Option<&CausalContext>,
-) -> Request {
-    let options =
-        QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() };
-    let basis = context.map_or(Basis::ReadFirst, Basis::Context);
-    match operation.clone() {
-        ClientOperation::Get { key } => Request::Eventual(EventualRequest::Get { key, options }),
-        ClientOperation::Put { key, value } => {
-            Request::Eventual(EventualRequest::Put { key, value, basis, options })
-        }
-        ClientOperation::Delete { key } => {
-            Request::Eventual(EventualRequest::Delete { key, basis, options })
-        }
-        ClientOperation::Strong(operation) => strong_request(operation, session),
-        ClientOperation::Causal(operation) => {
-            let request = operation.request(seen.cloned().unwrap_or_default());
-            Request::Causal { request, timeout: None }
-        }
-    }
-}
-
-fn strong_request(operation: StrongOperation, session: Option<SessionSeq>) -> Request {
-    let freshness = Freshness::Linearizable;
-    let write = |key, condition, action| {
-        let operation = WriteOperation { key, condition, action };
-        StrongRequest::Write { operations: Vec::from([operation]), session }
-    };
-    let request = match operation {
-        StrongOperation::Get { key } => StrongRequest::Get { key, freshness },
-        StrongOperation::Put { key, value } => {
-            write(key, Condition::Any, strong::Action::Put { value, ttl: None })
-        }
-        StrongOperation::Delete { key } => write(key, Condition::Any, strong::Action::Delete),
-        StrongOperation::PutFor { key, value, ttl } => {
-            write(key, Condition::Any, strong::Action::Put { value, ttl: Some(ttl) })
-        }
-        StrongOperation::PutIf { key, value, revision } => {
-            let condition = revision.map_or(Condition::Absent, Condition::Revision);
-            write(key, condition, strong::Action::Put { value, ttl: None })
-        }
-    };
-    Request::Strong { request, timeout: None }
+/// Whether generated clients send requests to a node. Like a load balancer, they avoid one that is leaving. In a
+/// varied cluster they do not, so that attacks also cover that mistake.
+fn is_used(testbed: &Testbed, index: u16) -> bool {
+    let Some(node) = testbed.node(index) else { return false };
+    let Some(layout) = node.layout() else { return index < testbed.config().nodes };
+    testbed.is_varied() || layout.members.get(&testbed.node_id(index)).is_some_and(|it| !it.leaving)
 }

@@ -24,65 +24,44 @@
 
 extern crate alloc;
 
+// ARCHITECTURE.md describes these layers.
+mod check;
 pub mod checker;
-pub mod trial;
+mod clients;
+mod record;
+mod search;
+mod testbed;
+mod world;
 
 #[doc(inline)]
-pub use self::{config::ActionRefused, fault::Faults};
+pub use self::{search::fault::Faults, search::trial, testbed::config::ActionRefused};
 
 // Not part of the API: only for kv's own commands, page and tests.
 // These may change in any release, and are documented only with `--cfg internals`.
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod action;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod clock;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod config;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod drill;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod fault;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod journal;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod nemesis;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod scenario;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod share_link;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod shrink;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod transcript;
-
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use self::{
-    action::{Action, CausalOperation, ClientOperation, StrongOperation, TimedAction},
-    arrangement::Arrangement,
-    clients::{OperationRecord, Outcome},
-    config::{LinkConfig, NetworkConfig, Run, SimConfig, Workload},
-    history::History,
-    network::InFlight,
-    perform::ACTIONS_MAX,
-    world::{TraceEntry, World},
+    clients::{history::History, operations::OperationRecord, requests::Outcome},
+    record::{share_link, transcript},
+    search::{drill, fault, nemesis, scenario, shrink},
+    testbed::action::{
+        ACTIONS_MAX, Action, CausalOperation, ClientOperation, Run, StrongOperation, TimedAction,
+    },
+    testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload},
+    testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, journal, network::InFlight},
+    world::World,
 };
 
-mod arrangement;
-mod causal;
-mod clients;
-mod durability;
-mod health;
-mod history;
-mod keys;
-mod machine;
-mod mixed;
-mod network;
-mod perform;
-mod queue;
-mod recent_log;
-mod replay;
-mod scheduled;
-mod world;
+/// What can be done to a world, as data and as commands.
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod action {
+    pub use crate::{record::command, testbed::action::*};
+}
+
+/// What determines a run.
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod config {
+    pub use crate::testbed::{action::Run, config::*};
+}
 
 /// A stamp of the sources of the simulator and of the core. Recordings and share links carry it, because
 /// only the same sources repeat a run exactly.

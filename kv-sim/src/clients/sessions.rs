@@ -12,7 +12,7 @@ use kv_core::model::id::ShardId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{Session, SessionSeq, StrongReply};
 
-use crate::clients::Outcome;
+use crate::clients::requests::Outcome;
 
 /// The sessions of all clients.
 #[derive(Clone, Debug, Default)]

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
 
-use crate::action::ClientOperation;
-use crate::config::{RandomSource, Workload};
+use crate::testbed::action::ClientOperation;
+use crate::testbed::config::{RandomSource, Workload};
 
 /// The share of writes that delete.
 const DELETES: Ratio = Ratio { numerator: 1, denominator: 8 };
@@ -52,6 +52,11 @@ impl Generators {
 
     pub(crate) fn workload(&self) -> Workload {
         self.workload
+    }
+
+    /// The quorum that clients ask for; `None` leaves it to the settings.
+    pub(crate) fn quorum(&self) -> Option<u32> {
+        Some(self.workload.quorum).filter(|nodes| *nodes > 0)
     }
 
     /// Changes the workload. Returns when each client that is not waiting for an answer begins its next

@@ -52,6 +52,19 @@ const CORE: [Level; 9] = [
     Ordered(&["backup", "node"]),
 ];
 
+/// The layers of kv-sim, and the modules within the upper ones, from the bottom up.
+const SIM: [(&str, &[Level]); 3] = [
+    (
+        "crate",
+        &[
+            Independent(&["checker", "testbed"]),
+            Ordered(&["clients", "check", "world", "record", "search"]),
+        ],
+    ),
+    ("crate::record", &[Independent(&["command", "share_link", "transcript"])]),
+    ("crate::search", &[Ordered(&["fault", "nemesis", "trial", "shrink", "scenario", "drill"])]),
+];
+
 /// The modules of kv-native that are divided into levels, each with its children from the bottom up.
 const NATIVE: [(&str, &[Level]); 4] = [
     ("crate", &[Ordered(&["server", "service", "api", "proxy", "cli"])]),
@@ -90,6 +103,7 @@ const RULE: &str = "module levels";
 pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
     let (tables, file): (&[(&str, &[Level])], _) = match source.path.split_once("/src/") {
         Some(("kv-core", file)) => (&[("crate", &CORE)], file),
+        Some(("kv-sim", file)) => (&SIM, file),
         Some(("kv-native", file)) => (&NATIVE, file),
         _ => return Ok(Vec::new()),
     };

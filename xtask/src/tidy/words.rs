@@ -117,9 +117,7 @@ pub(super) fn machine_paths(root: &Path) -> Vec<String> {
 fn check_one(source: &Source, machine: &[String]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let core = source.is_rust()
-        && ["kv-core/src/", "kv-sim/src/"]
-            .iter()
-            .any(|folder| source.path.starts_with(folder));
+        && ["kv-core/src/", "kv-sim/src/"].iter().any(|folder| source.path.starts_with(folder));
     let production = production_lines(&source.text);
     for (at, line) in source.text.lines().enumerate() {
         let mut find = |rule, word: &str, text: String| {

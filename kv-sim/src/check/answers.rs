@@ -1,0 +1,67 @@
+//! Checks that clients get their answers in time.
+
+use alloc::format;
+
+use kv_core::model::time::Micros;
+
+use crate::checker::{Guarantee, Violation};
+use crate::clients::history::History;
+use crate::clients::operations::OperationRecord;
+use crate::testbed::Testbed;
+use crate::testbed::action::{Action, TimedAction};
+
+/// The longest time that a request may take under attack: a timeout of two seconds on a clock that runs 10%
+/// slow, then two syncs at the slowest speed before the answer is sent.
+pub(crate) const ANSWER_LIMIT: Micros = Micros::from_millis(2_700);
+
+/// Like [`ANSWER_LIMIT`], after all faults have ended, so that clocks and disks run at their normal speed.
+const ANSWER_LIMIT_AT_REST: Micros = Micros::from_millis(2_500);
+
+/// Checks that every operation ended in time, unless its node was paused. Operations from number `from`
+/// on began after all faults had ended, so they must also succeed.
+pub(crate) fn check(world: &Testbed, history: &History, from: u64) -> Option<Violation> {
+    let limit = |number: u64| if number < from { ANSWER_LIMIT } else { ANSWER_LIMIT_AT_REST };
+    let record = history.records().find(|record| match &record.outcome {
+        None => true,
+        Some((at, outcome)) => {
+            let late =
+                *at - record.called > limit(record.number) && !could_not_answer(world, record);
+            late || (record.number >= from && outcome.is_err())
+        }
+    })?;
+    let node = u32::from(record.node) + 1;
+    let what = &record.operation;
+    let problem = match &record.outcome {
+        Some((at, Err(error))) if *at - record.called <= limit(record.number) => {
+            format!("all faults had ended, but n{node} did not {what}: {error}")
+        }
+        _ => format!(
+            "n{node} was asked to {what} at {} µs, but did not answer in time",
+            record.called.0
+        ),
+    };
+    Some(Violation::new(Guarantee::AnswersInTime, [record.number].into(), world.now(), problem))
+}
+
+/// Whether the node of an operation was paused while the client waited, so that it could not answer in time.
+fn could_not_answer(world: &Testbed, record: &OperationRecord) -> bool {
+    let end = record.outcome.as_ref().map_or_else(|| world.now(), |(at, _)| *at);
+    let change = |timed: &TimedAction| match &timed.action {
+        Action::Pause { node } => Some((timed.at, *node, true)),
+        Action::Resume { node }
+        | Action::Crash { node }
+        | Action::Wipe { node }
+        | Action::Revert { node, .. }
+        | Action::Shorten { node, .. } => Some((timed.at, *node, false)),
+        _ => None,
+    };
+    let mut paused = false;
+    for (at, node, pauses) in world.actions().iter().filter_map(change) {
+        if node != record.node || end < at {
+            continue;
+        }
+        let before: bool = at < record.called;
+        paused = if before { pauses } else { paused || pauses };
+    }
+    paused
+}

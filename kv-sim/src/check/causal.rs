@@ -1,0 +1,73 @@
+//! Checks the `causal` keyspace after an attack: no write is lost, and replicas agree.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Map;
+use kv_core::model::Keyspace;
+use kv_core::model::causality::{Version, partition_of};
+use kv_core::model::error::RequestError;
+
+use crate::checker::{Guarantee, Property, Violation};
+use crate::clients::history::History;
+use crate::testbed::Testbed;
+use crate::testbed::action::ClientOperation;
+
+/// Checks that exactly the replicas of each key store it, that they agree, and that no write which a client
+/// has seen outranks theirs.
+pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
+    let broken = |guarantee, why| Some(Violation::new(guarantee, Vec::new(), world.now(), why));
+    let layout = world.view(0)?.layout?;
+    if !layout.causal.is_settled() {
+        return broken(Guarantee::Recovery, "the causal shards have not settled".into());
+    }
+    let mut winners = Map::new();
+    for key in history.keys(Keyspace::Causal) {
+        let replicas: Vec<_> = layout.causal.replicas(partition_of(&key)).collect();
+        let is_replica = |node: u16| replicas.contains(&world.node_id(node));
+        // Each replica removes a tombstone in its own time.
+        let stored = |node| {
+            world
+                .causal_version(node, &key)
+                .filter(|it| it.value.is_some())
+                .as_ref()
+                .map(Version::rank)
+        };
+        let winner = (0..world.nodes()).filter_map(stored).max();
+        let is_wrong = |node: &u16| {
+            // Damage that no read has met yet is found only later, in the background.
+            let is_damaged = world.disk(*node).is_some_and(|disk| disk.is_damaged());
+            let found = stored(*node);
+            found != winner.filter(|_| is_replica(*node)) && !(is_damaged && found.is_none())
+        };
+        if let Some(node) = (0..world.nodes()).find(is_wrong) {
+            let what = if is_replica(node) { "lacks the last write of" } else { "still stores" };
+            let problem = format!("n{} {what} causal key {}", node + 1, key.escape_ascii());
+            return broken(Guarantee::Convergence, problem);
+        }
+        winners.insert(key, winner);
+    }
+    for record in history.covered_by(Property::Causal) {
+        let Some((version, _)) = record.causal_version() else { continue };
+        let is_gone = match winners.get(record.operation.key()).copied().flatten() {
+            Some(winner) => version.rank() > winner,
+            None => !may_be_deleted(history, record.operation.key(), version),
+        };
+        if is_gone {
+            let problem = format!("the write of #{} ({}) is gone", record.number, record.operation);
+            return broken(Guarantee::NoLostWrite, problem);
+        }
+    }
+    None
+}
+
+/// Whether a write is a delete, or some delete may have outranked it.
+fn may_be_deleted(history: &History, key: &Bytes, write: &Version) -> bool {
+    let delete = ClientOperation::Delete { key: key.clone() }.in_causal();
+    let mut deletes = history.records().filter(|record| record.operation == delete);
+    deletes.any(|record| match record.causal_version() {
+        Some((delete, _)) => write.rank() <= delete.rank(),
+        None => matches!(record.outcome, None | Some((_, Err(RequestError::Unknown(_))))),
+    })
+}

@@ -1,0 +1,128 @@
+//! Checks the durability that the replicas of a Raft group promise each other. [`kv_core::raft`] lists the
+//! promises.
+
+use alloc::format;
+use alloc::string::String;
+
+use kv_core::collections::Map;
+use kv_core::model::id::{GroupId, Index, NodeId, Replica, Term};
+use kv_core::model::message::Envelope;
+use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
+use kv_core::raft::{GroupView, PersistedState};
+use kv_core::storage::disk::Disk;
+
+use crate::testbed::durable_disk::Image;
+
+/// The entries that replicas were sent. A replica that confirms an index claims that its log equals the
+/// sender's up to there.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sent {
+    /// The term of the last entry in a message, by the receiving replica, the group, the leader's term and
+    /// the index of the entry.
+    entries: Map<(Replica, GroupId, Term, Index), Term>,
+    /// The latest term that each replica was found to have on disk since it started.
+    terms: Map<(NodeId, GroupId), Term>,
+}
+
+/// The most entries to remember. At this limit all are forgotten, and later confirmations are checked less
+/// strictly.
+const SENT_MAX: usize = 4_096;
+
+impl Sent {
+    /// Forgets what a node has proven before it started again.
+    pub(super) fn started(&mut self, node: NodeId) {
+        self.terms.retain(|(other, _), _| *other != node);
+    }
+
+    /// Records messages. Returns whether they claim more than a term that is known to be durable. Reading the disk for
+    /// each heartbeat would take most of a run's time.
+    pub(super) fn note(&mut self, envelope: &Envelope, messages: &[RaftMessage]) -> bool {
+        messages.iter().for_each(|message| self.remember_entries(envelope, message));
+        messages.iter().any(|RaftMessage { group, term, body, .. }| {
+            matches!(
+                body,
+                RaftBody::Vote { .. } | RaftBody::VoteReply { .. } | RaftBody::AppendReply(_)
+            ) || self.terms.get(&(envelope.from, *group)) < Some(term)
+        })
+    }
+
+    /// Finds a message whose claim is not durable on its sender's disk, and describes it.
+    pub(super) fn unproven_claim(
+        &mut self,
+        envelope: &Envelope,
+        messages: &[RaftMessage],
+        view: impl Fn(GroupId) -> Option<GroupView>,
+        image: &Image,
+    ) -> Option<String> {
+        let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
+        messages.iter().find_map(|message| {
+            let Some(stored) = image.group(message.group) else {
+                return Some(String::from(
+                    "sends a Raft message that depends on its unreadable store",
+                ));
+            };
+            let receiver = Replica { node: envelope.to, incarnation: message.to };
+            let state = stored.state();
+            self.terms.insert((sender.node, message.group), state.0);
+            if self.is_durable(message, (sender, receiver), state, &stored)
+                || is_obsolete(message, sender, &stored, &view)
+            {
+                return None;
+            }
+            let (kind, term) = (message.body.name(), message.term.0);
+            Some(format!("sends a {kind} message in term {term} of group {}", message.group.0))
+        })
+    }
+
+    fn remember_entries(&mut self, envelope: &Envelope, message: &RaftMessage) {
+        let RaftBody::Append { prev, entries, .. } = &message.body else { return };
+        if self.entries.len() >= SENT_MAX {
+            self.entries.clear();
+        }
+        let receiver = Replica { node: envelope.to, incarnation: message.to };
+        let last = entries.last().map_or(*prev, |entry| entry.id);
+        self.entries.insert((receiver, message.group, message.term, last.index), last.term);
+    }
+
+    fn is_durable<D: Disk>(
+        &self,
+        message: &RaftMessage,
+        (sender, receiver): (Replica, Replica),
+        (durable, vote): (Term, Option<Replica>),
+        stored: &PersistedState<'_, D>,
+    ) -> bool {
+        let RaftMessage { group, term, body, .. } = message;
+        let voted = |candidate| *term < durable || (*term == durable && vote == Some(candidate));
+        match body {
+            // These messages promise nothing, and their term is not the sender's own.
+            RaftBody::PreVote { .. } | RaftBody::PreVoteReply { granted: true } => true,
+            RaftBody::Vote { last, .. } => {
+                voted(sender) && (*term < durable || stored.has_entry(*last))
+            }
+            RaftBody::VoteReply { granted: true } => voted(receiver),
+            RaftBody::AppendReply(Appended::UpTo(index)) => {
+                let sent = self.entries.get(&(sender, *group, *term, *index));
+                let same = sent
+                    .is_none_or(|term| stored.has_entry(EntryId { term: *term, index: *index }));
+                *term < durable || (*term == durable && stored.reaches(*index) && same)
+            }
+            _ => *term <= durable,
+        }
+    }
+}
+
+/// Whether the claim no longer matters: the sender no longer has a replica of the group, or asks for votes in
+/// a term that it has left, or whose leader it already follows. A leader may have replaced the entries that the
+/// message refers to.
+fn is_obsolete<D: Disk>(
+    message: &RaftMessage,
+    sender: Replica,
+    stored: &PersistedState<'_, D>,
+    view: impl Fn(GroupId) -> Option<GroupView>,
+) -> bool {
+    let Some(view) = view(message.group) else { return !stored.exists() };
+    let asks_for_votes = matches!(message.body, RaftBody::Vote { .. });
+    let follows = view.term == message.term && view.leader.is_some_and(|leader| leader != sender);
+    let has_lost = follows || message.term < view.term;
+    asks_for_votes && has_lost && stored.state() == (message.term, Some(sender))
+}

@@ -1,0 +1,33 @@
+//! Decides which of the violations in a run is reported.
+
+use alloc::string::String;
+
+use crate::checker::{Verdict, Violation};
+
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    violation: Option<Violation>,
+    undecided: Option<String>,
+}
+
+impl Findings {
+    /// Records the result of a check, unless there already is a violation.
+    pub(crate) fn add(&mut self, found: Option<Violation>) {
+        self.violation = self.violation.take().or(found);
+    }
+
+    /// Records the verdict on the history. A broken consistency guarantee is more useful to a reader than a cluster
+    /// that did not recover, so it replaces an earlier violation.
+    pub(crate) fn add_verdict(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Wrong(violation) => self.violation = Some(violation),
+            Verdict::Undecided(reason) => self.undecided = Some(reason),
+            Verdict::Holds => {}
+        }
+    }
+
+    /// The violation to report, and what the checkers could not decide.
+    pub(crate) fn finish(self) -> (Option<Violation>, Option<String>) {
+        (self.violation, self.undecided)
+    }
+}

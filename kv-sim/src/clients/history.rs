@@ -1,0 +1,327 @@
+//! The complete history of a run, in the form that [`crate::checker`] takes.
+//!
+//! A world keeps only the latest operations. A [`History`] that follows the world keeps all of them.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::{Map, Set};
+use kv_core::hash;
+use kv_core::model::Keyspace;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Epoch, Incarnation};
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::{CausalReply, KeyReply};
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::time::Mono;
+use kv_core::model::version::{Context, Dot};
+
+use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
+use crate::clients::Clients;
+use crate::clients::disk_losses::DiskLosses;
+use crate::clients::operations::OperationRecord;
+use crate::testbed::action::{CausalOperation, ClientOperation, StrongOperation};
+use crate::testbed::clock::Clocks;
+
+/// All operations of a run.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    records: Map<u64, OperationRecord>,
+    /// The number of the first operation that has not ended yet.
+    open: u64,
+    disk_losses: DiskLosses,
+}
+
+impl History {
+    pub(crate) fn follow_clients(&mut self, clients: &Clients) {
+        self.disk_losses.copy_from(&clients.disk_losses);
+        for record in clients.operations().since(self.open) {
+            self.records.insert(record.number, record.clone());
+        }
+        let mut open = self.records.range(self.open..).map(|(_, record)| record);
+        let open = open.find(|record| record.outcome.is_none()).map(|record| record.number);
+        self.open = open.unwrap_or_else(|| self.end());
+    }
+
+    /// The history as it was at a time when the operations below `end` had begun.
+    #[must_use]
+    pub fn until(&self, at: Mono, end: u64) -> Self {
+        let mut past = Self { disk_losses: self.disk_losses.clone(), ..Self::default() };
+        for (number, record) in self.records.range(..end) {
+            let outcome = record.outcome.clone().filter(|(ended, _)| *ended <= at);
+            past.records.insert(*number, OperationRecord { outcome, ..record.clone() });
+        }
+        let open = past.records.values().find(|record| record.outcome.is_none());
+        past.open = open.map_or(end, |record| record.number);
+        past
+    }
+
+    /// Drops all but the latest `max` operations. The history is then no longer complete.
+    pub fn keep_latest(&mut self, max: usize) {
+        while self.records.len() > max {
+            self.records.pop_first();
+        }
+    }
+
+    /// The operations, in the order of their numbers.
+    pub fn records(&self) -> impl Iterator<Item = &OperationRecord> {
+        self.records.values()
+    }
+
+    /// The keys that were read or written in one of the keyspaces.
+    pub(crate) fn keys(&self, keyspace: Keyspace) -> Vec<Bytes> {
+        let records = self.records().map(|record| &record.operation);
+        let some = records.filter(|operation| operation.keyspace() == keyspace);
+        let keys: Set<Bytes> = some.map(|operation| operation.key().clone()).collect();
+        keys.into_iter().collect()
+    }
+
+    /// The operations that this property applies to: those of its keyspace.
+    #[must_use]
+    pub fn operations(&self, property: Property) -> Vec<Operation> {
+        let mut operations: Vec<Operation> =
+            self.covered_by(property).flat_map(operations_of).collect();
+        // A lost delete may turn up again, and a read that finds no tombstone does not show which delete it has seen.
+        let covered: Set<u64> = operations.iter().map(|operation| operation.number).collect();
+        let lost =
+            self.records().filter(|it| applies_to(property, it) && !covered.contains(&it.number));
+        let deletes = lost.map(Operation::from).filter(|operation| operation.kind == Kind::Delete);
+        operations.extend(deletes.map(|it| Operation {
+            client: OWN_CLIENTS + it.number,
+            end: None,
+            ..it
+        }));
+        limit_contexts(operations)
+    }
+
+    /// The records of a property's keyspace, except those of causal writes that were lost with a disk.
+    pub(crate) fn covered_by(&self, property: Property) -> impl Iterator<Item = &OperationRecord> {
+        let records = || self.records().filter(move |record| applies_to(property, record));
+        let lost = self.disk_losses.lost_writes(records());
+        records().filter(move |it| {
+            it.causal_version().is_none_or(|(write, _)| !lost.contains(&write.dot))
+        })
+    }
+
+    /// Whether the history contains every operation, because it followed the world often enough.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.records.len() as u64 == self.end()
+    }
+
+    /// The number that the next operation will have.
+    #[must_use]
+    pub fn end(&self) -> u64 {
+        self.records.last_key_value().map_or(0, |(number, _)| number + 1)
+    }
+}
+
+/// Leaves only writes of its own key in the context of each answer. Contexts may also cover others.
+fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
+    let mut writes: Map<Bytes, Set<Dot>> = Map::new();
+    for operation in &mut operations {
+        let key = operation.key.clone();
+        if let Some(versions) = versions_of(operation) {
+            writes.entry(key).or_default().extend(versions.dots.iter().copied());
+        }
+    }
+    for operation in &mut operations {
+        let writes = writes.get(&operation.key);
+        if let (Some(writes), Some(versions)) = (writes, versions_of(operation)) {
+            versions.context = versions.context.within(writes);
+        }
+    }
+    operations
+}
+
+fn versions_of(operation: &mut Operation) -> Option<&mut Versions> {
+    match &mut operation.end {
+        Some(End { outcome: Outcome::Done(answer), .. }) => answer.versions.as_mut(),
+        _ => None,
+    }
+}
+
+/// Whether a property applies to an operation.
+fn applies_to(property: Property, record: &OperationRecord) -> bool {
+    record.operation.keyspace() == property.keyspace()
+}
+
+/// An operation without a generated client counts as that of a separate client, whose number is this plus the
+/// number of the operation.
+const OWN_CLIENTS: u64 = 1 << 32;
+
+/// An expiry is not recorded as an operation. It gets this number plus that of its write.
+const EXPIRIES: u64 = 1 << 40;
+
+/// An operation in the form that checkers take. A write with a time to live becomes two operations: the
+/// write, and a conditional delete that may take effect at any time after the earliest expiry, or never.
+pub(crate) fn operations_of(record: &OperationRecord) -> impl Iterator<Item = Operation> + use<> {
+    let expiry = match &record.operation {
+        ClientOperation::Strong(StrongOperation::PutFor { key, value, ttl }) => Some(Operation {
+            number: EXPIRIES + record.number,
+            client: EXPIRIES + record.number,
+            key: key.clone(),
+            kind: Kind::CompareAndSet { old: Some(value.clone()), new: None },
+            called: record.called + Clocks::shortest(*ttl),
+            end: None,
+        }),
+        _ => None,
+    };
+    [Operation::from(record)].into_iter().chain(expiry)
+}
+
+impl From<&OperationRecord> for Operation {
+    fn from(record: &OperationRecord) -> Self {
+        let kind = match &record.operation {
+            ClientOperation::Get { .. } | ClientOperation::Causal(CausalOperation::Get { .. }) | ClientOperation::Strong(StrongOperation::Get { .. }) => {
+                Kind::Read
+            }
+            ClientOperation::Put { value, .. }
+            | ClientOperation::Causal(CausalOperation::Put { value, .. })
+            | ClientOperation::Strong(
+                StrongOperation::Put { value, .. }
+                | StrongOperation::PutFor { value, .. }
+                // Histories have no revisions, so the checkers do not check this condition.
+                | StrongOperation::PutIf { value, revision: Some(_), .. },
+            ) => Kind::Write(value.clone()),
+            ClientOperation::Strong(StrongOperation::PutIf { value, revision: None, .. }) => {
+                Kind::CompareAndSet { old: None, new: Some(value.clone()) }
+            }
+            ClientOperation::Delete { .. }
+            | ClientOperation::Causal(CausalOperation::Delete { .. })
+            | ClientOperation::Strong(StrongOperation::Delete { .. }) => Kind::Delete,
+        };
+        let end = record.outcome.as_ref().map(|(at, outcome)| {
+            let outcome = match outcome {
+                Ok(Reply::Strong(StrongReply::Unmet { .. })) => Outcome::Failed,
+                Ok(Reply::Causal(CausalReply::Key(reply))) => {
+                    Outcome::Done(causal_answer(reply, kind == Kind::Read))
+                }
+                Ok(reply) => Outcome::Done(answer(reply, !record.by_context)),
+                Err(RequestError::Unknown(_)) => Outcome::Unknown,
+                Err(RequestError::Invalid(_)) => Outcome::Refused,
+                Err(_) => Outcome::Failed,
+            };
+            End { at: *at, outcome }
+        });
+        Self {
+            number: record.number,
+            client: record.client.map_or(OWN_CLIENTS + record.number, u64::from),
+            key: record.operation.key().clone(),
+            kind,
+            called: record.called,
+            end,
+        }
+    }
+}
+
+/// The checker needs the dot only to tell deletes apart.
+fn causal_answer(reply: &KeyReply, is_read: bool) -> Answer {
+    let dots = reply.version.iter().map(|version| Dot {
+        actor: Incarnation(hash::of_value(&version.dot.actor)),
+        counter: version.dot.counter,
+    });
+    let (context, epoch) = (Context::default(), Epoch(0));
+    let versions = Some(Versions { dots: dots.collect(), context, epoch, is_latest: false });
+    Answer { values: reply.value().filter(|_| is_read).cloned().into_iter().collect(), versions }
+}
+
+fn answer(reply: &Reply, is_latest: bool) -> Answer {
+    match reply {
+        Reply::Eventual(EventualReply::Read { values, context, receipt }) => Answer {
+            values: values.iter().map(|value| value.value.clone()).collect(),
+            versions: Some(Versions {
+                dots: values.iter().map(|value| value.dot).collect(),
+                context: context.clone(),
+                epoch: receipt.epoch,
+                is_latest,
+            }),
+        },
+        Reply::Eventual(EventualReply::Written { dot, context, receipt, .. }) => {
+            let dots = Vec::from([*dot]);
+            let (context, epoch) = (context.clone(), receipt.epoch);
+            let versions = Versions { dots, context, epoch, is_latest };
+            Answer { values: Vec::new(), versions: Some(versions) }
+        }
+        Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
+            Answer { values: Vec::from([record.value.clone()]), versions: None }
+        }
+        Reply::Eventual(_)
+        | Reply::Causal(_)
+        | Reply::Strong(_)
+        | Reply::Done
+        | Reply::Exported(_)
+        | Reply::LostShards(_)
+        | Reply::InProgress => Answer::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::time::Micros;
+    use kv_core::rng::Ratio;
+
+    use super::*;
+    use crate::checker::{Guarantee, Verdict, versions};
+    use crate::testbed::config::{SimConfig, Workload};
+    use crate::world::World;
+
+    fn busy() -> World {
+        let writes = Ratio::per_mille(300);
+        let workload =
+            Workload { clients: 40, per_second: 400, keys: 4, writes, ..Workload::default() };
+        World::new(SimConfig { nodes: 3, workload, ..SimConfig::default() }).unwrap()
+    }
+
+    #[test]
+    fn a_history_that_follows_often_enough_is_complete() {
+        let mut world = busy();
+        let mut history = History::default();
+        for _ in 0..50 {
+            world.run_until(world.now() + Micros::from_millis(100), u64::MAX);
+            history.follow(&world);
+        }
+        assert!(history.is_complete() && history.end() > 1_500);
+        let open = history
+            .operations(Property::Latest)
+            .iter()
+            .filter(|operation| operation.end.is_none())
+            .count();
+        assert!(open < 100, "{open} operations are still open");
+        let mut late = History::default();
+        late.follow(&world);
+        assert!(!late.is_complete());
+        let numbers = |history: &History| -> Vec<u64> {
+            let operations = history.operations(Property::Latest);
+            operations.iter().map(|operation| operation.number).collect()
+        };
+        let (all, latest) = (numbers(&history), numbers(&late));
+        assert_eq!(all[all.len() - latest.len()..], latest);
+    }
+
+    #[test]
+    fn a_forged_answer_in_a_correct_history_is_found() {
+        let mut world = busy();
+        let mut history = History::default();
+        world.run_until(world.now() + Micros::from_millis(2_000), u64::MAX);
+        history.follow(&world);
+        let mut operations = history.operations(Property::Latest);
+        assert_eq!(versions::check_overlapping(&operations), Verdict::Holds);
+        let found = operations.iter_mut().rev().find_map(|operation| match &mut operation.end {
+            Some(End { outcome: Outcome::Done(answer), .. }) if !answer.values.is_empty() => {
+                Some((operation.number, answer))
+            }
+            _ => None,
+        });
+        let (number, answer) = found.unwrap();
+        answer.values.clear();
+        let versions = answer.versions.as_mut().unwrap();
+        versions.dots.clear();
+        versions.context = Context::default();
+        let verdict = versions::check_overlapping(&operations);
+        let violation = verdict.violation().unwrap();
+        assert_eq!(violation.guarantee, Guarantee::NoLostUpdate);
+        assert!(violation.operations.contains(&number), "{violation}");
+    }
+}

@@ -1,0 +1,217 @@
+//! Single reads and writes: their requests, their records, and the contexts that clients keep between them.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Map;
+use kv_core::model::causality::{CausalContext, Version};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::causal::{Access, CausalReply, CausalRequest, KeyReply};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
+use kv_core::model::request::strong::{
+    self, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
+};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Mono;
+use kv_core::model::version::Context;
+
+use crate::clients::requests::Outcome;
+use crate::testbed::action::{CausalOperation, ClientOperation, StrongOperation};
+use crate::testbed::recent_log::RecentLog;
+
+/// The number of recent operations that are always kept.
+const RECORDS: u64 = 1_000;
+
+/// One operation of a client, with its outcome.
+#[derive(Clone, Debug)]
+pub struct OperationRecord {
+    /// The position of this operation in the run, counted from 0.
+    pub number: u64,
+    /// The generated client that sent the request, counted from 0; `None` for an action without a client.
+    pub client: Option<u16>,
+    /// The node that received the request.
+    pub node: u16,
+    /// What the client asked for.
+    pub operation: ClientOperation,
+    /// Whether this is a write with the context of an earlier write, which does not read first.
+    pub by_context: bool,
+    /// When the client sent the request.
+    pub called: Mono,
+    /// The answer and when it arrived; `None` while the client waits.
+    pub outcome: Option<(Mono, Outcome)>,
+}
+
+impl OperationRecord {
+    /// The causal write that the operation has read or made, and the replica that answered.
+    #[must_use]
+    pub fn causal_version(&self) -> Option<(&Version, NodeId)> {
+        let Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) = &self.outcome else {
+            return None;
+        };
+        Some((reply.version.as_ref()?, reply.replica))
+    }
+}
+
+/// The recent operations of all clients.
+#[derive(Clone, Debug)]
+pub(crate) struct Operations {
+    records: RecentLog<OperationRecord>,
+    /// The key of each client's last write in the `eventual` keyspace, and the latest context that it has for it.
+    contexts: Map<u16, (Bytes, Context)>,
+    causal: Map<u16, CausalClient>,
+}
+
+impl Operations {
+    pub(super) fn new() -> Self {
+        Self { records: RecentLog::keeping(RECORDS), contexts: Map::new(), causal: Map::new() }
+    }
+
+    /// The operations from this number on, as far as they are still kept.
+    pub(crate) fn since(&self, number: u64) -> impl Iterator<Item = &OperationRecord> {
+        self.records.since(number)
+    }
+
+    pub(crate) fn causal_context(&self, client: u16) -> Option<&CausalContext> {
+        self.causal.get(&client).map(|client| &client.context)
+    }
+
+    /// Records the beginning of an operation. Returns its number and its request.
+    pub(super) fn begin(
+        &mut self,
+        called: Mono,
+        (client, node): (Option<u16>, u16),
+        operation: ClientOperation,
+        quorum: Option<u32>,
+        session: Option<SessionSeq>,
+    ) -> (u64, Request) {
+        let context = self.context(client, &operation);
+        let (number, by_context, outcome) = (self.records.end(), context.is_some(), None);
+        let seen = client.and_then(|client| self.causal_context(client));
+        let request = request(&operation, quorum, context, session, seen);
+        let record =
+            OperationRecord { number, client, node, operation, by_context, called, outcome };
+        self.records.push(record);
+        if let Some(client) = client.and_then(|client| self.causal.get_mut(&client)) {
+            client.sent_with = Some(number);
+        }
+        (number, request)
+    }
+
+    /// The context for a write that does not read first. Clients with odd numbers send their latest context
+    /// if their last write was to the same key.
+    fn context(&self, client: Option<u16>, operation: &ClientOperation) -> Option<Context> {
+        let (ClientOperation::Put { key, .. } | ClientOperation::Delete { key }) = operation else {
+            return None;
+        };
+        let (last, context) = self.contexts.get(&client?)?;
+        (last == key).then(|| context.clone())
+    }
+
+    /// Records the outcome of an operation.
+    pub(crate) fn end(&mut self, now: Mono, number: u64, outcome: Outcome) {
+        let Some(record) = self.records.get_mut(number) else { return };
+        if let (Ok(Reply::Eventual(reply)), Some(client)) = (&outcome, record.client)
+            && !client.is_multiple_of(2)
+        {
+            let key = record.operation.key();
+            let is_last_written = self.contexts.get(&client).is_some_and(|(last, _)| last == key);
+            match reply {
+                EventualReply::Written { context, .. } => {
+                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
+                }
+                // The next write must replace what the client has read since its last one.
+                EventualReply::Read { context, .. } if is_last_written => {
+                    drop(self.contexts.insert(client, (key.clone(), context.clone())))
+                }
+                _ => {}
+            }
+        }
+        if let (Ok(Reply::Causal(CausalReply::Key(reply))), Some(client)) =
+            (&outcome, record.client)
+        {
+            self.causal.entry(client).or_default().learn(record, reply);
+        }
+        record.outcome = Some((now, outcome));
+    }
+}
+
+/// What a client remembers of the `causal` keyspace.
+#[derive(Clone, Debug, Default)]
+struct CausalClient {
+    context: CausalContext,
+    /// The number of the last operation that was sent with this context.
+    sent_with: Option<u64>,
+}
+
+impl CausalClient {
+    fn learn(&mut self, record: &OperationRecord, reply: &KeyReply) {
+        // Like a real client, it keeps only the latest context, unless its operations have overlapped.
+        match self.sent_with.take() == Some(record.number) {
+            true => self.context.clone_from(&reply.context),
+            false => self.context.merge(&reply.context),
+        }
+    }
+}
+
+/// Builds the request for an operation. Without a `quorum`, the settings of the cluster apply. A write in
+/// `eventual` may have a context, and a write in `strong` may belong to a session. Operations in `causal`
+/// send what their client has `seen`.
+pub(crate) fn request(
+    operation: &ClientOperation,
+    quorum: Option<u32>,
+    context: Option<Context>,
+    session: Option<SessionSeq>,
+    seen: Option<&CausalContext>,
+) -> Request {
+    let options =
+        QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() };
+    let basis = context.map_or(Basis::ReadFirst, Basis::Context);
+    match operation.clone() {
+        ClientOperation::Get { key } => Request::Eventual(EventualRequest::Get { key, options }),
+        ClientOperation::Put { key, value } => {
+            Request::Eventual(EventualRequest::Put { key, value, basis, options })
+        }
+        ClientOperation::Delete { key } => {
+            Request::Eventual(EventualRequest::Delete { key, basis, options })
+        }
+        ClientOperation::Strong(operation) => strong_request(operation, session),
+        ClientOperation::Causal(operation) => {
+            let request = operation.request(seen.cloned().unwrap_or_default());
+            Request::Causal { request, timeout: None }
+        }
+    }
+}
+
+fn strong_request(operation: StrongOperation, session: Option<SessionSeq>) -> Request {
+    let freshness = Freshness::Linearizable;
+    let write = |key, condition, action| {
+        let operation = WriteOperation { key, condition, action };
+        StrongRequest::Write { operations: Vec::from([operation]), session }
+    };
+    let request = match operation {
+        StrongOperation::Get { key } => StrongRequest::Get { key, freshness },
+        StrongOperation::Put { key, value } => {
+            write(key, Condition::Any, strong::Action::Put { value, ttl: None })
+        }
+        StrongOperation::Delete { key } => write(key, Condition::Any, strong::Action::Delete),
+        StrongOperation::PutFor { key, value, ttl } => {
+            write(key, Condition::Any, strong::Action::Put { value, ttl: Some(ttl) })
+        }
+        StrongOperation::PutIf { key, value, revision } => {
+            let condition = revision.map_or(Condition::Absent, Condition::Revision);
+            write(key, condition, strong::Action::Put { value, ttl: None })
+        }
+    };
+    Request::Strong { request, timeout: None }
+}
+
+impl CausalOperation {
+    pub(crate) fn request(self, context: CausalContext) -> CausalRequest {
+        let (key, access) = match self {
+            Self::Get { key } => (key, Access::Get),
+            Self::Put { key, value } => (key, Access::Put(value)),
+            Self::Delete { key } => (key, Access::Delete),
+        };
+        CausalRequest::Key { key, access, context }
+    }
+}

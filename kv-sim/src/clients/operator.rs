@@ -1,0 +1,70 @@
+//! The client that changes settings, members and shards, and what it has learned from the answers.
+
+use alloc::vec::Vec;
+
+use kv_core::collections::Set;
+use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
+use kv_core::model::request::Reply;
+
+use crate::clients::requests::{Outcome, Purpose};
+use crate::testbed::config::SimConfig;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Operator {
+    /// Whether [`SimConfig::settings`] wait for the first node to found or join a cluster.
+    awaits_cluster: bool,
+    /// Nodes whose removal was confirmed and which have not been wiped since.
+    removed: Set<u16>,
+    errors: Vec<RequestError>,
+}
+
+impl Operator {
+    pub(super) fn new(config: &SimConfig) -> Self {
+        let awaits_cluster = !config.settings.is_empty();
+        Self { awaits_cluster, removed: Set::new(), errors: Vec::new() }
+    }
+
+    pub(crate) fn has_removed(&self, node: u16) -> bool {
+        self.removed.contains(&node)
+    }
+
+    pub(crate) fn errors(&self) -> &[RequestError] {
+        &self.errors
+    }
+
+    /// Notes an event. Returns `true` once, when the initial settings can be sent.
+    pub(super) fn observe(&mut self, node: u16, event: &EventKind) -> bool {
+        let has_joined = matches!(event, EventKind::Founded(_) | EventKind::Joined(_));
+        node == 0 && has_joined && core::mem::take(&mut self.awaits_cluster)
+    }
+
+    pub(super) fn answered(&mut self, purpose: Purpose, outcome: Outcome) {
+        match purpose {
+            // A node removed by force has lost its disk, and may be a new member by the time of this answer.
+            Purpose::Removal { node, force: false } if outcome == Ok(Reply::Done) => {
+                self.removed.insert(node);
+            }
+            _ => self.errors.extend(outcome.err()),
+        }
+    }
+
+    /// Forgets a node that was wiped. Returns whether it had been removed.
+    pub(super) fn forget(&mut self, node: u16) -> bool {
+        self.removed.remove(&node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_planned_removal_lets_a_node_be_switched_off() {
+        let mut operator = Operator::new(&SimConfig::default());
+        for (node, force) in [(0, false), (1, true)] {
+            operator.answered(Purpose::Removal { node, force }, Ok(Reply::Done));
+        }
+        assert_eq!([0, 0, 1].map(|node| operator.forget(node)), [true, false, false]);
+    }
+}

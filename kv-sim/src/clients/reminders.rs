@@ -1,0 +1,52 @@
+//! What clients will do later. The testbed knows only when, so that it can order these steps among its own events.
+
+use kv_core::collections::Map;
+use kv_core::model::id::RequestId;
+use kv_core::model::time::Mono;
+
+use crate::testbed::Testbed;
+use crate::testbed::queue::Ticket;
+
+/// What a reminder is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Due {
+    /// A client gives up waiting for an answer.
+    GiveUp(RequestId),
+    /// A generated client begins its next operation.
+    Generated(u16),
+    /// One of the mixed clients sends its next request.
+    Mixed(usize),
+    /// The initial settings of the run are applied.
+    FirstSettings,
+}
+
+/// Has one entry for each reminder in the queue of the testbed, in the same order.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reminders(Map<Ticket, Due>);
+
+impl Reminders {
+    pub(super) fn set(&mut self, testbed: &mut Testbed, at: Mono, due: Due) -> Ticket {
+        let ticket = testbed.remind(at);
+        self.0.insert(ticket, due);
+        ticket
+    }
+
+    pub(super) fn withdraw(&mut self, testbed: &mut Testbed, ticket: Ticket) {
+        testbed.withdraw(ticket);
+        self.0.remove(&ticket);
+    }
+
+    pub(super) fn withdraw_all(&mut self, testbed: &mut Testbed, which: fn(Due) -> bool) {
+        self.0.retain(|ticket, due| {
+            if which(*due) {
+                testbed.withdraw(*ticket);
+            }
+            !which(*due)
+        });
+    }
+
+    /// Takes the earliest reminder, when the testbed has reached it.
+    pub(super) fn take(&mut self) -> Option<Due> {
+        self.0.pop_first().map(|(_, due)| due)
+    }
+}

@@ -1,0 +1,656 @@
+//! Converts actions to and from commands of scenario scripts (`kv-sim/tests/scripts`).
+//!
+//! A command has a name, arguments and pairs, as in `link n1 n2 latency=5ms lose=1/10`. Nodes are counted
+//! from n1. When a command is read, settings without a pair keep their current values. When it is written, it
+//! contains all of them.
+
+mod arrangement;
+mod operation;
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+use core::iter::Peekable;
+use core::str::Chars;
+
+use kv_core::collections;
+use kv_core::model::id::FileId;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::rng::Ratio;
+use operation::operation_of;
+pub use operation::{is_operation, quoted};
+
+use crate::testbed::action::Action;
+use crate::testbed::arrangement::Arrangement;
+use crate::testbed::config::{
+    ActionRefused, LinkConfig, NetworkConfig, SimConfig, Workload, refuse,
+};
+use crate::world::World;
+
+/// The `name=value` pairs of a command.
+pub type Pairs<'a> = [(&'a str, &'a str)];
+
+/// The command for this action. Long keys and values are shortened.
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Self::Crash { node } => format!("crash {}", name(*node)),
+            Self::Restart { node } => format!("restart {}", name(*node)),
+            Self::Pause { node } => format!("pause {}", name(*node)),
+            Self::Resume { node } => format!("resume {}", name(*node)),
+            Self::Wipe { node } => format!("wipe {}", name(*node)),
+            Self::Cut { from, to } => format!("cut {} {}", name(*from), name(*to)),
+            Self::Reconnect { from, to } => format!("reconnect {} {}", name(*from), name(*to)),
+            Self::Partition { groups } => format!("partition {}", sides(groups).join(" ")),
+            Self::Heal => String::from("heal"),
+            Self::Network(network) => format!("network {}", network_pairs(network).join(" ")),
+            Self::Link { from, to, own: Some(own) } => {
+                format!("link {} {} {}", name(*from), name(*to), link_pairs(own).join(" "))
+            }
+            Self::Link { from, to, own: None } => format!("unlink {} {}", name(*from), name(*to)),
+            Self::Lose { message } => format!("lose {message}"),
+            Self::Delay { message, by } => format!("delay {message} by={}", by),
+            Self::Reschedule { message, after } => format!("reschedule {message} after={after}"),
+            Self::Set { node, changes } => {
+                format!("set {} {}", name(*node), setting_pairs(changes).join(" "))
+            }
+            Self::Fill { node, free } => format!("fill {} free={free}", name(*node)),
+            Self::Exhaust { node } => format!("exhaust {}", name(*node)),
+            Self::Free { node } => format!("free {}", name(*node)),
+            Self::Slow { node, wait } => format!("slow {} {}", name(*node), wait),
+            Self::Flip { node, file, offset, bit } => {
+                format!("flip {} file={} offset={offset} bit={bit}", name(*node), file.0)
+            }
+            Self::TakeImage { node } => format!("image {}", name(*node)),
+            Self::Revert { node, file } => revert(*node, *file),
+            Self::Shorten { node, file, offset, zeros } => shorten(*node, *file, *offset, *zeros),
+            Self::FailSync { node } => format!("failsync {}", name(*node)),
+            Self::Misread { node } => format!("misread {}", name(*node)),
+            Self::Drift { node, ppm } => {
+                let way = if *ppm < 0 { "slow" } else { "fast" };
+                format!("drift {} {way}={}", name(*node), ppm.unsigned_abs())
+            }
+            Self::Jump { node, by } => {
+                let way = if *by < 0 { "back" } else { "ahead" };
+                format!("jump {} {way}={}", name(*node), Micros(by.unsigned_abs()))
+            }
+            Self::Remove { node, by, force } => {
+                let force = if *force { " force" } else { "" };
+                format!("remove {} {}{force}", name(*node), name(*by))
+            }
+            Self::CausalShare(ratio) => format!("causal share={}", share(*ratio)),
+            Self::Vary => String::from("vary"),
+            Self::Arrange(arrangement) => format!("arrange {arrangement}"),
+            Self::Add => String::from("add"),
+            Self::WorstCrashes => String::from("worst_crashes"),
+            Self::MixedClients(on) => format!("mixed {}", if *on { "on" } else { "off" }),
+            Self::Bandwidth { per_second, queue } => {
+                format!("bandwidth {per_second} queue={queue}")
+            }
+            Self::Stop { node } => format!("stop {}", name(*node)),
+            Self::Reshard { node, shards } => format!("reshard {} {shards}", name(*node)),
+            Self::AddReplica { node, by, shard } => {
+                format!("add_replica {} {} shard={shard}", name(*node), name(*by))
+            }
+            Self::Workload(workload) => format!("workload {}", workload_pairs(workload).join(" ")),
+            Self::Client { client, node, operation } => {
+                let client = client.map_or_else(String::new, |client| format!(" as={client}"));
+                format!("{} {} {}{client}", operation.name(), name(*node), operation.arguments())
+            }
+        })
+    }
+}
+
+fn revert(node: u16, file: Option<FileId>) -> String {
+    let file = file.map_or_else(String::new, |file| format!(" file={}", file.0));
+    format!("revert {}{file}", name(node))
+}
+
+fn shorten(node: u16, file: FileId, offset: u64, zeros: bool) -> String {
+    let command = if zeros { "zero" } else { "truncate" };
+    format!("{command} {} file={} offset={offset}", name(node), file.0)
+}
+
+impl Action {
+    /// The command for this action; `None` if it would not give the same action again, because a key or value
+    /// is long or is not text.
+    #[must_use]
+    pub fn command(&self) -> Option<String> {
+        let is_exact = match self {
+            Self::Client { operation, .. } => operation.fits_in_command(),
+            _ => true,
+        };
+        is_exact.then(|| self.to_string())
+    }
+
+    /// Parses a line such as `put n1 "two words" 5 as=2`. Values that it leaves out are taken from the current
+    /// state of `world`.
+    pub fn parse(world: &World, line: &str) -> Result<Self, ActionRefused> {
+        let words = words(line)?;
+        let mut arguments = Vec::new();
+        let mut pairs = Vec::new();
+        for (name, text) in &words {
+            match name {
+                Some(name) => pairs.push((name.as_str(), text.as_str())),
+                None => arguments.push(text.as_str()),
+            }
+        }
+        match arguments.split_first() {
+            Some((name, arguments)) => Self::of_command(world, name, arguments, &pairs),
+            None => refuse("a command begins with its name"),
+        }
+    }
+
+    /// Parses a command. Values that it leaves out are taken from the current state of `world`.
+    pub fn of_command(
+        world: &World,
+        name: &str,
+        arguments: &[&str],
+        pairs: &Pairs<'_>,
+    ) -> Result<Self, ActionRefused> {
+        Ok(match (name, arguments, pairs) {
+            ("crash", [node], []) => Self::Crash { node: node_of(node)? },
+            ("restart", [node], []) => Self::Restart { node: node_of(node)? },
+            ("pause", [node], []) => Self::Pause { node: node_of(node)? },
+            ("resume", [node], []) => Self::Resume { node: node_of(node)? },
+            ("wipe", [node], []) => Self::Wipe { node: node_of(node)? },
+            ("cut", [from, to], []) => Self::Cut { from: node_of(from)?, to: node_of(to)? },
+            ("reconnect", [from, to], []) => {
+                Self::Reconnect { from: node_of(from)?, to: node_of(to)? }
+            }
+            ("partition", sides, []) => Self::Partition { groups: groups(world.nodes(), sides)? },
+            ("heal", [], []) => Self::Heal,
+            ("remove", [node, by], []) => {
+                Self::Remove { node: node_of(node)?, by: node_of(by)?, force: false }
+            }
+            ("remove", [node, by, "force"], []) => {
+                Self::Remove { node: node_of(node)?, by: node_of(by)?, force: true }
+            }
+            ("network", [], pairs) => {
+                let mut network = world.network();
+                each(pairs, |name, value| change_network(&mut network, name, value))?;
+                Self::Network(network)
+            }
+            ("link", [from, to], pairs) => {
+                let (from, to) = (node_of(from)?, node_of(to)?);
+                let mut own = world.link_config(from, to).unwrap_or_else(|| world.network().link());
+                each(pairs, |name, value| change_link(&mut own, name, value))?;
+                Self::Link { from, to, own: Some(own) }
+            }
+            ("unlink", [from, to], []) => {
+                Self::Link { from: node_of(from)?, to: node_of(to)?, own: None }
+            }
+            ("lose", [message], []) => Self::Lose { message: number(message)? },
+            ("delay", [message], [("by", by)]) => {
+                Self::Delay { message: number(message)?, by: duration(by)? }
+            }
+            ("reschedule", [message], [("after", after)]) => {
+                Self::Reschedule { message: number(message)?, after: duration(after)? }
+            }
+            ("set", [node], pairs) => {
+                Self::Set { node: node_of(node)?, changes: settings_of(pairs)? }
+            }
+            ("workload", [], pairs) => {
+                let mut workload = world.workload();
+                each(pairs, |name, value| change_workload(&mut workload, name, value))?;
+                Self::Workload(workload)
+            }
+            ("causal", [], [("share", share)]) => Self::CausalShare(share_of(share)?),
+            ("reshard", [node, shards], []) => {
+                Self::Reshard { node: node_of(node)?, shards: number(shards)? }
+            }
+            ("add_replica", [node, by], [("shard", shard)]) => {
+                Self::AddReplica { node: node_of(node)?, by: node_of(by)?, shard: number(shard)? }
+            }
+            _ if is_operation(name) => operation_of(name, arguments, pairs)?,
+            _ => return other_command(name, arguments, pairs),
+        })
+    }
+}
+
+fn other_command(
+    name: &str,
+    arguments: &[&str],
+    pairs: &Pairs<'_>,
+) -> Result<Action, ActionRefused> {
+    Ok(match (name, arguments, pairs) {
+        ("fill", [node], [("free", free)]) => {
+            Action::Fill { node: node_of(node)?, free: number(free)? }
+        }
+        ("vary", [], []) => Action::Vary,
+        ("arrange", [], pairs) => Action::Arrange(Arrangement::parse(pairs)?.into()),
+        ("add", [], []) => Action::Add,
+        ("worst_crashes", [], []) => Action::WorstCrashes,
+        ("mixed", [state @ ("on" | "off")], []) => Action::MixedClients(*state == "on"),
+        ("bandwidth", [per_second], [("queue", queue)]) => {
+            Action::Bandwidth { per_second: number(per_second)?, queue: number(queue)? }
+        }
+        ("stop", [node], []) => Action::Stop { node: node_of(node)? },
+        ("exhaust", [node], []) => Action::Exhaust { node: node_of(node)? },
+        ("free", [node], []) => Action::Free { node: node_of(node)? },
+        ("slow", [node, wait], []) => Action::Slow { node: node_of(node)?, wait: duration(wait)? },
+        ("flip", [node], [("file", file), ("offset", offset), ("bit", bit)]) => Action::Flip {
+            node: node_of(node)?,
+            file: FileId(number(file)?),
+            offset: number(offset)?,
+            bit: number(bit)?,
+        },
+        ("image", [node], []) => Action::TakeImage { node: node_of(node)? },
+        ("revert", [node], []) => Action::Revert { node: node_of(node)?, file: None },
+        ("revert", [node], [("file", file)]) => {
+            Action::Revert { node: node_of(node)?, file: Some(FileId(number(file)?)) }
+        }
+        ("truncate" | "zero", [node], [("file", file), ("offset", offset)]) => Action::Shorten {
+            node: node_of(node)?,
+            file: FileId(number(file)?),
+            offset: number(offset)?,
+            zeros: name == "zero",
+        },
+        ("failsync", [node], []) => Action::FailSync { node: node_of(node)? },
+        ("misread", [node], []) => Action::Misread { node: node_of(node)? },
+        ("drift", [node], [("fast", ppm)]) => {
+            Action::Drift { node: node_of(node)?, ppm: number(ppm)? }
+        }
+        ("drift", [node], [("slow", ppm)]) => {
+            Action::Drift { node: node_of(node)?, ppm: -number::<i32>(ppm)? }
+        }
+        ("jump", [node], [("ahead", by)]) => {
+            Action::Jump { node: node_of(node)?, by: duration(by)?.0.cast_signed() }
+        }
+        ("jump", [node], [("back", by)]) => {
+            let by = duration(by)?.0.cast_signed();
+            Action::Jump { node: node_of(node)?, by: by.saturating_neg() }
+        }
+        _ => return refuse(format!("{name} is not a command, or its arguments are wrong")),
+    })
+}
+
+impl SimConfig {
+    /// The configuration as pairs. The network and the workload are left out if they have their defaults.
+    #[must_use]
+    pub fn pairs(&self) -> Vec<String> {
+        let plain = Self::default();
+        let mut pairs = alloc::vec![format!("nodes={}", self.nodes), format!("seed={}", self.seed)];
+        pairs.push(format!("partitions={}", self.partitions));
+        pairs.push(format!("shards={}", self.shards));
+        pairs.push(format!("sync={}", self.sync));
+        if self.network != plain.network {
+            pairs.extend(network_pairs(&self.network));
+        }
+        if self.workload != plain.workload {
+            pairs.extend(workload_pairs(&self.workload));
+        }
+        pairs.extend(setting_pairs(&self.settings));
+        pairs
+    }
+
+    /// Applies pairs to the configuration.
+    pub fn with_pairs(mut self, pairs: &Pairs<'_>) -> Result<Self, ActionRefused> {
+        each(pairs, |name, value| {
+            match name {
+                "nodes" => self.nodes = number(value)?,
+                "seed" => self.seed = number(value)?,
+                "partitions" => self.partitions = number(value)?,
+                "shards" => self.shards = number(value)?,
+                "sync" => self.sync = duration(value)?,
+                "clients" | "per_second" | "keys" | "writes" | "quorum" | "strong" => {
+                    change_workload(&mut self.workload, name, value)?;
+                }
+                "latency" | "lose" | "late" | "times" | "twice" | "overtake" => {
+                    change_network(&mut self.network, name, value)?;
+                }
+                _ => self.settings.extend(settings_of(&[(name, value)])?),
+            }
+            Ok(())
+        })?;
+        Ok(self)
+    }
+}
+
+fn each(
+    pairs: &Pairs<'_>,
+    mut change: impl FnMut(&str, &str) -> Result<(), ActionRefused>,
+) -> Result<(), ActionRefused> {
+    pairs.iter().try_for_each(|(name, value)| change(name, value))
+}
+
+fn network_pairs(network: &NetworkConfig) -> Vec<String> {
+    let mut pairs = link_pairs(&network.link());
+    let NetworkConfig { stragglers, straggle, duplication, reordering, .. } = network;
+    pairs.push(format!("late={}", share(*stragglers)));
+    pairs.push(format!("times={straggle}"));
+    pairs.push(format!("twice={}", share(*duplication)));
+    pairs.push(format!("overtake={}", share(*reordering)));
+    pairs
+}
+
+fn change_network(
+    network: &mut NetworkConfig,
+    name: &str,
+    value: &str,
+) -> Result<(), ActionRefused> {
+    match name {
+        "late" => network.stragglers = share_of(value)?,
+        "times" => network.straggle = number(value)?,
+        "twice" => network.duplication = share_of(value)?,
+        "overtake" => network.reordering = share_of(value)?,
+        _ => {
+            let mut link = network.link();
+            change_link(&mut link, name, value)?;
+            let LinkConfig { latency_min, latency_max, loss } = link;
+            *network = NetworkConfig { latency_min, latency_max, loss, ..*network };
+        }
+    }
+    Ok(())
+}
+
+fn link_pairs(link: &LinkConfig) -> Vec<String> {
+    let LinkConfig { latency_min, latency_max, loss } = *link;
+    let latency = match latency_min == latency_max {
+        true => latency_min.to_string(),
+        false => format!("{latency_min}..{latency_max}"),
+    };
+    alloc::vec![format!("latency={latency}"), format!("lose={}", share(loss))]
+}
+
+fn change_link(link: &mut LinkConfig, name: &str, value: &str) -> Result<(), ActionRefused> {
+    match name {
+        "latency" => {
+            let (min, max) = value.split_once("..").unwrap_or((value, value));
+            (link.latency_min, link.latency_max) = (duration(min)?, duration(max)?);
+        }
+        "lose" => link.loss = share_of(value)?,
+        _ => return refuse(format!("a link has no setting {name}")),
+    }
+    Ok(())
+}
+
+fn workload_pairs(workload: &Workload) -> Vec<String> {
+    let Workload { clients, per_second, keys, writes, quorum, strong } = workload;
+    alloc::vec![
+        format!("clients={clients}"),
+        format!("per_second={per_second}"),
+        format!("keys={keys}"),
+        format!("writes={}", share(*writes)),
+        format!("quorum={quorum}"),
+        format!("strong={}", share(*strong)),
+    ]
+}
+
+fn change_workload(workload: &mut Workload, name: &str, value: &str) -> Result<(), ActionRefused> {
+    match name {
+        "clients" => workload.clients = number(value)?,
+        "per_second" => workload.per_second = number(value)?,
+        "keys" => workload.keys = number(value)?,
+        "writes" => workload.writes = share_of(value)?,
+        "quorum" => workload.quorum = number(value)?,
+        "strong" => workload.strong = share_of(value)?,
+        _ => return refuse(format!("a workload has no setting {name}")),
+    }
+    Ok(())
+}
+
+fn setting_pairs(changes: &[(Setting, u64)]) -> Vec<String> {
+    let pair = |(setting, value): &(Setting, u64)| format!("{}={value}", setting.spec().name);
+    changes.iter().map(pair).collect()
+}
+
+/// Looks up settings by their names and parses their values.
+pub fn settings_of(pairs: &Pairs<'_>) -> Result<Vec<(Setting, u64)>, ActionRefused> {
+    let change = |(name, value): &(&str, &str)| match Setting::of_name(name) {
+        Some(setting) => Ok((setting, number(value)?)),
+        None => refuse(format!("there is no setting {name}")),
+    };
+    pairs.iter().map(change).collect()
+}
+
+/// Splits a line at its spaces, and each word at its first equals sign. Neither applies within quotes.
+pub fn words(line: &str) -> Result<Vec<(Option<String>, String)>, ActionRefused> {
+    let mut words = Vec::new();
+    let mut chars = line.chars().peekable();
+    loop {
+        while chars.next_if(|char| char.is_whitespace()).is_some() {}
+        if chars.peek().is_none() {
+            return Ok(words);
+        }
+        let (mut name, mut text) = (None, String::new());
+        while let Some(char) = chars.next_if(|char| !char.is_whitespace()) {
+            match char {
+                '"' => unquote(&mut chars, &mut text)?,
+                '=' if name.is_none() => name = Some(core::mem::take(&mut text)),
+                _ => text.push(char),
+            }
+        }
+        words.push((name, text));
+    }
+}
+
+/// Appends the characters up to the closing quote.
+fn unquote(chars: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<(), ActionRefused> {
+    while let Some(char) = chars.next() {
+        text.push(match char {
+            '"' => return Ok(()),
+            '\\' => match chars.next() {
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('t') => '\t',
+                Some('u') => {
+                    let digits: String =
+                        chars.by_ref().skip(1).take_while(|char| *char != '}').collect();
+                    let code = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
+                    code.ok_or_else(|| {
+                        ActionRefused(format!("\\u{{{digits}}} is not a character"))
+                    })?
+                }
+                Some(char) => char,
+                None => break,
+            },
+            char => char,
+        });
+    }
+    refuse("a quote is not closed")
+}
+
+/// The name of a node in scripts.
+#[must_use]
+pub fn name(node: u16) -> String {
+    format!("n{}", u32::from(node) + 1)
+}
+
+/// Parses the name of a node, and returns its index.
+pub fn node_of(name: &str) -> Result<u16, ActionRefused> {
+    let number = name.strip_prefix('n').and_then(|digits| digits.parse::<u16>().ok());
+    match number.and_then(|number| number.checked_sub(1)) {
+        Some(node) => Ok(node),
+        None => refuse(format!("{name} is not a node; nodes are named n1, n2, …")),
+    }
+}
+
+/// The nodes of each group, joined with hyphens.
+fn sides(groups: &[u8]) -> Vec<String> {
+    let mut numbers = groups.to_vec();
+    collections::sort(&mut numbers);
+    numbers.dedup();
+    let side = |group: &u8| {
+        let nodes = (0..).zip(groups).filter(|(_, of)| *of == group);
+        nodes.map(|(node, _)| name(node)).collect::<Vec<_>>().join("-")
+    };
+    numbers.iter().map(side).collect()
+}
+
+/// The group of each node. Nodes that are not named form a group of their own.
+fn groups(nodes: u16, sides: &[&str]) -> Result<Vec<u8>, ActionRefused> {
+    let mut groups = alloc::vec![0; usize::from(nodes)];
+    for (group, side) in (1..).zip(sides) {
+        for node in side.split('-') {
+            match groups.get_mut(usize::from(node_of(node)?)) {
+                Some(of) => *of = group,
+                None => return refuse(format!("there is no node {node}")),
+            }
+        }
+    }
+    Ok(groups)
+}
+
+/// Parses a whole number.
+pub fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
+    text.parse().or_else(|_| refuse(format!("{text} is not a number, or out of range")))
+}
+
+/// Parses a duration such as `20ms`.
+pub fn duration(text: &str) -> Result<Micros, ActionRefused> {
+    text.parse().or_else(|error| refuse(format!("{text}: {error}")))
+}
+
+/// Formats a share: thousandths as a decimal such as 0.05, and others as a fraction.
+fn share(Ratio { numerator, denominator }: Ratio) -> String {
+    match denominator {
+        1_000 if numerator % 1_000 == 0 => format!("{}", numerator / 1_000),
+        1_000 => {
+            let text = format!("{}.{:03}", numerator / 1_000, numerator % 1_000);
+            text.trim_end_matches('0').to_string()
+        }
+        _ => format!("{numerator}/{denominator}"),
+    }
+}
+
+fn share_of(text: &str) -> Result<Ratio, ActionRefused> {
+    if let Some((numerator, denominator)) = text.split_once('/') {
+        return Ok(Ratio { numerator: number(numerator)?, denominator: number(denominator)? });
+    }
+    let (whole, decimals) = text.split_once('.').unwrap_or((text, "0"));
+    if decimals.len() > 3 {
+        return refuse(format!("{text} has more than three decimals"));
+    }
+    let thousandths = number::<u32>(&format!("{decimals:0<3}"))?;
+    Ok(Ratio::per_mille(number::<u32>(whole)?.saturating_mul(1_000).saturating_add(thousandths)))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use kv_core::model::id::Revision;
+
+    use super::*;
+    use crate::search::nemesis::Nemesis;
+    use crate::testbed::action::{ClientOperation, StrongOperation};
+
+    #[test]
+    fn actions_of_the_nemesis_are_the_same_after_conversion_to_commands_and_back() {
+        let mut kinds = alloc::collections::BTreeSet::new();
+        for seed in 0..100 {
+            let mut nemesis = Nemesis::moving_partitions(seed, 5).with_causal(seed);
+            let config = nemesis.config(seed);
+            let pairs = config.pairs();
+            let pairs: Vec<_> = pairs.iter().filter_map(|pair| pair.split_once('=')).collect();
+            assert_eq!(SimConfig::default().with_pairs(&pairs), Ok(config.clone()));
+            let mut world = World::new(config).unwrap();
+            for _ in 0..60 {
+                nemesis.play_round(&mut world);
+            }
+            for timed in world.actions() {
+                let line = timed.action.command().unwrap();
+                let again =
+                    Action::parse(&world, &line).unwrap_or_else(|error| panic!("{line}: {error}"));
+                assert_eq!(again.command().as_ref(), Some(&line));
+                match &timed.action {
+                    // The numbers of groups may differ, as long as the groups have the same nodes.
+                    Action::Partition { .. } => {}
+                    action => assert_eq!(again, *action, "{line}"),
+                }
+                kinds.insert(String::from(line.split(' ').next().unwrap()));
+            }
+        }
+        assert!(kinds.len() > 18, "{kinds:?}");
+    }
+
+    #[test]
+    fn other_actions_are_the_same_after_conversion_to_commands_and_back() {
+        let world = World::new(SimConfig::default()).unwrap();
+        let key = || Bytes::from("a/b-1");
+        let value = Bytes::from("v.1");
+        let strong_put_if = |revision| Action::Client {
+            client: None,
+            node: 1,
+            operation: ClientOperation::Strong(StrongOperation::PutIf {
+                key: key(),
+                value: value.clone(),
+                revision,
+            }),
+        };
+        let actions = [
+            Action::Flip { node: 2, file: FileId::table(7), offset: 9, bit: 3 },
+            Action::TakeImage { node: 1 },
+            Action::Revert { node: 1, file: None },
+            Action::Revert { node: 1, file: Some(FileId::log(2)) },
+            Action::Shorten { node: 1, file: FileId::log(2), offset: 9, zeros: false },
+            Action::Shorten { node: 1, file: FileId::log(2), offset: 9, zeros: true },
+            Action::Misread { node: 0 },
+            Action::Workload(Workload { keys: 3, ..Workload::default() }),
+            Action::Client {
+                client: None,
+                node: 1,
+                operation: ClientOperation::Get { key: key() },
+            },
+            Action::Client {
+                client: Some(4),
+                node: 1,
+                operation: ClientOperation::Put { key: key(), value: value.clone() },
+            },
+            Action::Client {
+                client: Some(4),
+                node: 1,
+                operation: ClientOperation::Strong(StrongOperation::PutFor {
+                    key: key(),
+                    value: value.clone(),
+                    ttl: Micros(1_500_000),
+                }),
+            },
+            strong_put_if(None),
+            strong_put_if(Some(Revision(7))),
+        ];
+        for action in actions {
+            assert_eq!(Action::parse(&world, &action.command().unwrap()), Ok(action));
+        }
+    }
+
+    #[test]
+    fn keys_and_values_are_quoted_and_escaped_where_necessary() {
+        let world = World::new(SimConfig::default()).unwrap();
+        let put = |key: &'static [u8], value: &'static [u8]| {
+            let operation = ClientOperation::Put { key: key.into(), value: value.into() };
+            Action::Client { client: None, node: 0, operation }
+        };
+        for (value, command) in [
+            ("two words", r#"put n1 k "two words""#),
+            ("", r#"put n1 k """#),
+            ("a=b", r#"put n1 k "a=b""#),
+            ("\"quoted\" \\", r#"put n1 k "\"quoted\" \\""#),
+            ("\u{1b}[2J\u{202e}\n", r#"put n1 k "\u{1b}[2J\u{202e}\n""#),
+        ] {
+            let action = put(b"k", value.as_bytes());
+            assert_eq!(action.command().as_deref(), Some(command));
+            assert_eq!(Action::parse(&world, command), Ok(action));
+        }
+        assert_eq!(put(b"k", b"\xff").command(), None);
+        assert_eq!(put(&[b'k'; 201], b"").command(), None);
+        assert!(put(&[b'k'; 201], b"").to_string().len() < 220);
+    }
+
+    #[test]
+    fn wrong_lines_are_refused_with_a_reason() {
+        let world = World::new(SimConfig::default()).unwrap();
+        for (line, reason) in [
+            ("", "a command begins with its name"),
+            ("crash", "crash is not a command, or its arguments are wrong"),
+            ("crash 1", "1 is not a node; nodes are named n1, n2, …"),
+            ("put n1 \"k", "a quote is not closed"),
+            ("put n1 \"\\u{110000}\" 1", "\\u{110000} is not a character"),
+            ("network lose=0.0025", "0.0025 has more than three decimals"),
+        ] {
+            assert_eq!(Action::parse(&world, line), Err(ActionRefused(reason.into())), "{line}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Formats operations, answers and objects for the transcripts of scenario scripts.
+//!
+//! Node ids and incarnations depend on the seed, so transcripts contain names instead, such as n1 for both.
+
+use alloc::borrow::ToOwned;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use kv_core::collections::{self, Map};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::{EventualReply, Receipt};
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::version::{Dot, Object};
+use kv_core::text;
+
+use crate::clients::operations::OperationRecord;
+use crate::clients::requests::Outcome;
+use crate::testbed::action::{CausalOperation, ClientOperation};
+use crate::world::World;
+
+/// The names of nodes by their ids and incarnations.
+#[derive(Clone, Debug, Default)]
+pub struct Names(Map<String, String>);
+
+impl Names {
+    /// Adds the current ids and incarnations of all nodes. Earlier ones are kept.
+    pub fn learn(&mut self, world: &World) {
+        for (index, number) in (0..world.nodes()).zip(1..) {
+            let name = format!("n{number}");
+            if let Some(node) = world.node(index) {
+                self.0.insert(node.hello().incarnation.to_string(), name.clone());
+            }
+            self.0.insert(world.node_id(index).to_string(), name);
+        }
+    }
+
+    /// Replaces all known ids and incarnations in a text with names.
+    #[must_use]
+    pub fn replace_ids(&self, text: &str) -> String {
+        self.0.iter().fold(text.to_owned(), |text, (id, name)| text.replace(id, name))
+    }
+
+    /// The names of these nodes, sorted.
+    pub fn list<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+        let name = |node: &NodeId| self.replace_ids(&node.to_string());
+        let mut names: Vec<String> = nodes.into_iter().map(name).collect();
+        collections::sort(&mut names);
+        names.join(" ")
+    }
+
+    fn dot(&self, dot: Dot) -> String {
+        format!("{}:{}", self.replace_ids(&dot.actor.to_string()), dot.counter)
+    }
+}
+
+/// Formats an operation and its outcome as one line.
+#[must_use]
+pub fn operation(names: &Names, record: &OperationRecord) -> String {
+    let outcome = match &record.outcome {
+        Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) => {
+            let replica = names.list([&reply.replica]);
+            match (&record.operation, reply.value()) {
+                (ClientOperation::Causal(CausalOperation::Get { .. }), value) => format!(
+                    "{} (from {replica})",
+                    value.map_or_else(|| "absent".into(), |it| one_line(it))
+                ),
+                _ => format!("written on {replica} in shard {}", reply.shard),
+            }
+        }
+        Some((_, outcome)) => outcome_text(names, outcome),
+        None => "no answer yet".into(),
+    };
+    format!("n{} {}: {outcome}\n", u32::from(record.node) + 1, record.operation)
+}
+
+fn outcome_text(names: &Names, outcome: &Outcome) -> String {
+    let on = |receipt: &Receipt| names.list(&receipt.acknowledged);
+    match outcome {
+        Ok(Reply::Eventual(EventualReply::Read { values, receipt, .. })) => {
+            let found: Vec<_> = values.iter().map(|value| one_line(&value.value)).collect();
+            let found = if found.is_empty() { "absent".to_owned() } else { found.join(" and ") };
+            let repaired = if receipt.repaired.is_empty() {
+                String::new()
+            } else {
+                format!(", repaired {}", names.list(&receipt.repaired))
+            };
+            format!("{found} (from {}{repaired})", on(receipt))
+        }
+        Ok(Reply::Eventual(EventualReply::Written { dot, siblings, receipt, .. })) => {
+            let siblings =
+                if *siblings > 1 { format!(", {siblings} siblings") } else { String::new() };
+            format!("written as {} on {}{siblings}", names.dot(*dot), on(receipt))
+        }
+        Ok(Reply::Strong(StrongReply::Value { record, .. })) => match record {
+            Some(record) => {
+                format!("{} (revision {})", one_line(&record.value), record.revision.0)
+            }
+            None => "absent".to_owned(),
+        },
+        Ok(Reply::Strong(StrongReply::Written { revision, .. })) => {
+            format!("written as revision {}", revision.0)
+        }
+        Ok(Reply::Strong(StrongReply::Unmet { found, .. })) => match found {
+            Some(revision) => format!("not written: the key has revision {}", revision.0),
+            None => "not written: there is no such key".to_owned(),
+        },
+        Ok(_) => "done".into(),
+        Err(error) => error.to_string(),
+    }
+}
+
+/// Formats a key or value on one line, without shortening it.
+fn one_line(bytes: &[u8]) -> String {
+    text::line(&String::from_utf8_lossy(bytes))
+}
+
+/// Formats an object: its values with their dots, and the latest write it has seen from each node.
+#[must_use]
+pub fn object(names: &Names, object: &Object) -> String {
+    let values: Vec<String> = object
+        .siblings()
+        .map(|(dot, sibling)| {
+            let value = sibling.value.as_ref();
+            let value = value.map_or_else(|| "a delete".into(), |value| one_line(value));
+            format!("{value} ({})", names.dot(dot))
+        })
+        .collect();
+    let seen: Vec<String> = object
+        .clock()
+        .entries()
+        .map(|(actor, entry)| names.dot(Dot { actor, counter: entry.counter }))
+        .collect();
+    format!("{}, has seen {}", values.join(" and "), seen.join(" "))
+}

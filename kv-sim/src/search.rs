@@ -1,0 +1,11 @@
+//! The search for violations.
+//!
+//! In a [`trial`], the [`nemesis`] injects faults at random; a [`drill`] stages one incident. [`shrink`] makes a
+//! failed trial small, and [`scenario`] turns it into a script.
+
+pub mod drill;
+pub mod fault;
+pub mod nemesis;
+pub mod scenario;
+pub mod shrink;
+pub mod trial;

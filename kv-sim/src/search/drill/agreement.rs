@@ -1,0 +1,175 @@
+//! Agreement: a replica with other data than the rest is found, stopped and rebuilt, and without a majority nobody
+//! guesses which one is right.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Set;
+use kv_core::format::keys::LAYOUT;
+use kv_core::health::Problem;
+use kv_core::model::Keyspace;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::id::{GroupId, ShardId};
+use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::strong::StrongRequest;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::status::Agreement;
+use kv_core::node::metadata::METADATA;
+use kv_core::storage::{Batch, Store, StoreOptions};
+use kv_core::strong::data_key;
+
+use super::cluster::Cluster;
+use super::keyspace::{get, key, put, strong};
+use super::recovery::{SHARD, keys_of_shard, require_service, voters_of};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// One replica of a shard has a key that nobody wrote. It may be the leader.
+pub(super) fn wrong_replica(cluster: &mut Cluster) -> Verdict {
+    cluster.fill(Keyspace::Strong, 40, 100)?;
+    cluster.settle()?;
+    let voters = voters_of(cluster, SHARD.group())?;
+    let node = voters[cluster.rng.below(voters.len() as u64) as usize];
+    falsify(cluster, node, SHARD.group(), 1)?;
+    if cluster.rng.below(2) == 0 {
+        let to = cluster.world.node_id(node);
+        cluster.insist(&strong(StrongRequest::MoveLeader { shard: SHARD, to }))?;
+    }
+    // The shard keeps serving, and its replicas are compared while they apply entries.
+    let limit = cluster.world.now() + cluster.span(45_000, 100);
+    while agreement(cluster, node, SHARD.group()) != Agreement::Rebuilt {
+        require!(cluster.world.now() < limit, "n{} is not rebuilt", node + 1);
+        let key = keys_of_shard(cluster)?.nth(1).ok_or("the shard has no keys")?;
+        cluster.insist(&put(Keyspace::Strong, key, Bytes::new()))?;
+        cluster.run_for(cluster.span(200, 0));
+    }
+    require_finding(cluster, Problem::ReplicaRebuilt, &[node])?;
+    cluster.require_value(Keyspace::Strong, &false_key(cluster)?, None)?;
+    require_service(cluster)
+}
+
+/// One member, with or without a vote, has a role that nobody created.
+pub(super) fn wrong_layout(cluster: &mut Cluster) -> Verdict {
+    let node = cluster.any_node();
+    falsify(cluster, node, METADATA, 1)?;
+    cluster.wait(cluster.span(45_000, 100), "the layout is rebuilt", |cluster| {
+        agreement(cluster, node, METADATA) == Agreement::Rebuilt
+    })?;
+    require_finding(cluster, Problem::ReplicaRebuilt, &[node])?;
+    require_roles(cluster, &[])?;
+    require_service(cluster)
+}
+
+/// No two voters of a shard, or of the metadata group, have the same data. The group stops until an operator chooses.
+pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
+    cluster.fill(Keyspace::Strong, 20, 100)?;
+    cluster.settle()?;
+    let group = [SHARD.group(), METADATA][cluster.rng.below(2) as usize];
+    let voters = voters_of(cluster, group)?;
+    let (&chosen, others) = voters.split_first().ok_or("the group has no voters")?;
+    let trust = Request::Admin(AdminRequest::TrustReplica(group));
+    require!(cluster.call(chosen, trust.clone())?.is_err(), "a sound group accepts a choice");
+    // All at once, so that no majority can rebuild the first one, and the voters stay the same.
+    let nodes = cluster.running();
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    (1..).zip(others).try_for_each(|(mark, &node)| write_falsely(cluster, node, group, mark))?;
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    let is_disputed = |cluster: &Cluster| {
+        voters.iter().all(|node| agreement(cluster, *node, group) == Agreement::Disputed)
+    };
+    cluster.wait(cluster.span(45_000, 100), "the group has stopped", is_disputed)?;
+    cluster.restart(chosen)?;
+    require!(is_disputed(cluster), "a restart ends the dispute");
+    cluster.run_for(cluster.span(10_000, 40));
+    require!(is_disputed(cluster), "the dispute ends without an operator");
+    let diagnosis = cluster.world.diagnosis(chosen).ok_or("there is no diagnosis")?;
+    let first = diagnosis.findings.first().map(|finding| finding.problem);
+    require!(first == Some(Problem::ReplicasDisagree), "the status is: {}", diagnosis.headline);
+
+    let request = match ShardId::of_group(group) {
+        Some(_) => get(Keyspace::Strong, false_key(cluster)?),
+        None => new_role(),
+    };
+    for node in nodes.into_iter().filter(|node| group != METADATA || voters.contains(node)) {
+        let outcome = cluster.call(node, request.clone())?;
+        let expected = Err(RequestError::from(Unavailable::Disputed { group }));
+        require!(outcome == expected, "n{} answers with {outcome:?}", node + 1);
+    }
+    cluster.insist(&put(Keyspace::Eventual, key(0), Bytes::new()))?;
+
+    cluster.call_all([(chosen, trust)].into())?;
+    cluster.wait(cluster.span(45_000, 200), "the others are rebuilt", |cluster| {
+        others.iter().all(|node| agreement(cluster, *node, group) == Agreement::Rebuilt)
+            && agreement(cluster, chosen, group) == Agreement::Agrees
+    })?;
+    cluster.require_value(Keyspace::Strong, &false_key(cluster)?, None)?;
+    cluster.insist(&new_role())?;
+    require_roles(cluster, &["new"])?;
+    require_service(cluster)
+}
+
+fn new_role() -> Request {
+    let role = AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) };
+    Request::Admin(AdminRequest::ChangeAuth(role))
+}
+
+fn agreement(cluster: &Cluster, node: u16, group: GroupId) -> Agreement {
+    cluster
+        .world
+        .view(node)
+        .and_then(|it| it.disagreements.get(&group).copied())
+        .unwrap_or_default()
+}
+
+fn false_key(cluster: &Cluster) -> Verdict<Bytes> {
+    Ok(keys_of_shard(cluster)?.next().ok_or("the shard has no keys")?)
+}
+
+/// Restarts a node with false data in its replica of a group.
+fn falsify(cluster: &mut Cluster, node: u16, group: GroupId, mark: u8) -> Verdict {
+    cluster.act(Action::Crash { node })?;
+    write_falsely(cluster, node, group, mark)?;
+    cluster.act(Action::Restart { node })
+}
+
+/// Adds a key or a role to the store of a stopped node, with valid checksums. `mark` makes it unique.
+fn write_falsely(cluster: &mut Cluster, node: u16, group: GroupId, mark: u8) -> Verdict {
+    cluster.world.monitor_mut().expect_alarms();
+    let disk = &mut cluster.world.testbed_mut().machines_mut()[usize::from(node)].disk;
+    let (mut store, _) = Store::open(StoreOptions::SIMULATED, disk).map_err(|it| it.to_string())?;
+    let bytes = store.peek(LAYOUT, &*disk).ok().flatten().ok_or("the layout cannot be read")?;
+    let mut layout: Layout = kv_core::format::decode(&bytes).map_err(|it| format!("{it:?}"))?;
+    let mut batch = Batch::default();
+    if let Some(shard) = ShardId::of_group(group) {
+        let mut keys = (100..).map(key).filter(|key| layout.shard_of(key) == Some(shard));
+        // The record of a value of one byte, which was created at revision 2.
+        batch.put(data_key(shard, &keys.next().unwrap_or_default()), [142, 2, 2, 1, 0, 1, mark]);
+    } else {
+        Arc::make_mut(&mut layout.auth).roles.insert(format!("false-{mark}"), Vec::new());
+        batch.put_record(LAYOUT, &layout);
+    }
+    let end = store.apply_always(&batch, disk).map_err(|it| it.to_string())?;
+    disk.sync_log(end).map_err(|it| it.to_string())
+}
+
+fn require_finding(cluster: &Cluster, problem: Problem, nodes: &[u16]) -> Verdict {
+    let diagnosis = cluster.world.diagnosis(nodes[0]).ok_or("there is no diagnosis")?;
+    let found = diagnosis.findings.iter().filter(|finding| finding.problem == problem);
+    let named = found.flat_map(|finding| &finding.members);
+    let named: Set<_> = named.map(|it| diagnosis.members[usize::from(*it)].name.clone()).collect();
+    let expected: Set<_> = nodes.iter().map(|node| format!("n{}", node + 1)).collect();
+    require!(named == expected, "the finding {problem:?} names {named:?}, not {expected:?}");
+    Ok(())
+}
+
+fn require_roles(cluster: &mut Cluster, expected: &[&str]) -> Verdict {
+    cluster.wait(cluster.span(45_000, 100), "all members have the right roles", |cluster| {
+        let layouts = cluster.running().into_iter().map(|node| cluster.world.node(node)?.layout());
+        layouts.flatten().all(|layout| layout.auth.roles.keys().eq(expected))
+    })
+}

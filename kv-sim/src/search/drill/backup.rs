@@ -1,0 +1,186 @@
+//! Backups: each shard is saved at one instant, and a restored cluster accepts nothing that clients got from the old one.
+
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use bytes::Bytes;
+use kv_core::backup::{Loader, Position, Progress};
+use kv_core::collections::Map;
+use kv_core::format::backup::{Page, Part};
+use kv_core::model::Keyspace;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::causality::partition_of;
+use kv_core::model::id::Revision;
+use kv_core::model::limit::Scale;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::ring::layout::Layout;
+use kv_core::storage::StoreOptions;
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, get, key, put};
+use super::recovery::Memories;
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+const KEYS: u64 = 24;
+
+/// The value of each key.
+type Values = Map<Bytes, Bytes>;
+
+/// A cluster is saved while its keys change and a replica crashes. Then it loses all disks, and is restored.
+pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
+    // Pages become small.
+    let scale = Scale::Random(cluster.rng.any());
+    for node in cluster.running() {
+        cluster.world.testbed_mut().machines_mut()[usize::from(node)].scale = scale;
+        cluster.restart(node)?;
+    }
+    cluster.settle()?;
+    let role = AuthChange::Role { name: "saved".into(), grants: Some(Vec::new()) };
+    cluster.insist(&Request::Admin(AdminRequest::ChangeAuth(role)))?;
+    let mut values = Values::new();
+    for key in (0..KEYS).map(key) {
+        let value = cluster.value(200);
+        for keyspace in KEYSPACES {
+            cluster.insist(&put(keyspace, key.clone(), value.clone()))?;
+        }
+        values.insert(key, value);
+    }
+    let before = cluster.layout()?;
+    let revisions: Vec<_> =
+        values.keys().map(|key| revision_of(cluster, key)).collect::<Result<_, _>>()?;
+    let first = values.clone();
+    let saved = save(cluster, values)?;
+    cluster.wait(cluster.span(70_000, 20), "no state is pinned any more", |cluster| {
+        cluster
+            .running()
+            .into_iter()
+            .filter_map(|node| cluster.world.node(node))
+            .all(|node| node.pins() == 0)
+    })?;
+    let memories = Memories::collect(cluster)?;
+
+    found_again(cluster, &saved.pages)?;
+    let after = cluster.layout()?;
+    require!(
+        after.cluster != before.cluster && after.auth == before.auth,
+        "the new cluster has the old id, or other roles"
+    );
+    for ((key, value), revision) in first.iter().zip(revisions) {
+        cluster.require_value(Keyspace::Eventual, key, Some(value))?;
+        cluster.require_value(Keyspace::Causal, key, saved.causal.get(key))?;
+        cluster.require_value(Keyspace::Strong, key, saved.strong.get(key))?;
+        require!(
+            saved.strong.get(key) != Some(value) || revision_of(cluster, key)? == revision,
+            "{key:?} has another revision"
+        );
+    }
+    memories.require_refused(cluster)
+}
+
+/// The pages of a backup, and the values that its shards had when they were pinned.
+#[derive(Default)]
+struct Saved {
+    pages: Vec<Bytes>,
+    strong: Values,
+    causal: Values,
+}
+
+/// Makes a backup through random nodes. After each pin, the keys of its shard change.
+fn save(cluster: &mut Cluster, values: Values) -> Verdict<Saved> {
+    let layout = cluster.layout()?;
+    let settings = cluster.world.view(0).ok_or("the first node is down")?.choices;
+    let Progress { page, mut next } = Progress::first(&layout, &settings);
+    let mut saved = Saved { pages: vec![page], ..Saved::default() };
+    let (mut strong, mut causal, mut has_crashed) = (values.clone(), values, false);
+    let limit = cluster.world.now() + cluster.span(120_000, 4_000);
+    while let Some(position) = next.clone() {
+        if let Position::Pinned { cursor, .. } = &position
+            && !has_crashed
+            && cluster.rng.below(4) == 0
+        {
+            has_crashed = true;
+            cluster.restart(cluster.index_of(cursor.node))?;
+        }
+        let node = cluster.any_node();
+        let progress = match cluster.call(node, position.request(false))? {
+            Ok(reply) => position
+                .advance(reply, cluster.shape.shards)
+                .ok_or("a reply does not fit its request")?,
+            Err(error) => {
+                require!(cluster.world.now() < limit, "a backup keeps failing with \"{error}\"");
+                next = position.start_over(&error).or(next);
+                cluster.run_for(cluster.span(100, 1));
+                continue;
+            }
+        };
+        if let Ok(Page::Begin(part)) = kv_core::format::decode_borrowed(&progress.page) {
+            saved.pages.truncate(
+                saved.pages.iter().position(|page| *page == progress.page).unwrap_or(usize::MAX),
+            );
+            match part {
+                Part::Strong(_) => {
+                    change(cluster, (&layout, part), &mut strong, &mut saved.strong)?
+                }
+                Part::Causal(_) => {
+                    change(cluster, (&layout, part), &mut causal, &mut saved.causal)?
+                }
+                Part::Eventual => {}
+            }
+        }
+        saved.pages.push(progress.page);
+        next = progress.next;
+    }
+    Ok(saved)
+}
+
+/// Notes the values of a shard that was just pinned, and replaces two of them.
+fn change(
+    cluster: &mut Cluster,
+    (layout, part): (&Layout, Part),
+    current: &mut Values,
+    pinned: &mut Values,
+) -> Verdict {
+    let contains = |key: &[u8]| match part {
+        Part::Strong(shard) => layout.shard_of(key) == Some(shard),
+        Part::Causal(first) => {
+            layout.causal.shard_at(partition_of(key)) == layout.causal.shard_at(first)
+        }
+        Part::Eventual => false,
+    };
+    let keyspace =
+        if matches!(part, Part::Strong(_)) { Keyspace::Strong } else { Keyspace::Causal };
+    for (number, (key, value)) in current.iter_mut().filter(|(key, _)| contains(key)).enumerate() {
+        pinned.insert(key.clone(), value.clone());
+        if number < 2 {
+            *value = format!("changed at {}", cluster.world.now().0).into();
+            cluster.insist(&put(keyspace, key.clone(), value.clone()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Wipes all disks, loads the backup on one of them, and lets the other nodes join.
+pub(super) fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
+    let (nodes, first) = (cluster.running(), cluster.any_node());
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
+    let now = cluster.world.machines()[usize::from(first)].clocks.at(cluster.world.now()).wall;
+    cluster.with_power_failures(first, |disk, entropy| {
+        let mut loader = Loader::begin(StoreOptions::SIMULATED, now, entropy, disk)?;
+        pages.iter().try_for_each(|page| loader.load(page, disk))?;
+        loader.finish(disk).map(drop)
+    })?;
+    cluster.act(Action::Restart { node: first })?;
+    cluster.run_for(cluster.span(0, 1));
+    cluster.restart(first)?;
+    cluster.join_one_by_one(&nodes)
+}
+
+fn revision_of(cluster: &mut Cluster, key: &Bytes) -> Verdict<Option<Revision>> {
+    Ok(match cluster.insist(&get(Keyspace::Strong, key.clone()))? {
+        Reply::Strong(StrongReply::Value { record, .. }) => record.map(|record| record.revision),
+        _ => None,
+    })
+}

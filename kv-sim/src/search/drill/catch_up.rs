@@ -1,0 +1,93 @@
+//! Progress: a replica that is behind catches up while clients write at half the rate that its link can carry.
+//!
+//! The drill is a scale model. Limits and bandwidth are divided by [`DIVISOR`], so that it needs little data.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::causality::partition_of;
+use kv_core::model::id::ShardId;
+use kv_core::model::limit::Scale;
+use kv_core::model::time::Micros;
+
+use super::cluster::Cluster;
+use super::keyspace::{key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+const DIVISOR: u32 = 64;
+
+/// The size of a value. With its key and its versions, a write takes about a tenth more.
+const VALUE_BYTES: usize = 2_000;
+
+/// How long the replica is down.
+const ABSENCE: Micros = Micros::from_millis(30_000);
+
+/// A replica is down for half a minute. It then has to catch up within two minutes, although the writes continue.
+pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
+    // A copy in `causal` takes 512 KiB per round trip, which limits what it can follow on long links.
+    let per_second =
+        ((512 << 10) * 1_000 / cluster.span(60, 4).as_millis() as u32).min(8 << 20) / DIVISOR;
+    let nodes = cluster.running();
+    cluster
+        .world
+        .testbed_mut()
+        .machines_mut()
+        .iter_mut()
+        .for_each(|it| it.scale = Scale::Divided(DIVISOR));
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    cluster.settle()?;
+    cluster.act(Action::Bandwidth { per_second, queue: (256 << 20) / DIVISOR })?;
+    let (layout, keyspace) =
+        (cluster.layout()?, [Keyspace::Causal, Keyspace::Strong][cluster.rng.below(2) as usize]);
+    let replicas = |key: &Bytes| -> Vec<_> {
+        match keyspace {
+            Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
+            _ => layout
+                .shard_of(key)
+                .filter(|it| *it == ShardId(0))
+                .into_iter()
+                .flat_map(|it| layout.holders(it))
+                .collect(),
+        }
+    };
+    let first = (0..)
+        .map(key)
+        .map(|key| replicas(&key))
+        .find(|nodes| !nodes.is_empty())
+        .unwrap_or_default();
+    let [away, writer] = [0, 1].map(|place| cluster.index_of(first[place]));
+    let mut keys = (0..).map(key).filter(|key| replicas(key) == first);
+    let pause = Micros(2 * (VALUE_BYTES as u64 * 11 / 10) * 1_000_000 / u64::from(per_second));
+    cluster.act(Action::Crash { node: away })?;
+    cluster.run_for(cluster.span(5_000, 30));
+    let (start, mut written) = (cluster.world.now(), Vec::new());
+    loop {
+        let (key, waited) = (keys.next().unwrap_or_default(), cluster.world.now() - start);
+        let put = put(keyspace, key.clone(), cluster.value(VALUE_BYTES));
+        written.push((cluster.send(writer, put), key));
+        cluster.run_for(pause);
+        if waited >= ABSENCE && !cluster.world.is_up(away) {
+            cluster.act(Action::Restart { node: away })?;
+        }
+        if cluster.is_ready(away) {
+            break;
+        }
+        require!(waited.0 < 5 * ABSENCE.0, "n{} does not catch up in {keyspace:?}", away + 1);
+    }
+    for (number, key) in &written {
+        cluster
+            .outcome(*number)?
+            .map_err(|error| format!("the write of {key:?} fails: {error}"))?;
+    }
+    let Some((_, key)) = written.pop() else { return Ok(()) };
+    cluster.wait(cluster.span(2_000, 10), "the ready replica has the last write", |cluster| {
+        match keyspace {
+            Keyspace::Causal => cluster.world.causal_version(away, &key).is_some(),
+            _ => cluster.world.strong_value(away, &key).is_some(),
+        }
+    })
+}

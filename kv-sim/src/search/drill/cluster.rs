@@ -1,0 +1,369 @@
+//! The cluster of a drill: its shape, and what a drill can do with it.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use kv_core::model::error::{Invalid, RequestError};
+use kv_core::model::id::{GroupId, NodeId};
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::causal::CausalRequest;
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
+
+use super::{Verdict, require};
+use crate::clients::requests::{Call, Outcome, Purpose};
+use crate::testbed::action::Action;
+use crate::testbed::config::{NetworkConfig, RandomSource, SimConfig};
+use crate::testbed::machine;
+use crate::world::World;
+use core::fmt::Display;
+
+/// How often a drill looks at the cluster while it waits.
+const POLL_INTERVAL: Micros = Micros::from_millis(10);
+
+/// What the seed has chosen.
+#[derive(Clone, Debug)]
+pub(super) struct Shape {
+    seed: u64,
+    /// The number of founders. One more machine is switched off until a drill needs it.
+    pub(super) nodes: u16,
+    /// Whether the nodes are in three zones.
+    pub(super) zoned: bool,
+    weighted: bool,
+    pub(super) shards: u32,
+    causal_shards: u32,
+    /// The longest time that a message takes, in milliseconds.
+    pub(super) latency_ms: u64,
+}
+
+impl Shape {
+    pub(super) fn of(seed: u64) -> Self {
+        let mut rng = RandomSource::Drill.generator(seed);
+        let mut one_of = |choices: &[u16]| choices[rng.below(choices.len() as u64) as usize];
+        // With 13 nodes, gossip works as in large clusters.
+        let nodes = one_of(&[3, 3, 4, 5, 5, 6, 7, 13]);
+        Self {
+            seed,
+            nodes,
+            zoned: one_of(&[0, 1, 1]) == 1,
+            weighted: one_of(&[0, 0, 1]) == 1,
+            shards: one_of(&[1, 2, 5]).into(),
+            causal_shards: one_of(&[1, nodes / 3, nodes / 2]).into(),
+            latency_ms: one_of(&[1, 1, 5, 40, 150, 300]).into(),
+        }
+    }
+
+    fn config(&self) -> SimConfig {
+        let latency = Micros::from_millis(self.latency_ms);
+        // Progress is promised only if the round trips fit in the timeouts.
+        let at_least = |setting, latencies: u64| {
+            (setting, Settings::default().get(setting).max(latencies * self.latency_ms))
+        };
+        SimConfig {
+            seed: self.seed,
+            nodes: self.nodes + 1,
+            partitions: 16,
+            shards: self.shards,
+            network: NetworkConfig {
+                latency_min: Micros(latency.0 * 3 / 4),
+                latency_max: latency,
+                ..NetworkConfig::default()
+            },
+            settings: [
+                at_least(Setting::RequestTimeoutMs, 16),
+                at_least(Setting::ElectionTimeoutMs, 5),
+            ]
+            .into(),
+            ..SimConfig::default()
+        }
+    }
+}
+
+/// A running cluster.
+pub(super) struct Cluster {
+    pub(super) world: World,
+    pub(super) shape: Shape,
+    pub(super) rng: Rng,
+    requests: u64,
+}
+
+impl Cluster {
+    /// Starts a cluster whose release supports versions up to `newest`, and waits until all keyspaces are in place.
+    pub(super) fn found(shape: Shape, newest: ClusterVersion) -> Verdict<Self> {
+        let mut world = World::switched_off(shape.config(), shape.nodes, false)
+            .map_err(|error| error.to_string())?;
+        let mut rng = Rng::new(RandomSource::Drill.generator(shape.seed).any());
+        world.testbed_mut().place(shape.weighted, shape.zoned, &mut rng);
+        world
+            .testbed_mut()
+            .machines_mut()
+            .iter_mut()
+            .for_each(|machine| machine.release = machine::release(newest));
+        (0..shape.nodes).for_each(|node| world.start(node));
+        let mut cluster = Self { world, shape, rng, requests: 0 };
+        cluster.settle()?;
+        let request = CausalRequest::Reshard(cluster.shape.causal_shards);
+        cluster.call_until_done(0, &Request::Causal { request, timeout: None })?;
+        cluster.settle()?;
+        Ok(cluster)
+    }
+
+    /// Waits until all running nodes are ready members, and no data moves.
+    pub(super) fn settle(&mut self) -> Verdict {
+        self.wait(Micros::from_millis(120_000), "the cluster is settled", |cluster| {
+            let nodes = cluster.running();
+            nodes.iter().all(|node| {
+                let view = cluster.world.view(*node).filter(|view| view.not_ready.is_none());
+                view.is_some_and(|view| {
+                    let is_settled = |layout: &Layout| {
+                        layout.members.len() == nodes.len()
+                            && layout.is_settled()
+                            && layout.causal.is_settled()
+                    };
+                    let reached = view
+                        .peers
+                        .iter()
+                        .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
+                    let has_settings = cluster
+                        .world
+                        .config()
+                        .settings
+                        .iter()
+                        .all(|(setting, value)| view.settings.get(*setting) == *value);
+                    view.layout.as_ref().is_some_and(is_settled)
+                        && reached.count() + 1 == nodes.len()
+                        && has_settings
+                        && view.groups.iter().all(|group| group.leader.is_some() && !group.changing)
+                })
+            })
+        })
+    }
+
+    /// Starts the spare machine, removes a member, and switches that one off.
+    pub(super) fn replace(&mut self, old: u16) -> Verdict {
+        let new = self.start_spare(old)?;
+        self.settle()?;
+        let node = self.world.node_id(old);
+        self.call_until_done(
+            new,
+            &Request::Admin(AdminRequest::RemoveMember { node, force: false }),
+        )?;
+        self.wait(Micros::from_millis(120_000), "the member is removed", |it| {
+            it.is_removed(old, new)
+        })?;
+        self.act(Action::Crash { node: old })?;
+        self.settle()
+    }
+
+    /// Starts the spare machine, with the zone and the weight of a member.
+    pub(super) fn start_spare(&mut self, like: u16) -> Verdict<u16> {
+        let (node, machines) = (self.shape.nodes, self.world.testbed_mut().machines_mut());
+        machines[usize::from(node)].placement = machines[usize::from(like)].placement.clone();
+        self.act(Action::Restart { node }).map(|()| node)
+    }
+
+    /// Whether a node is no longer a member, in the layout of another one.
+    pub(super) fn is_removed(&self, node: u16, observer: u16) -> bool {
+        let layout = self.world.view(observer).and_then(|view| view.layout);
+        layout.is_some_and(|layout| !layout.members.contains_key(&self.world.node_id(node)))
+    }
+
+    pub(super) fn act(&mut self, action: Action) -> Verdict {
+        self.world.act(action).map_err(|error| error.to_string())
+    }
+
+    /// Changes a setting, and waits until all running nodes have it.
+    pub(super) fn set(&mut self, setting: Setting, value: u64) -> Verdict {
+        self.act(Action::Set { node: self.running()[0], changes: [(setting, value)].into() })?;
+        self.wait(Micros::from_millis(30_000), "a setting has spread", |cluster| {
+            let mut nodes =
+                cluster.running().into_iter().filter_map(|node| cluster.world.node(node));
+            nodes.all(|node| node.settings().get(setting) == value)
+        })
+    }
+
+    /// Sends a request without waiting. Returns the number for [`Self::outcome`].
+    pub(super) fn send(&mut self, node: u16, request: Request) -> u64 {
+        self.requests += 1;
+        self.world.ask(Call { node, purpose: Purpose::Drill(self.requests), request });
+        self.requests
+    }
+
+    /// Waits for the outcome of a request. Every request must end, in one way or another.
+    pub(super) fn outcome(&mut self, number: u64) -> Verdict<Outcome> {
+        let limit = self.world.now() + Micros::from_millis(120_000);
+        loop {
+            if let Some(outcome) = self.world.clients_mut().take_drill_outcome(number) {
+                return Ok(outcome);
+            }
+            require!(self.world.step() < limit, "a request is never answered");
+        }
+    }
+
+    /// Whether a node has yet to answer one of these requests.
+    pub(super) fn is_open(&self, number: u64) -> bool {
+        !self.world.clients().has_drill_outcome(number)
+    }
+
+    pub(super) fn call(&mut self, node: u16, request: Request) -> Verdict<Outcome> {
+        let number = self.send(node, request);
+        self.outcome(number)
+    }
+
+    /// Sends requests at the same time, and requires that all succeed.
+    pub(super) fn call_all(&mut self, requests: Vec<(u16, Request)>) -> Verdict<Vec<Reply>> {
+        let sent: Vec<u64> =
+            requests.iter().map(|(node, request)| self.send(*node, request.clone())).collect();
+        let mut replies = Vec::new();
+        for (number, (node, request)) in sent.into_iter().zip(requests) {
+            let failed = |error| {
+                format!("n{} fails with \"{error}\": {:.120}", node + 1, format!("{request:?}"))
+            };
+            replies.push(self.outcome(number)?.map_err(failed)?);
+        }
+        Ok(replies)
+    }
+
+    /// Repeats a request at random nodes until it succeeds. Repeating it must be harmless.
+    pub(super) fn insist(&mut self, request: &Request) -> Verdict<Reply> {
+        let limit = self.world.now() + self.span(60_000, 200);
+        loop {
+            let node = self.any_node();
+            match self.call(node, request.clone())? {
+                Ok(reply) => return Ok(reply),
+                Err(error) => require!(
+                    self.world.now() < limit,
+                    "n{} keeps failing with \"{error}\": {:.120}",
+                    node + 1,
+                    format!("{request:?}")
+                ),
+            }
+            self.run_for(self.span(100, 1));
+        }
+    }
+
+    /// Starts those of these nodes that are down, and waits for each to join. Together, they might found a cluster of
+    /// their own.
+    pub(super) fn join_one_by_one(&mut self, nodes: &[u16]) -> Verdict {
+        for &node in nodes {
+            if !self.world.is_up(node) {
+                self.act(Action::Restart { node })?;
+                self.wait(self.span(30_000, 100), "a node has joined", |it| {
+                    it.world.view(node).is_some_and(|view| view.layout.is_some())
+                })?;
+            }
+        }
+        self.settle()
+    }
+
+    /// Crashes a node and starts it again.
+    pub(super) fn restart(&mut self, node: u16) -> Verdict {
+        self.act(Action::Crash { node })?;
+        self.act(Action::Restart { node })
+    }
+
+    /// Works on the disk of a stopped node, with power failures at random points, until the work is complete.
+    pub(super) fn with_power_failures<E: Display>(
+        &mut self,
+        node: u16,
+        work: impl Fn(&mut MemoryDisk, u64) -> Result<(), E>,
+    ) -> Verdict {
+        for _ in 0..self.rng.below(3) {
+            let disk = &mut self.world.testbed_mut().machines_mut()[usize::from(node)].disk;
+            let (mut finished, entropy) = (disk.clone(), self.rng.any());
+            work(&mut finished, entropy).map_err(|error| error.to_string())?;
+            disk.fail_power_after(self.rng.below(finished.operations() - disk.operations()));
+            drop(work(disk, entropy));
+            disk.crash(&mut self.rng);
+        }
+        let disk = &mut self.world.testbed_mut().machines_mut()[usize::from(node)].disk;
+        work(disk, self.rng.any()).map_err(|error| error.to_string())?;
+        disk.crash(&mut self.rng);
+        Ok(())
+    }
+
+    /// Repeats an operator's request until it is reported as complete.
+    pub(super) fn call_until_done(&mut self, node: u16, request: &Request) -> Verdict {
+        let mut outcome = Ok(Reply::InProgress);
+        for _ in 0..20 {
+            outcome = self.call(node, request.clone())?;
+            // An earlier attempt may have removed the member.
+            if matches!(
+                outcome,
+                Ok(Reply::Done) | Err(RequestError::Invalid(Invalid::UnknownMember))
+            ) {
+                return Ok(());
+            }
+            self.run_for(Micros::from_millis(500));
+        }
+        Err(format!("{request:?} ends with {outcome:?}"))
+    }
+
+    pub(super) fn run_for(&mut self, span: Micros) {
+        self.run_until(self.world.now() + span);
+    }
+
+    pub(super) fn run_until(&mut self, until: Mono) {
+        self.world.run_until(until, u64::MAX);
+    }
+
+    /// Runs until a condition holds. `what` describes the condition.
+    pub(super) fn wait(
+        &mut self,
+        limit: Micros,
+        what: &str,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Verdict {
+        let start = self.world.now();
+        while !holds(self) {
+            let waited = self.world.now() - start;
+            require!(waited < limit, "it is not true after {} ms that {what}", limit.as_millis());
+            self.run_for(POLL_INTERVAL.max(Micros(waited.0 / 16)));
+        }
+        Ok(())
+    }
+
+    /// A time span that is longer in a slow network.
+    pub(super) fn span(&self, millis: u64, latencies: u64) -> Micros {
+        Micros::from_millis(millis + latencies * self.shape.latency_ms)
+    }
+
+    pub(super) fn running(&self) -> Vec<u16> {
+        (0..self.world.nodes()).filter(|node| self.world.is_up(*node)).collect()
+    }
+
+    /// A random node among those that run.
+    pub(super) fn any_node(&mut self) -> u16 {
+        let nodes = self.running();
+        nodes[self.rng.below(nodes.len() as u64) as usize]
+    }
+
+    pub(super) fn is_ready(&self, node: u16) -> bool {
+        self.world.node(node).is_some_and(|node| node.readiness().is_ok())
+    }
+
+    /// The newest layout of any running node.
+    pub(super) fn layout(&self) -> Verdict<Layout> {
+        let layouts = self.running().into_iter().filter_map(|node| self.world.view(node)?.layout);
+        layouts.max_by_key(|layout| layout.at).ok_or_else(|| "no node has a layout".into())
+    }
+
+    /// The running node that leads a group in the highest term.
+    pub(super) fn leader(&self, group: GroupId) -> Option<u16> {
+        let term_as_leader = |node| {
+            let view = self.world.view(node)?.groups.into_iter().find(|it| it.group == group)?;
+            (view.leader == Some(view.me)).then_some((view.term, node))
+        };
+        self.running().into_iter().filter_map(term_as_leader).max().map(|(_, node)| node)
+    }
+
+    pub(super) fn index_of(&self, id: NodeId) -> u16 {
+        (0..self.world.nodes()).find(|node| self.world.node_id(*node) == id).unwrap_or(u16::MAX)
+    }
+}

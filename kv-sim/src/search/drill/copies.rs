@@ -1,0 +1,185 @@
+//! Copies: everything has its full number of replicas, in as many zones as possible, without anybody reading it.
+
+use alloc::vec::Vec;
+
+use kv_core::collections::Set;
+use kv_core::io::Input;
+use kv_core::model::Keyspace;
+use kv_core::model::causality::partition_of;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{GroupId, NodeId, ShardId};
+use kv_core::model::request::Request;
+use kv_core::model::request::eventual::{Basis, EventualRequest};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::model::version::Context;
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+const KEYS: u64 = 64;
+
+/// A member is replaced by a new node.
+pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {
+    for keyspace in KEYSPACES {
+        cluster.fill(keyspace, KEYS, 20)?;
+    }
+    let before = cluster.layout()?;
+    require_zones(cluster, &before)?;
+    let old = cluster.any_node();
+    cluster.replace(old)?;
+    let after = cluster.layout()?;
+    let sizes = |layout: &Layout| {
+        let causal = layout.causal.shards.iter().map(Set::len);
+        causal.chain(layout.shards.iter().map(|shard| shard.replicas.len())).collect::<Vec<_>>()
+    };
+    require!(
+        sizes(&after) == sizes(&before),
+        "the shards had {:?} replicas, and now have {:?}",
+        sizes(&before),
+        sizes(&after)
+    );
+    require_zones(cluster, &after)?;
+    for keyspace in KEYSPACES {
+        let lacking = lacking(cluster, &after, keyspace);
+        require!(
+            lacking == 0,
+            "the change is reported as complete, but {lacking} copies are missing in {keyspace:?}"
+        );
+    }
+    Ok(())
+}
+
+/// An owner hangs, and dies before anybody suspects it. It has stored none of the writes that it was sent.
+pub(super) fn unconfirmed(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::AntiEntropyIntervalMs, 3_600_000)?;
+    let layout = cluster.layout()?;
+    let victim = cluster.any_node();
+    let id = cluster.world.node_id(victim);
+    cluster.act(Action::Pause { node: victim })?;
+    let mut requests = Vec::new();
+    for key in (0..KEYS).map(key) {
+        let mut owners = layout.owners(layout.ring.partition_of(&key)).into_iter();
+        let coordinator = owners.find(|owner| *owner != id).ok_or("a key has only one owner")?;
+        requests
+            .push((cluster.index_of(coordinator), put(Keyspace::Eventual, key, cluster.value(20))));
+    }
+    cluster.call_all(requests)?;
+    cluster.act(Action::Crash { node: victim })?;
+    let owned = (0..KEYS)
+        .filter(|number| layout.owners(layout.ring.partition_of(&key(*number))).contains(&id))
+        .count() as u64;
+    let hints = |cluster: &Cluster| {
+        let views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
+        views.flat_map(|view| view.repairs.missed).map(|(_, writes)| writes).sum::<u64>()
+    };
+    cluster.wait(cluster.span(6_000, 20), "the status shows each missing copy", |cluster| {
+        hints(cluster) == owned
+    })?;
+    cluster.act(Action::Restart { node: victim })?;
+    cluster.wait(
+        Micros::from_millis(60_000),
+        "all copies have arrived, and the hints are gone",
+        |cluster| lacking(cluster, &layout, Keyspace::Eventual) == 0 && hints(cluster) == 0,
+    )
+}
+
+/// A client writes four times as fast as the links can carry, and waits for no other replica. It must be held back
+/// before a link overflows. The drill reports congestion as a server does.
+pub(super) fn bulk_load(cluster: &mut Cluster) -> Verdict {
+    const VALUE_BYTES: u32 = 4_000;
+    const PAUSE: Micros = Micros::from_millis(50);
+    cluster.set(Setting::AntiEntropyIntervalMs, 3_600_000)?;
+    cluster.set(Setting::RequestTimeoutMs, 20_000)?;
+    cluster.world.clients_mut().fail_while_busy();
+    cluster.act(Action::Bandwidth { per_second: 5 * VALUE_BYTES, queue: 30 * VALUE_BYTES })?;
+    let (layout, keyspace) = (cluster.layout()?, KEYSPACES[cluster.rng.below(2) as usize]);
+    let first = replicas(&layout, keyspace, &key(0));
+    let writer = cluster.index_of(first[0]);
+    let keys = (0..).map(key).filter(|key| replicas(&layout, keyspace, key) == first);
+    let mut sent = Vec::new();
+    for key in keys.take(100) {
+        for &peer in &first[1..] {
+            let (now, link) = (cluster.world.now(), (writer, cluster.index_of(peer)));
+            let congested =
+                cluster.world.testbed_mut().links_mut().wait(now, link) > Micros::from_millis(300);
+            cluster.world.deliver(writer, Input::Congested { peer, congested });
+        }
+        let mut put = put(keyspace, key.clone(), cluster.value(VALUE_BYTES as usize));
+        if let Request::Eventual(EventualRequest::Put { basis, options, .. }) = &mut put {
+            (*basis, options.write_quorum) = (Basis::Context(Context::default()), Some(1));
+        }
+        sent.push((cluster.send(writer, put), key));
+        cluster.run_for(PAUSE);
+    }
+    require!(cluster.world.links().overflows == 0, "a link overflows in {keyspace:?}");
+    cluster.run_for(cluster.span(5_000, 10));
+    let mut stored = 0;
+    for (number, key) in sent {
+        let copies = first.iter().filter(|node| has(cluster, keyspace, **node, &key)).count();
+        let outcome = cluster.outcome(number)?;
+        let expected = if outcome == Err(RequestError::Busy) { 0 } else { first.len() };
+        require!(copies == expected, "{key:?} has {copies} copies after {:?}", outcome.map(drop));
+        stored += usize::from(copies > 0);
+    }
+    require!(stored >= 8, "the links have room for 25 writes, but only {stored} were accepted");
+    Ok(())
+}
+
+/// The number of copies that the replicas of a keyspace lack.
+fn lacking(cluster: &Cluster, layout: &Layout, keyspace: Keyspace) -> usize {
+    let lacks = |key: &[u8]| {
+        let replicas = replicas(layout, keyspace, key).into_iter();
+        replicas.filter(|node| !has(cluster, keyspace, *node, key)).count()
+    };
+    (0..KEYS).map(|number| lacks(&key(number))).sum()
+}
+
+fn has(cluster: &Cluster, keyspace: Keyspace, node: NodeId, key: &[u8]) -> bool {
+    let (world, node) = (&cluster.world, cluster.index_of(node));
+    match keyspace {
+        Keyspace::Eventual => world.object(node, key).is_some(),
+        Keyspace::Causal => world.causal_version(node, key).is_some(),
+        Keyspace::Strong => world.strong_value(node, key).is_some(),
+    }
+}
+
+fn replicas(layout: &Layout, keyspace: Keyspace, key: &[u8]) -> Vec<NodeId> {
+    match keyspace {
+        Keyspace::Eventual => layout.owners(layout.ring.partition_of(key)),
+        Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
+        Keyspace::Strong => {
+            layout.shard_of(key).into_iter().flat_map(|shard| layout.holders(shard)).collect()
+        }
+    }
+}
+
+/// Requires that no group of replicas depends on one zone more than it must.
+fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
+    let metadata = cluster
+        .leader(GroupId(0))
+        .and_then(|node| cluster.world.view(node)?.groups.into_iter().next());
+    let voters = metadata.ok_or("the metadata group has no leader")?.membership.voters;
+    let mut groups: Vec<Vec<NodeId>> = [voters.iter().map(|voter| voter.node).collect()].into();
+    groups.extend((0..cluster.shape.shards).map(|shard| layout.holders(ShardId(shard)).collect()));
+    groups.extend((0..KEYS).map(|number| layout.owners(layout.ring.partition_of(&key(number)))));
+    // Causal shards use every node once, so each can be promised only two zones.
+    let causal = layout.causal.shards.iter().map(|shard| (shard.iter().copied().collect(), 2));
+    for (nodes, wanted) in groups.into_iter().map(|nodes| (nodes, 3)).chain(causal) {
+        let zones: Set<&str> = nodes
+            .iter()
+            .filter_map(|node| layout.members.get(node))
+            .map(|it| it.placement.zone.as_str())
+            .collect();
+        let names: Vec<_> = nodes.iter().map(|node| layout.name_of(*node)).collect();
+        require!(
+            !cluster.shape.zoned || zones.len() >= wanted,
+            "the replicas {names:?} are in only {} zones",
+            zones.len()
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,259 @@
+//! Progress: once a quorum has been healthy for a while, requests succeed through every healthy node, however long the
+//! others stay faulty. After the liveness mode of `TigerBeetle`'s simulator.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::io::Input;
+use kv_core::model::Keyspace;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::ShardId;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::node::Node;
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, get, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// The disk of a leader never finishes another write.
+pub(super) fn hung_disk(cluster: &mut Cluster) -> Verdict {
+    let victim = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    cluster.world.testbed_mut().machines_mut()[usize::from(victim)].disk_delay =
+        Micros::from_millis(24 * 3_600_000);
+    cluster.send(victim, put(Keyspace::Eventual, key(0), Bytes::new()));
+    for number in 0..20 {
+        let node = cluster.any_node();
+        cluster.send(node, put(Keyspace::Strong, key(number), Bytes::new()));
+    }
+    require_recovery(cluster, &[victim])?;
+    require!(!cluster.is_ready(victim), "n{} is ready although its disk hangs", victim + 1);
+    Ok(())
+}
+
+/// All nodes of a zone lose power for good. Without zones, one node does.
+pub(super) fn lost_zone(cluster: &mut Cluster) -> Verdict {
+    let first = cluster.any_node();
+    let mut victims = cluster.running();
+    victims.retain(|node| *node == first || cluster.shape.zoned && node % 3 == first % 3);
+    for &node in &victims {
+        cluster.act(Action::Crash { node })?;
+    }
+    require_recovery(cluster, &victims)
+}
+
+/// A leader can still send, but hears nothing any more, or the other way round.
+pub(super) fn one_way_link(cluster: &mut Cluster) -> Verdict {
+    let victim = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let is_deaf = cluster.rng.below(2) == 0;
+    for other in cluster.running().into_iter().filter(|node| *node != victim) {
+        let (from, to) = if is_deaf { (other, victim) } else { (victim, other) };
+        cluster.act(Action::Cut { from, to })?;
+    }
+    require_recovery(cluster, &[victim])
+}
+
+/// Each owner of a key falls silent in turn, just before a busy node reads and overwrites it. No request may fail,
+/// although nobody suspects that owner yet.
+pub(super) fn silent_reader(cluster: &mut Cluster) -> Verdict {
+    let layout = cluster.layout()?;
+    let partition = layout.ring.partition_of(&key(0));
+    let owners: Vec<u16> =
+        layout.owners(partition).into_iter().map(|it| cluster.index_of(it)).collect();
+    let keys = (0..).map(key).filter(|key| layout.ring.partition_of(key) == partition);
+    let (keys, value) = (keys.take(20), cluster.value(100));
+    let requests: Vec<(u16, Request)> = keys
+        .flat_map(|key| {
+            [put(Keyspace::Eventual, key.clone(), value.clone()), get(Keyspace::Eventual, key)]
+        })
+        .map(|request| (owners[0], request))
+        .collect();
+    for &node in &owners[1..] {
+        cluster.call_all(requests.clone())?;
+        cluster.act(Action::Pause { node })?;
+        let sent: Vec<u64> =
+            requests.iter().map(|(via, request)| cluster.send(*via, request.clone())).collect();
+        for number in sent {
+            let outcome = cluster.outcome(number)?;
+            require!(
+                outcome.is_ok(),
+                "while n{} is silent, a request ends with {outcome:?}",
+                node + 1
+            );
+        }
+        cluster.act(Action::Resume { node })?;
+        cluster.settle()?;
+    }
+    Ok(())
+}
+
+/// Some nodes are stopped and started in turn, under load. No request to a ready node may fail.
+pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
+    let mut load = Load::default();
+    let first = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    for node in [first, cluster.any_node(), cluster.any_node()] {
+        load.run_until(cluster, "the load has begun", |_, waited| {
+            waited >= Micros::from_millis(100)
+        })?;
+        cluster.world.deliver(node, Input::Stopping);
+        let asked: Vec<u64> =
+            load.open.iter().filter(|sent| sent.node == node).map(|sent| sent.number).collect();
+        load.run_until(cluster, "the node has handed over", |cluster, _| {
+            cluster.world.node(node).is_some_and(Node::has_handed_over)
+                && !asked.iter().any(|number| cluster.is_open(*number))
+        })?;
+        cluster.act(Action::Crash { node })?;
+        load.run_until(cluster, "a second has passed", |_, waited| {
+            waited >= Micros::from_millis(1_000)
+        })?;
+        cluster.act(Action::Restart { node })?;
+        load.run_until(cluster, "the node is ready", |cluster, _| cluster.is_ready(node))?;
+        load.finish(cluster)?;
+        cluster.settle()?;
+    }
+    Ok(())
+}
+
+/// A new node joins, and a leader is removed, under load. No request to a node that stays may fail.
+pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
+    let old = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let mut load = Load { avoided: Some(old), ..Load::default() };
+    let new = cluster.start_spare(old)?;
+    load.run_until(cluster, "the new node is ready", |cluster, _| cluster.is_ready(new))?;
+    let node = cluster.world.node_id(old);
+    // Like the command line, this repeats the request until it is done.
+    for attempt in 0.. {
+        let number =
+            cluster.send(new, Request::Admin(AdminRequest::RemoveMember { node, force: false }));
+        load.run_until(cluster, "a removal is answered", |cluster, waited| {
+            !cluster.is_open(number) && waited >= Micros::from_millis(100)
+        })?;
+        match cluster.outcome(number)? {
+            Ok(Reply::Done) => break,
+            _ if cluster.is_removed(old, new) => break,
+            outcome => require!(attempt < 100, "a removal ends with {outcome:?}"),
+        }
+    }
+    cluster.act(Action::Crash { node: old })?;
+    load.finish(cluster)
+}
+
+/// A node crashes while links to it are dormant. Writes that are sent later never reach it, so all have a known outcome.
+pub(super) fn dormant_links(cluster: &mut Cluster) -> Verdict {
+    cluster.world.testbed_mut().links_mut().has_dormant_links = true;
+    // An election must fit into the timeout.
+    cluster.set(Setting::RequestTimeoutMs, cluster.span(10_000, 40).as_millis())?;
+    // Leaders that are being spread over the members must have arrived.
+    cluster.run_for(cluster.span(12_000, 20));
+    let node = cluster.any_node();
+    cluster.act(Action::Crash { node })?;
+    // The others learn of connections that were open.
+    cluster.run_for(cluster.span(0, 2));
+    let keyspace = KEYSPACES[cluster.rng.below(3) as usize];
+    let mut sent = Vec::new();
+    for (node, number) in
+        cluster.running().into_iter().flat_map(|node| (0..12).map(move |it| (node, it)))
+    {
+        sent.push((node, cluster.send(node, put(keyspace, key(number), Bytes::new()))));
+    }
+    for (node, number) in sent {
+        if let Err(error @ RequestError::Unknown(_)) = cluster.outcome(number)? {
+            return Err(format!("n{} fails in {keyspace:?} with \"{error}\"", node + 1));
+        }
+    }
+    Ok(())
+}
+
+/// Requires that the healthy nodes serve everything after a stated time, and still do so later.
+fn require_recovery(cluster: &mut Cluster, faulty: &[u16]) -> Verdict {
+    let mut healthy = cluster.running();
+    healthy.retain(|node| !faulty.contains(node));
+    for round in 1..=2 {
+        cluster.run_for(cluster.span(10_000, 40));
+        for &node in &healthy {
+            let reason = cluster.world.node(node).and_then(|node| node.readiness().err());
+            require!(reason.is_none(), "the healthy node n{} is not ready: {reason:?}", node + 1);
+        }
+        let mut requests = Vec::new();
+        for (&node, keyspace) in
+            healthy.iter().flat_map(|node| KEYSPACES.map(|keyspace| (node, keyspace)))
+        {
+            for _ in 0..3 {
+                requests.push((node, put(keyspace, key(cluster.rng.any()), cluster.value(8))));
+                requests.push((node, get(keyspace, key(cluster.rng.any()))));
+            }
+        }
+        cluster.call_all(requests)?;
+        // This goes through the metadata group.
+        let change = AuthChange::Role { name: format!("role-{round}"), grants: Some(Vec::new()) };
+        cluster
+            .call_all([(healthy[0], Request::Admin(AdminRequest::ChangeAuth(change)))].into())?;
+    }
+    Ok(())
+}
+
+/// Clients that write to all keyspaces through the nodes that are ready.
+#[derive(Default)]
+struct Load {
+    open: Vec<Sent>,
+    /// A node that gets no requests, because it is about to be removed.
+    avoided: Option<u16>,
+}
+
+struct Sent {
+    number: u64,
+    node: u16,
+    request: Request,
+}
+
+impl Load {
+    /// Sends requests until `holds` is true of the cluster and the time that has passed.
+    fn run_until(
+        &mut self,
+        cluster: &mut Cluster,
+        what: &str,
+        holds: impl Fn(&Cluster, Micros) -> bool,
+    ) -> Verdict {
+        let start = cluster.world.now();
+        while !holds(cluster, cluster.world.now() - start) {
+            require!(
+                cluster.world.now() - start < cluster.span(20_000, 400),
+                "it takes too long until {what}"
+            );
+            for keyspace in KEYSPACES {
+                let (node, request) =
+                    (cluster.any_node(), put(keyspace, key(cluster.rng.any()), cluster.value(8)));
+                if cluster.is_ready(node) && self.avoided != Some(node) {
+                    self.open.push(Sent {
+                        number: cluster.send(node, request.clone()),
+                        node,
+                        request,
+                    });
+                }
+            }
+            cluster.run_for(Micros(cluster.span(4, 1).0 / 2));
+        }
+        Ok(())
+    }
+
+    /// Requires that all requests succeed. Like a server, this repeats one that was refused and has changed nothing.
+    fn finish(&mut self, cluster: &mut Cluster) -> Verdict {
+        for Sent { number, node, request } in core::mem::take(&mut self.open) {
+            match cluster.outcome(number)? {
+                Ok(_) => {}
+                Err(RequestError::Unavailable(_)) => {
+                    drop(cluster.call_all([(node, request)].into())?)
+                }
+                Err(error) => {
+                    return Err(format!("n{} fails with \"{error}\": {request:?}", node + 1));
+                }
+            }
+        }
+        Ok(())
+    }
+}

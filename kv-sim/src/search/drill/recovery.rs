@@ -1,0 +1,343 @@
+//! Recovery: a cluster goes on with what its survivors have, and nothing from before is taken for current.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Set;
+use kv_core::model::Keyspace;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::{Code, Conflict, RequestError};
+use kv_core::model::id::{GroupId, NodeId, Revision, ShardId};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::strong::{
+    Action as KeyAction, Condition, Session, SessionSeq, StrongReply, StrongRequest, WriteOperation,
+};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::Setting;
+use kv_core::node::survivor::Survivor;
+use kv_core::storage::{StoreOptions, inspect};
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, get, key, put, strong};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// The shard that loses its majority.
+pub(super) const SHARD: ShardId = ShardId(0);
+
+/// The majority of a shard takes writes that the other replicas miss, and is then lost. An operator recovers the shard,
+/// or the metadata group if that has lost its majority too. Later, the lost nodes return.
+pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
+    if cluster.shape.nodes >= 5 && cluster.rng.below(2) == 0 {
+        cluster.call_until_done(
+            0,
+            &Request::Admin(AdminRequest::Set { changes: [(Setting::Replicas, 5)].into() }),
+        )?;
+        cluster.settle()?;
+    }
+
+    let mut lost = voters_of(cluster, SHARD.group())?;
+    let first = cluster.rng.below(lost.len() as u64) as usize;
+    lost.rotate_left(first);
+    let survivors = lost.split_off(lost.len() / 2 + 1);
+    // Each survivor has more keys than the one before.
+    let mut kept = Vec::new();
+    for &node in &survivors {
+        kept.extend(write_keys(cluster, kept.len())?);
+        cluster.act(Action::Crash { node })?;
+    }
+    let memories = Memories::collect(cluster)?;
+    lost.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    survivors.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+
+    let are_removed = recover_from(cluster, &lost)?;
+    if !are_removed {
+        lost.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    }
+    cluster.settle()?;
+    memories.require_refused(cluster)?;
+    if are_removed {
+        return_of(cluster, &lost)?;
+    }
+    kept.iter().try_for_each(|key| cluster.require_value(Keyspace::Strong, key, Some(key)))?;
+    require_service(cluster)
+}
+
+/// A leader takes a write that reaches nobody. Its successor gives the same revision to another value, and is then lost.
+pub(super) fn deposed_survivor(cluster: &mut Cluster) -> Verdict {
+    let key = write_keys(cluster, 0)?.remove(0);
+    let survivor = cluster.leader(SHARD.group()).ok_or("the shard has no leader")?;
+    let mut lost = voters_of(cluster, SHARD.group())?;
+    lost.retain(|node| *node != survivor);
+    lost.iter().try_for_each(|&to| cluster.act(Action::Cut { from: survivor, to }))?;
+    let outcome = cluster
+        .call(survivor, put(Keyspace::Strong, key.clone(), Bytes::from_static(b"doubtful")))?;
+    require!(outcome.is_err(), "a leader without followers has confirmed a write");
+    cluster.act(Action::Crash { node: survivor })?;
+    cluster.act(Action::Heal)?;
+    let revision = put_strong(cluster, &key)?;
+    lost.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    cluster.act(Action::Restart { node: survivor })?;
+    recover_from(cluster, &lost)?;
+    let operation =
+        WriteOperation { key, condition: Condition::Revision(revision), action: KeyAction::Delete };
+    match cluster
+        .insist(&strong(StrongRequest::Write { operations: [operation].into(), session: None }))?
+    {
+        Reply::Strong(StrongReply::Unmet { found: Some(_), .. }) => Ok(()),
+        other => Err(format!("a write that requires a lost revision ends with {other:?}")),
+    }
+}
+
+/// Each node has a damaged log, so none can go on. An operator recovers one, and empties the others.
+pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
+    let (nodes, node) = (cluster.running(), voters_of(cluster, SHARD.group())?[0]);
+    let kept = write_keys(cluster, 0)?;
+    let log_end = |cluster: &Cluster| {
+        let log = cluster.world.disk(node).and_then(|disk| inspect::inspect(disk).ok()?.log.ok());
+        log.map(|log| log.end).ok_or("the log cannot be read")
+    };
+    let intact = log_end(cluster)?;
+    let memories = Memories::collect(cluster)?;
+    cluster.run_for(cluster.span(3_000, 4));
+    let incarnation = cluster.world.view(node).map(|view| view.incarnation);
+    nodes.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    // The checksum of the next record, unless the block or the segment has ended there.
+    let (file, offset) = (intact.segment, intact.offset);
+    let is_damaged = cluster.act(Action::Flip { node, file, offset, bit: 0 }).is_ok();
+    cluster.act(Action::Restart { node })?;
+    let is_refused = cluster.world.outdated_files(node).is_some();
+    cluster.act(Action::Crash { node })?;
+    cluster.world.testbed_mut().put_back(node);
+    recover(cluster, node, &Set::new())?;
+    let is_renewed = cluster.world.view(node).map(|view| view.incarnation) != incarnation;
+    require!(
+        is_renewed || !(is_damaged && is_refused),
+        "a node with a cut log keeps its incarnation"
+    );
+    cluster.settle()?;
+    nodes
+        .iter()
+        .filter(|other| **other != node)
+        .try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
+    cluster.join_one_by_one(&nodes)?;
+    memories.require_refused(cluster)?;
+    kept.iter().try_for_each(|key| cluster.require_value(Keyspace::Strong, key, Some(key)))?;
+    require_service(cluster)
+}
+
+/// What clients remember of the first shard, from writes that are about to be lost.
+pub(super) struct Memories {
+    key: Bytes,
+    revision: Revision,
+    session: Session,
+}
+
+impl Memories {
+    pub(super) fn collect(cluster: &mut Cluster) -> Verdict<Self> {
+        let key = keys_of_shard(cluster)?.nth(1_000).ok_or("the shard has no keys")?;
+        let mut revision = Revision::FIRST;
+        for _ in 0..3 {
+            revision = put_strong(cluster, &key)?;
+        }
+        let Reply::Strong(StrongReply::Session(name)) =
+            cluster.insist(&strong(StrongRequest::OpenSession { shard: SHARD }))?
+        else {
+            return Err("a session is not opened".into());
+        };
+        Ok(Self {
+            key,
+            revision,
+            session: Session(alloc::vec![name; cluster.shape.shards as usize]),
+        })
+    }
+
+    /// Requires that the revision never names another value, and that the session and a watch have ended.
+    pub(super) fn require_refused(self, cluster: &mut Cluster) -> Verdict {
+        let Self { key, revision, session } = self;
+        let next = put_strong(cluster, &key)?;
+        require!(
+            revision.0 + 1_000 < next.0,
+            "revision {} was lost, and the next one is {}",
+            revision.0,
+            next.0
+        );
+        let watch = StrongRequest::Watch {
+            shard: SHARD,
+            keys: KeyRange::ALL,
+            previous: false,
+            waits: false,
+            after: Some(revision),
+            limit: 10,
+        };
+        let operation =
+            WriteOperation { key, condition: Condition::Any, action: KeyAction::Delete };
+        let write = StrongRequest::Write {
+            operations: [operation].into(),
+            session: Some(SessionSeq { session, seq: 1, acknowledged: 0 }),
+        };
+        for (request, expected) in [(watch, Code::Compacted), (write, Code::SessionExpired)] {
+            let mut ask = || {
+                let leader = cluster.leader(SHARD.group()).ok_or("the shard has no leader")?;
+                cluster.call(leader, strong(request.clone()))
+            };
+            // If the leader is just handing over, a write may end without a result.
+            let outcome = match ask()? {
+                Err(RequestError::Unknown(_)) => ask()?,
+                outcome => outcome,
+            };
+            require!(
+                outcome.as_ref().is_err_and(|error| error.code() == expected),
+                "{outcome:?} instead of {expected}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Recovers whatever has lost its majority. Returns whether the lost nodes were removed.
+fn recover_from(cluster: &mut Cluster, lost: &[u16]) -> Verdict<bool> {
+    // The voters of the metadata group may have changed until the last moment, so look as an operator would.
+    cluster.run_for(cluster.span(15_000, 40));
+    if cluster.leader(GroupId(0)).is_none() {
+        return recover_metadata(cluster).map(|()| true);
+    }
+    let removes = cluster.rng.below(3) > 0;
+    recover_shards(cluster, lost, removes).map(|()| removes)
+}
+
+/// Recovers the shards as `kv members remove` does, and crashes a node after each step.
+fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict {
+    let removal = |cluster: &Cluster, node| {
+        Request::Admin(AdminRequest::RemoveMember {
+            node: cluster.world.node_id(node),
+            force: true,
+        })
+    };
+    let node = cluster.any_node();
+    let outcome = cluster.call(node, removal(cluster, lost[0]))?;
+    require!(
+        matches!(outcome, Err(RequestError::Conflict(Conflict::MajorityLost { .. }))),
+        "a forced removal ends with {outcome:?}"
+    );
+    let Reply::LostShards(shards) =
+        cluster.insist(&Request::Admin(AdminRequest::FindLostShards))?
+    else {
+        return Err("the lost shards are not listed".into());
+    };
+    require!(shards.iter().all(|lost| !lost.is_empty), "a shard with a survivor would start empty");
+    let emptied = AdminRequest::RecoverShards([(SHARD, None)].into());
+    let outcome = cluster.call(node, Request::Admin(emptied))?;
+    require!(
+        matches!(outcome, Err(RequestError::Conflict(Conflict::SurvivorChanged { .. }))),
+        "a recovery with another survivor ends with {outcome:?}"
+    );
+    let shards = shards.iter().map(|lost| (lost.shard, lost.source())).collect();
+    cluster.insist(&Request::Admin(AdminRequest::RecoverShards(shards)))?;
+    for &node in lost {
+        let victim = cluster.any_node();
+        cluster.restart(victim)?;
+        if removes {
+            let asked = cluster.any_node();
+            cluster.run_for(cluster.span(1_000, 10));
+            cluster.call_until_done(asked, &removal(cluster, node))?;
+        }
+    }
+    Ok(())
+}
+
+/// Stops a node and recovers the metadata group on it. The other running nodes are kept.
+fn recover_metadata(cluster: &mut Cluster) -> Verdict {
+    let node = cluster.any_node();
+    let keep = cluster.running().into_iter().map(|node| cluster.world.node_id(node)).collect();
+    cluster.act(Action::Crash { node })?;
+    recover(cluster, node, &keep)
+}
+
+/// Recovers a stopped node despite power failures, and starts it. It crashes once more while it recovers the shards.
+fn recover(cluster: &mut Cluster, node: u16, keep: &Set<NodeId>) -> Verdict {
+    let release = cluster.world.machines()[usize::from(node)].release.clone();
+    cluster.with_power_failures(node, |disk, entropy| {
+        Survivor::read(StoreOptions::SIMULATED, &release, &*disk)?.recover(keep, entropy, disk)
+    })?;
+    cluster.act(Action::Restart { node })?;
+    require!(
+        cluster.world.is_up(node),
+        "a recovered node does not start: {:?}",
+        cluster.world.failure(node)
+    );
+    let wait = cluster.rng.below(700);
+    cluster.run_for(cluster.span(wait, 0));
+    cluster.restart(node)
+}
+
+/// Starts nodes that were removed. They must learn that, and refuse all requests.
+fn return_of(cluster: &mut Cluster, lost: &[u16]) -> Verdict {
+    lost.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    cluster.wait(
+        cluster.span(30_000, 60),
+        "the lost nodes know that they were removed",
+        |cluster| lost.iter().all(|node| cluster.is_removed(*node, *node)),
+    )?;
+    cluster.run_for(cluster.span(5_000, 20));
+    for &node in lost {
+        let outcome = cluster.call(node, get(Keyspace::Strong, key(0)))?;
+        require!(outcome.is_err(), "n{} was removed, but answers", node + 1);
+        cluster.act(Action::Crash { node })?;
+    }
+    cluster.settle()
+}
+
+/// Requires that all keyspaces take writes, and that the replicas of each shard end up equal.
+pub(super) fn require_service(cluster: &mut Cluster) -> Verdict {
+    for (keyspace, key) in
+        KEYSPACES.into_iter().flat_map(|keyspace| (0..8).map(move |number| (keyspace, key(number))))
+    {
+        cluster.insist(&put(keyspace, key, Bytes::from_static(b"new")))?;
+    }
+    let layout = cluster.layout()?;
+    cluster.wait(
+        cluster.span(30_000, 60),
+        "each shard has equal replicas, and no others",
+        |cluster| {
+            let replicas: Vec<_> =
+                cluster.running().into_iter().flat_map(|node| cluster.world.shards(node)).collect();
+            let states: Set<_> =
+                replicas.iter().map(|(shard, _, digest)| (*shard, *digest)).collect();
+            states.len() == layout.shards.len()
+                && replicas.len() == layout.shards.iter().map(|it| it.replicas.len()).sum::<usize>()
+        },
+    )
+}
+
+pub(super) fn voters_of(cluster: &Cluster, group: GroupId) -> Verdict<Vec<u16>> {
+    let view = cluster
+        .leader(group)
+        .and_then(|leader| cluster.world.view(leader))
+        .ok_or("a group has no leader")?;
+    let voters =
+        view.groups.iter().filter(|it| it.group == group).flat_map(|it| &it.membership.voters);
+    Ok(voters.map(|voter| cluster.index_of(voter.node)).collect())
+}
+
+pub(super) fn keys_of_shard(cluster: &Cluster) -> Verdict<impl Iterator<Item = Bytes> + use<>> {
+    let layout = cluster.layout()?;
+    Ok((100..).map(key).filter(move |key| layout.shard_of(key) == Some(SHARD)))
+}
+
+/// Writes some further keys to the shard, and waits until all running replicas have them.
+fn write_keys(cluster: &mut Cluster, written: usize) -> Verdict<Vec<Bytes>> {
+    let keys: Vec<Bytes> = keys_of_shard(cluster)?.skip(written).take(5).collect();
+    keys.iter().try_for_each(|key| put_strong(cluster, key).map(drop))?;
+    cluster.run_for(cluster.span(2_000, 8));
+    Ok(keys)
+}
+
+/// Writes a key as its own value, and returns the revision.
+fn put_strong(cluster: &mut Cluster, key: &Bytes) -> Verdict<Revision> {
+    match cluster.insist(&put(Keyspace::Strong, key.clone(), key.clone()))? {
+        Reply::Strong(StrongReply::Written { revision, .. }) => Ok(revision),
+        other => Err(format!("a put is answered with {other:?}")),
+    }
+}

@@ -1,0 +1,131 @@
+//! Data folders that go back in time.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::settings::Setting;
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, delete, get, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+use crate::testbed::machine;
+
+/// A node loses writes that it has coordinated, while the others run. In some runs, an upgrade is not finalized yet.
+pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
+    if cluster.rng.below(3) == 0 {
+        *cluster = Cluster::found(cluster.shape.clone(), ClusterVersion::RECOVERY)?;
+        for node in cluster.running() {
+            cluster.world.testbed_mut().machines_mut()[usize::from(node)].release =
+                machine::release(ClusterVersion::NEWEST);
+            cluster.restart(node)?;
+            cluster.settle()?;
+        }
+    }
+    let node = cluster.any_node();
+    let mut written = write(cluster, node, &KEYSPACES, 0..16)?;
+    cluster.act(Action::TakeImage { node })?;
+    written.extend(write(cluster, node, &KEYSPACES, 16..48)?);
+    cluster.run_for(cluster.span(2_000, 8));
+    let end = cluster.world.view(node).ok_or("the node is down")?.storage.end;
+    let (file, offset) = (end.segment, end.offset / 2);
+    let fault = match cluster.rng.below(4) {
+        0 | 1 => Action::Revert { node, file: None },
+        kind => Action::Shorten { node, file, offset, zeros: kind == 2 },
+    };
+    let is_harmless = matches!(fault, Action::Shorten { .. }) && end.offset < 2_000;
+    cluster.act(if is_harmless { Action::Revert { node, file: None } } else { fault })?;
+    cluster.act(Action::Restart { node })?;
+    require_renewal(cluster, node)?;
+    written.extend(write(cluster, node, &KEYSPACES, 48..56)?);
+    require_values(cluster, &written)
+}
+
+/// The only member that knows what a node has lost is down while that node returns and serves.
+pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::AntiEntropyIntervalMs, cluster.span(300, 4).as_millis())?;
+    let layout = cluster.layout()?;
+    let owners = layout.owners(layout.ring.partition_of(&key(16)));
+    let (node, witness) = (cluster.index_of(owners[0]), cluster.index_of(owners[1]));
+    let mut others = cluster.running();
+    others.retain(|it| ![node, witness].contains(it));
+    // Without earlier writes, the image has no reservations.
+    let earlier = 64 * cluster.rng.below(2);
+    let mut written = write(cluster, node, &[Keyspace::Eventual], 0..earlier)?;
+    cluster.run_for(cluster.span(2_000, 8));
+    others.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    // The Raft groups come to rest. If they lost committed entries here, they would stop and wait for an operator.
+    cluster.run_for(cluster.span(25_000, 40));
+    cluster.act(Action::TakeImage { node })?;
+    let shared = |key: Bytes| layout.owners(layout.ring.partition_of(&key))[..2] == owners[..2];
+    let mut eventual = (64..).filter(|number| shared(key(*number)));
+    let mut causal = shared_causal_keys(cluster, [node, witness]).into_iter();
+    let mut write_more = |cluster: &mut Cluster| -> Verdict {
+        written.extend(write(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))?);
+        written.extend(write(cluster, node, &[Keyspace::Causal], causal.by_ref().take(4))?);
+        // With tombstones, a node tells the other owners which of its own writes it has seen.
+        for (_, key) in write(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))? {
+            cluster.call_all([(node, delete(Keyspace::Eventual, key))].into())?;
+        }
+        cluster.run_for(cluster.span(10_000, 120));
+        Ok(())
+    };
+    write_more(cluster)?;
+    cluster.act(Action::Revert { node, file: None })?;
+    cluster.run_for(cluster.span(6_000, 4));
+    cluster.act(Action::Crash { node: witness })?;
+
+    cluster.act(Action::Restart { node })?;
+    let replicated = |key: &Bytes| cluster.world.replicas(Keyspace::Causal, key).contains(&node);
+    let own = (0..1_000).map(key).find(replicated).ok_or("the node has no causal key")?;
+    cluster.call_all([(node, get(Keyspace::Causal, own))].into())?;
+    others.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    cluster.run_for(cluster.span(5_000, 20));
+    write_more(cluster)?;
+    require!(cluster.world.outdated_files(node).is_none(), "a second member has had the proof");
+
+    cluster.act(Action::Restart { node: witness })?;
+    require_renewal(cluster, node)?;
+    require_values(cluster, &written)
+}
+
+/// The numbers of some causal keys that these two nodes and a third one replicate, if there are any.
+fn shared_causal_keys(cluster: &Cluster, nodes: [u16; 2]) -> Vec<u64> {
+    let is_shared = |number: &u64| {
+        let replicas = cluster.world.replicas(Keyspace::Causal, &key(*number));
+        replicas.len() > 2 && nodes.iter().all(|node| replicas.contains(node))
+    };
+    (0..100).filter(is_shared).collect()
+}
+
+/// Writes the keys with these numbers through one node. Each key is its own value.
+fn write(
+    cluster: &mut Cluster,
+    node: u16,
+    keyspaces: &[Keyspace],
+    numbers: impl Iterator<Item = u64>,
+) -> Verdict<Vec<(Keyspace, Bytes)>> {
+    let keys = numbers.flat_map(|number| keyspaces.iter().map(move |it| (*it, key(number))));
+    let written: Vec<_> = keys.collect();
+    for some in written.chunks(8) {
+        let puts =
+            some.iter().map(|(keyspace, key)| (node, put(*keyspace, key.clone(), key.clone())));
+        cluster.call_all(puts.collect())?;
+    }
+    Ok(written)
+}
+
+fn require_renewal(cluster: &mut Cluster, node: u16) -> Verdict {
+    cluster.wait(cluster.span(1_000, 6), "the node has set its files aside", |cluster| {
+        cluster.world.outdated_files(node).is_some()
+    })?;
+    cluster.settle()
+}
+
+fn require_values(cluster: &mut Cluster, written: &[(Keyspace, Bytes)]) -> Verdict {
+    // Deletes that anti-entropy causes, and causal writes, need time to spread.
+    cluster.run_for(cluster.span(10_000, 40));
+    written.iter().try_for_each(|(keyspace, key)| cluster.require_value(*keyspace, key, Some(key)))
+}

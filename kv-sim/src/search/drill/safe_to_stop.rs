@@ -1,0 +1,121 @@
+//! Compares the diagnosis with the truth: a member is safe to stop exactly if clients lose nothing when it stops.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::{Map, Set};
+use kv_core::health::Presence;
+use kv_core::model::Keyspace;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::causality::partition_of;
+use kv_core::model::request::Request;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::settings::Setting;
+
+use super::cluster::Cluster;
+use super::keyspace::{get, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// How many states of each cluster are judged.
+const STATES: usize = 5;
+
+/// A position in [`kv_core::health::Diagnosis::services`], a partition or a shard, and whether it is written.
+type Part = (usize, u64, bool);
+
+/// Breaks copies of a cluster at random, asks a member for its diagnosis, and then stops one.
+pub(super) fn random_states(cluster: &mut Cluster) -> Verdict {
+    let healthy = cluster.world.clone();
+    for _ in 0..STATES {
+        cluster.world = healthy.clone();
+        let observer = break_something(cluster)?;
+        let before = working(cluster)?;
+        let diagnosis = cluster.world.diagnosis(observer).ok_or("a member gives no diagnosis")?;
+        for (number, service) in diagnosis.services.iter().enumerate() {
+            let count = before.iter().filter(|part| part.0 == number && part.2).count() as u64;
+            require!(
+                service.parts - service.unwritable == count,
+                "{count} parts work, but the diagnosis is {service:?}"
+            );
+        }
+        for (node, member) in (0..).zip(&diagnosis.members) {
+            require!(
+                (member.presence == Presence::Answers) == cluster.world.is_up(node),
+                "this is not true: {member:?}"
+            );
+        }
+        let node = cluster.any_node();
+        cluster.act(Action::Crash { node })?;
+        let after = working(cluster)?;
+        let (lost, member) =
+            (Vec::from_iter(before.difference(&after)), &diagnosis.members[usize::from(node)]);
+        // Such a member is needed only to end an outage.
+        let only_waits = member.needed_by.contains("lost their quorum")
+            && diagnosis.services.iter().any(|it| it.unwritable > 0);
+        require!(
+            (member.safe_to_stop || only_waits) == lost.is_empty(),
+            "{lost:?} stop working without {member:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Changes the quorums, crashes nodes and cuts a link. Returns a running node that has all its links.
+fn break_something(cluster: &mut Cluster) -> Verdict<u16> {
+    for setting in [Setting::ReadQuorum, Setting::WriteQuorum] {
+        let quorum = [1, 2, 2, 2, 3][cluster.rng.below(5) as usize];
+        cluster.set(setting, quorum)?;
+    }
+    for _ in 0..cluster.rng.below(3) {
+        let node = cluster.any_node();
+        cluster.act(Action::Crash { node })?;
+    }
+    let mut running = cluster.running();
+    let turn = cluster.rng.below(running.len() as u64) as usize;
+    running.rotate_left(turn);
+    if let ([_, one, other, ..], true) = (&running[..], cluster.rng.below(3) > 0) {
+        cluster.act(Action::Cut { from: *one, to: *other })?;
+        cluster.act(Action::Cut { from: *other, to: *one })?;
+    }
+    Ok(running[0])
+}
+
+/// Lets the cluster notice its faults. Returns the parts that then serve a request through some node.
+fn working(cluster: &mut Cluster) -> Verdict<Set<Part>> {
+    cluster.run_for(cluster.span(20_000, 60));
+    let (mut requests, mut working) = (Map::new(), Set::new());
+    let Ok(layout) = cluster.layout() else { return Ok(working) };
+    for key in (0..400).map(key) {
+        let causal = layout
+            .causal
+            .replicas(partition_of(&key))
+            .next()
+            .and_then(|node| layout.causal.shard_of(node));
+        for (service, (keyspace, part)) in [
+            (Keyspace::Eventual, layout.ring.partition_of(&key).0.into()),
+            (Keyspace::Causal, causal.unwrap_or(0) as u64),
+            (Keyspace::Strong, layout.shard_of(&key).map_or(0, |shard| shard.0.into())),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            requests.insert((service, part, false), get(keyspace, key.clone()));
+            requests.insert((service, part, true), put(keyspace, key.clone(), Bytes::new()));
+        }
+    }
+    let role = AuthChange::Role {
+        name: alloc::format!("r{}", cluster.world.now().0),
+        grants: Some(Vec::new()),
+    };
+    requests.insert((3, 0, true), Request::Admin(AdminRequest::ChangeAuth(role)));
+    for node in cluster.running() {
+        let open = requests.iter().filter(|(part, _)| !working.contains(*part));
+        for (part, number) in open
+            .map(|(part, request)| (*part, cluster.send(node, request.clone())))
+            .collect::<Vec<_>>()
+        {
+            working.extend(cluster.outcome(number)?.is_ok().then_some(part));
+        }
+    }
+    Ok(working)
+}

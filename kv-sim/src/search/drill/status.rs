@@ -1,0 +1,127 @@
+//! Honest status: what a node reports is what the simulator knows.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::causality::partition_of;
+use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::id::{GroupId, ShardId};
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::{Coverage, Request};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+
+use super::cluster::Cluster;
+use super::keyspace::{delete, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+const KEYS: u64 = 200;
+
+/// A replica returns after it has missed many writes. It may call itself ready only once it has them.
+pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
+    let layout = cluster.layout()?;
+    let id = layout.holders(ShardId(0)).next().ok_or("the first shard has no replica")?;
+    let node = cluster.index_of(id);
+    cluster.act(Action::Crash { node })?;
+    cluster.run_for(cluster.span(5_000, 30));
+    cluster.fill(Keyspace::Strong, KEYS, 4_000)?;
+    cluster.fill(Keyspace::Causal, KEYS, 4_000)?;
+    let (other, role) =
+        (cluster.any_node(), AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) });
+    cluster.call_all([(other, Request::Admin(AdminRequest::ChangeAuth(role)))].into())?;
+    let metadata = |cluster: &Cluster, node| cluster.world.view(node)?.groups.into_iter().next();
+    let committed = cluster
+        .leader(GroupId(0))
+        .and_then(|leader| metadata(cluster, leader))
+        .ok_or("the metadata group has no leader")?;
+    cluster.run_for(cluster.span(1_000, 4));
+    cluster.act(Action::Restart { node })?;
+    let limit = cluster.world.now() + cluster.span(10_000, 60);
+    while !cluster.is_ready(node) {
+        require!(cluster.world.step() < limit, "n{} does not become ready", node + 1);
+    }
+    require!(
+        committed.membership.voters.iter().all(|voter| voter.node != id)
+            || metadata(cluster, node).is_some_and(|own| committed.commit <= own.applied),
+        "n{} is ready, but lacks entries of the metadata group",
+        node + 1
+    );
+    let world = &cluster.world;
+    for key in (0..KEYS).map(key) {
+        let is_holder =
+            layout.shard_of(&key).is_some_and(|shard| layout.holders(shard).any(|it| it == id));
+        require!(
+            !is_holder || world.strong_value(node, &key).is_some(),
+            "n{} is ready, but lacks {key:?} in strong",
+            node + 1
+        );
+        let is_replica = layout.causal.replicas(partition_of(&key)).any(|it| it == id);
+        let version = world
+            .node(node)
+            .zip(world.disk(node))
+            .and_then(|(node, disk)| node.causal_version(&key, disk));
+        require!(
+            !is_replica || version.is_some(),
+            "n{} is ready, but lacks {key:?} in causal",
+            node + 1
+        );
+    }
+    Ok(())
+}
+
+/// A node takes writes and deletes while it is cut off. A complete scan reflects them, or names a missing member.
+pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
+    let keyspace = [Keyspace::Eventual, Keyspace::Causal][cluster.rng.below(2) as usize];
+    cluster.fill(keyspace, KEYS / 2, 20)?;
+    cluster.set(Setting::ReadQuorum, 1)?;
+    cluster.set(Setting::WriteQuorum, 1)?;
+    cluster.run_for(cluster.span(1_000, 4));
+    let lonely = cluster.any_node();
+    let other = (lonely + 1) % cluster.shape.nodes;
+    let groups = (0..cluster.world.nodes()).map(|node| u8::from(node == lonely)).collect();
+    cluster.act(Action::Partition { groups })?;
+    cluster.run_for(cluster.span(10_000, 10));
+    // The even keys are deleted, and the odd ones are written.
+    let change = |number: u64| match number % 2 {
+        0 => delete(keyspace, key(number)),
+        _ => put(keyspace, key(number), Bytes::new()),
+    };
+    let sent: Vec<u64> = (0..KEYS).map(|number| cluster.send(lonely, change(number))).collect();
+    let mut acknowledged = Vec::new();
+    for (number, request) in (0..).zip(sent) {
+        acknowledged.extend(cluster.outcome(request)?.is_ok().then_some(number));
+    }
+    let stale = cluster.scan(other, keyspace, Coverage::Reachable)?;
+    require!(
+        stale.as_ref().is_ok_and(|keys| keys.len() as u64 == KEYS / 2),
+        "a stale scan gives {stale:?}"
+    );
+    let limit = cluster.world.now() + cluster.span(20_000, 100);
+    for attempt in 0.. {
+        match cluster.scan(other, keyspace, Coverage::Complete)? {
+            Ok(keys) => {
+                let missed = acknowledged
+                    .iter()
+                    .filter(|number| keys.contains(&key(**number)) != (*number % 2 == 1))
+                    .count();
+                require!(
+                    missed == 0,
+                    "a complete scan of {keyspace:?} misses {missed} acknowledged changes"
+                );
+                break;
+            }
+            Err(RequestError::Unavailable(Unavailable::ReplicaMissing { .. })) => {}
+            Err(error) => require!(attempt > 0, "a complete scan names no replica: {error}"),
+        }
+        require!(
+            cluster.world.now() < limit,
+            "a complete scan fails although all members are back"
+        );
+        cluster.act(Action::Heal)?;
+        cluster.run_for(Micros::from_millis(20));
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! Time: one wrong clock expires nothing early, and a change of leader hardly extends a lifetime.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::request::Request;
+use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
+use kv_core::model::time::Micros;
+
+use super::cluster::Cluster;
+use super::keyspace::{get, has_value, key, request};
+use super::{Verdict, require};
+use crate::testbed::action::{Action, ClientOperation, StrongOperation};
+
+const KEYS: u64 = 16;
+
+/// The clock of one node jumps by an hour, between two sets of writes with a lifetime.
+pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
+    let ttl = Micros::from_millis(60_000);
+    // A node can tell that its clock is wrong only once it has heard the time from two others.
+    cluster.run_for(Micros::from_millis(3_000));
+    let (node, start) = (cluster.any_node(), cluster.world.now());
+    let by = if cluster.rng.below(3) == 0 { -3_600_000_000 } else { 3_600_000_000 };
+    for keys in [0..KEYS / 2, KEYS / 2..KEYS] {
+        if keys.start > 0 {
+            cluster.act(Action::Jump { node, by })?;
+        }
+        cluster
+            .call_all(keys.flat_map(|number| puts(number, ttl)).map(|put| (node, put)).collect())?;
+    }
+    let written = cluster.world.now();
+    for at in [written, start + Micros(ttl.0 / 4 * 3)] {
+        cluster.run_until(at);
+        let found = count_values(cluster, node)?;
+        require!(
+            found == 2 * KEYS,
+            "only {found} of {} values are left before their time",
+            2 * KEYS
+        );
+    }
+    for other in cluster.running() {
+        let error = cluster.world.view(other).and_then(|view| view.clock_error_ms);
+        require!(
+            error.is_some() == (other == node),
+            "n{} reports a clock error of {error:?}",
+            other + 1
+        );
+    }
+    cluster.run_until(written + ttl + cluster.span(2_000, 4));
+    let found = count_values(cluster, node)?;
+    require!(found == 0, "{found} values are left after their time");
+    Ok(())
+}
+
+/// The leader of a quiet shard crashes while a lifetime runs.
+pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
+    let ttl = Micros::from_millis(30_000);
+    let group = cluster.layout()?.shard_of(&key(0)).ok_or("there are no shards")?.group();
+    let ([_, put], node, start) = (puts(0, ttl), cluster.any_node(), cluster.world.now());
+    cluster.call_all([(node, put)].into())?;
+    let written = cluster.world.now();
+    let pause = Micros::from_millis(cluster.rng.between(2_000, 9_000));
+    cluster.run_for(pause);
+    let (leader, crashed) =
+        (cluster.leader(group).ok_or("the shard has no leader")?, cluster.world.now());
+    cluster.act(Action::Crash { node: leader })?;
+    cluster.wait(cluster.span(10_000, 40), "there is a new leader", |cluster| {
+        cluster.leader(group).is_some()
+    })?;
+    // With several shards, the new leader may hand over to another one, so that the leaders stay spread.
+    let later_change = if cluster.shape.shards > 1 { cluster.span(1_000, 4).0 } else { 0 };
+    let extension = (cluster.world.now() - crashed).0 + cluster.span(1_000, 2).0 + later_change;
+    let early = start + Micros(ttl.0 - cluster.span(100, 8).0);
+    for (at, expected) in [(early, true), (written + ttl + Micros(extension), false)] {
+        cluster.run_until(at);
+        let node = cluster.any_node();
+        let replies = cluster.call_all([(node, get(Keyspace::Strong, key(0)))].into())?;
+        require!(
+            replies.iter().all(has_value) == expected,
+            "{} ms after a write for {} ms, a read gives {replies:?}",
+            (at - written).as_millis(),
+            ttl.as_millis()
+        );
+    }
+    Ok(())
+}
+
+/// Writes of a key with a lifetime, in `eventual` and in `strong`.
+fn puts(number: u64, ttl: Micros) -> [Request; 2] {
+    let (key, value) = (key(number), Bytes::from_static(b"v"));
+    let strong = StrongOperation::PutFor { key: key.clone(), value: value.clone(), ttl };
+    let options = QuorumOptions { ttl: Some(ttl), ..QuorumOptions::default() };
+    let eventual = EventualRequest::Put { key, value, basis: Basis::ReadFirst, options };
+    [Request::Eventual(eventual), request(&ClientOperation::Strong(strong))]
+}
+
+/// How many of the keys a node finds in both keyspaces together.
+fn count_values(cluster: &mut Cluster, node: u16) -> Verdict<u64> {
+    let reads = |number| {
+        [Keyspace::Eventual, Keyspace::Strong].map(|keyspace| (node, get(keyspace, key(number))))
+    };
+    let replies: Vec<_> = cluster.call_all((0..KEYS).flat_map(reads).collect())?;
+    Ok(replies.iter().filter(|reply| has_value(reply)).count() as u64)
+}

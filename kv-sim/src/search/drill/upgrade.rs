@@ -1,0 +1,111 @@
+//! Upgrades: two releases share a cluster under faults, and no node gets a message that it cannot understand.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::error::{Code, RequestError};
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::{Reply, Request};
+
+use super::cluster::Cluster;
+use super::keyspace::{KEYSPACES, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+use crate::testbed::machine;
+
+const OLD: ClusterVersion = ClusterVersion::OLDEST;
+const NEW: ClusterVersion = ClusterVersion::NEWEST;
+
+/// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
+pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.shape.clone(), OLD)?;
+    let (nodes, mut written) = (cluster.shape.nodes, Vec::new());
+    // This one stays behind for now.
+    let last = cluster.any_node();
+    for round in 0..8 {
+        let node = (last + 1 + cluster.rng.below(u64::from(nodes) - 1) as u16) % nodes;
+        let release = if round > 0 && cluster.rng.below(3) == 0 { OLD } else { NEW };
+        cluster.act(Action::Cut { from: last, to: node })?;
+        switch(cluster, node, release)?;
+        write(cluster, &mut written)?;
+        cluster.act(Action::Heal)?;
+        for request in [AdminRequest::FindLostShards, AdminRequest::FinalizeUpgrade] {
+            let outcome = cluster.call(node, Request::Admin(request.clone()))?;
+            require!(
+                cluster.layout()?.version == OLD,
+                "{request:?} has raised the version too early"
+            );
+            require!(
+                release == OLD || outcome.is_err(),
+                "{request:?} is not refused in a mixed cluster"
+            );
+        }
+    }
+    for node in (0..nodes).filter(|node| *node != last).chain([last]) {
+        switch(cluster, node, NEW)?;
+    }
+    finalize(cluster)?;
+    write(cluster, &mut written)?;
+    if let Some((node, message)) = cluster.world.monitor().misunderstood() {
+        return Err(alloc::format!(
+            "n{} was sent a {message} message, which its release does not know",
+            node + 1
+        ));
+    }
+    for (keyspace, key) in &written {
+        cluster.require_value(*keyspace, key, Some(key))?;
+    }
+    let lost = cluster.insist(&Request::Admin(AdminRequest::FindLostShards))?;
+    require!(lost == Reply::LostShards(Vec::new()), "a healthy cluster reports {lost:?}");
+
+    switch(cluster, last, OLD)?;
+    let refusal = cluster.world.failure(last).unwrap_or_default();
+    require!(
+        refusal.contains("was upgraded"),
+        "the earlier release opens an upgraded folder: {refusal:?}"
+    );
+    Ok(())
+}
+
+/// Finalizes the upgrade, which must wait for a member that is down.
+fn finalize(cluster: &mut Cluster) -> Verdict {
+    let request = Request::Admin(AdminRequest::FinalizeUpgrade);
+    cluster.settle()?;
+    let down = cluster.any_node();
+    cluster.act(Action::Crash { node: down })?;
+    cluster.run_for(cluster.span(10_000, 20));
+    let node = cluster.any_node();
+    let code = cluster.call(node, request.clone())?.as_ref().map_err(RequestError::code).err();
+    require!(
+        code == Some(Code::UpgradeIncomplete),
+        "finalizing without a member ends with {code:?}"
+    );
+    cluster.act(Action::Restart { node: down })?;
+    cluster.insist(&request)?;
+    cluster.wait(cluster.span(30_000, 40), "all members know the new version", |cluster| {
+        let mut views =
+            cluster.running().into_iter().filter_map(|node| cluster.world.view(node)?.layout);
+        views.all(|layout| layout.version == NEW)
+    })?;
+    cluster.settle()
+}
+
+/// Crashes a node, and starts it with the release whose newest cluster version is this one.
+fn switch(cluster: &mut Cluster, node: u16, newest: ClusterVersion) -> Verdict {
+    cluster.world.testbed_mut().machines_mut()[usize::from(node)].release =
+        machine::release(newest);
+    cluster.restart(node)
+}
+
+fn write(cluster: &mut Cluster, written: &mut Vec<(Keyspace, Bytes)>) -> Verdict {
+    for keyspace in KEYSPACES {
+        let key = key(written.len() as u64);
+        cluster.insist(&put(keyspace, key.clone(), key.clone()))?;
+        written.push((keyspace, key));
+    }
+    // A read of `causal` without a context may miss the write until it has spread.
+    cluster.run_for(cluster.span(1_000, 4));
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Takes disks back in time: a whole folder or one file returns to an earlier image, or a file loses its end.
+//!
+//! A cluster promises to survive that only if the folder itself shows the loss, or a member that the node reaches when
+//! it starts. So an attack stays within this limit. A drill goes beyond it.
+
+use alloc::vec::Vec;
+
+use kv_core::model::id::{FileKind, Replica};
+use kv_core::model::time::Micros;
+use kv_core::rng::Rng;
+use kv_core::storage::disk::Disk;
+use kv_core::storage::{Store, StoreOptions};
+
+use super::incidents::UNLIMITED;
+use crate::testbed::action::Action;
+use crate::testbed::config::NetworkConfig;
+use crate::world::World;
+
+/// How long a member may need to send its first message on a new link.
+const PROMPTLY: Micros = Micros::from_millis(60);
+
+/// A fault with the restart of its node.
+pub(super) struct Rollback {
+    pub(super) actions: Vec<Action>,
+    /// Whether the node must become a new incarnation.
+    pub(super) is_outdated: bool,
+}
+
+/// Draws a fault for a running node. Returns `None` if nobody could know of it.
+pub(super) fn draw(rng: &mut Rng, world: &World, node: u16) -> Option<Rollback> {
+    let fault = fault(rng, world, node)?;
+    let mut after = world.clone();
+    after.act(fault.clone()).ok()?;
+    let opened = Store::open(StoreOptions::SIMULATED, &mut after.disk(node)?.clone());
+    let mut actions = Vec::new();
+    let is_outdated = match opened.map(|(store, _)| store.last_seq()) {
+        Err(_) => true,
+        Ok(left) if world.node(node)?.announced() <= left => false,
+        Ok(left) => {
+            let from = (0..world.nodes()).find(|other| can_prove(world, *other, node, left))?;
+            let link = Action::Link { from, to: node, own: None };
+            actions.extend([Action::Network(NetworkConfig::default()), link, UNLIMITED]);
+            true
+        }
+    };
+    actions.extend([fault, Action::Restart { node }]);
+    Some(Rollback { actions, is_outdated })
+}
+
+fn fault(rng: &mut Rng, world: &World, node: u16) -> Option<Action> {
+    let end = world.view(node)?.storage.end;
+    let mut files = world.disk(node)?.list().ok()?;
+    // Tables are damaged in other runs.
+    files.retain(|file| matches!(file.kind(), Some(FileKind::Log | FileKind::Root)));
+    let any = *files.get(rng.below(files.len() as u64) as usize)?;
+    let file = if rng.below(2) == 0 { any } else { end.segment };
+    let written =
+        if file == end.segment { end.offset } else { world.disk(node)?.len(file).ok()? };
+    let most = if rng.below(2) == 0 { written } else { written.min(400) };
+    Some(match rng.below(5) {
+        0 | 1 => Action::Revert { node, file: None },
+        2 => Action::Revert { node, file: Some(file) },
+        kind => {
+            Action::Shorten { node, file, offset: written - rng.below(most + 1), zeros: kind == 3 }
+        }
+    })
+}
+
+/// Whether a member knows that the log of a node went beyond the batch `left`, and can tell it in time.
+fn can_prove(world: &World, member: u16, node: u16, left: u64) -> bool {
+    let folder: Option<Replica> = world.node(node).map(|it| it.hello().replica());
+    let running = world.node(member).filter(|it| it.halted().is_none() && !world.is_paused(member));
+    let mark = running.zip(folder).and_then(|(member, folder)| member.mark_of(folder));
+    let mut ahead = world.in_flight().filter(|it| (it.from, it.to) == (member, node));
+    mark.is_some_and(|mark| left < mark.seq)
+        && !world.is_cut(member, node)
+        && !world.is_cut(node, member)
+        && world.sync_time(member) <= Some(PROMPTLY)
+        && ahead.all(|message| message.arrives <= world.now() + PROMPTLY)
+}

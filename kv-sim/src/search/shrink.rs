@@ -1,0 +1,295 @@
+//! Shrinks a failing schedule as far as possible, so that a person can see why it fails.
+//!
+//! The actions are reduced by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating
+//! Failure-Inducing Input", 2002). Simpler clusters, networks and times are tried as well. Every step is a
+//! trial, and it counts only if it breaks the same guarantee. The result depends only on the schedule, so it
+//! is the same everywhere.
+//!
+//! First, the operations of generated clients are turned into actions, so that each can be left out like any
+//! fault. Next, all operations on other keys are removed. Leaving out operations changes the random latencies
+//! of later messages, so this step tries several seeds.
+
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Ratio;
+
+use crate::checker::Guarantee;
+use crate::search::trial::{self, Report, Schedule};
+use crate::testbed::action::{Action, TimedAction};
+use crate::testbed::config::{NetworkConfig, Workload};
+
+/// A search for the smallest failing schedule. It can be advanced step by step.
+#[derive(Clone, Debug)]
+pub struct Shrinking {
+    guarantee: Guarantee,
+    best: Report,
+    trials: u64,
+    stage: Stage,
+    /// Whether anything was removed since the stages last started over.
+    progress: bool,
+    keeps_settings: bool,
+}
+
+/// What to try next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// Turn the operations of generated clients into actions.
+    Script,
+    /// Keep only operations on the key of the violation. The number counts the seeds tried.
+    Key(u64),
+    /// Leave out `chunk` consecutive actions, beginning with number `from`.
+    Actions {
+        chunk: usize,
+        from: usize,
+    },
+    /// Leave out two actions that cannot be left out one at a time, such as a crash and the restart after it.
+    Pair {
+        first: usize,
+        second: usize,
+    },
+    /// Use only this many nodes.
+    Nodes(u16),
+    /// Simplify one part of the initial configuration, chosen by its number.
+    Setting(usize),
+    /// Shorten the time between two actions, chosen by its number.
+    Pause(usize),
+    Done,
+}
+
+impl Shrinking {
+    /// Starts from a failed trial. Returns `None` if the trial did not fail.
+    #[must_use]
+    pub fn new(failed: Report) -> Option<Self> {
+        let guarantee = failed.violation.as_ref()?.guarantee;
+        let stage = Stage::Script;
+        Some(Self {
+            guarantee,
+            best: failed,
+            trials: 0,
+            stage,
+            progress: false,
+            keeps_settings: false,
+        })
+    }
+
+    /// Removes no settings. If a person has chosen them, a failure with other ones would prove nothing.
+    #[must_use]
+    pub fn keeping_settings(self) -> Self {
+        Self { keeps_settings: true, ..self }
+    }
+
+    /// The smallest failing trial so far.
+    #[must_use]
+    pub fn best(&self) -> &Report {
+        &self.best
+    }
+
+    /// The number of trials so far.
+    #[must_use]
+    pub fn trials(&self) -> u64 {
+        self.trials
+    }
+
+    /// Whether nothing more can be left out.
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.stage == Stage::Done
+    }
+
+    /// Runs the next trial.
+    pub fn step(&mut self) {
+        match self.stage {
+            Stage::Script => {
+                let scripted = scripted(&self.best);
+                self.attempt(scripted);
+                self.stage = Stage::Key(0);
+            }
+            Stage::Key(nth) => {
+                let smaller = only_key(&self.best, nth).filter(|_| nth < SEEDS);
+                let again = smaller.is_some_and(|schedule| !self.attempt(schedule));
+                self.stage = if again { Stage::Key(nth + 1) } else { self.first_actions() };
+            }
+            Stage::Actions { chunk, from } => self.actions(chunk, from),
+            Stage::Pair { first, second } => self.pair(first, second),
+            Stage::Nodes(nodes) => {
+                let fewer = nodes < self.best.schedule.config.nodes;
+                self.stage = match fewer && !self.attempt(with_nodes(&self.best.schedule, nodes)) {
+                    true => Stage::Nodes(nodes + 1),
+                    false => Stage::Setting(0),
+                };
+            }
+            Stage::Setting(FIXED) if self.keeps_settings => self.stage = Stage::Pause(0),
+            Stage::Setting(which) => {
+                self.stage = match simpler(&self.best.schedule, which) {
+                    Simpler::Schedule(schedule) => {
+                        let smaller = self.attempt(schedule);
+                        // A removed setting makes room for the next one at the same place.
+                        Stage::Setting(which + usize::from(!smaller || which < FIXED))
+                    }
+                    Simpler::Unchanged => Stage::Setting(which + 1),
+                    Simpler::NoMore => Stage::Pause(0),
+                };
+            }
+            Stage::Pause(which) => {
+                self.stage = match sooner(&self.best.schedule, which) {
+                    Some(schedule) => {
+                        if schedule != self.best.schedule {
+                            self.attempt(schedule);
+                        }
+                        Stage::Pause(which + 1)
+                    }
+                    None if core::mem::take(&mut self.progress) => self.first_actions(),
+                    None => Stage::Done,
+                };
+            }
+            Stage::Done => {}
+        }
+    }
+
+    fn first_actions(&self) -> Stage {
+        Stage::Actions { chunk: self.best.schedule.actions.len().div_ceil(2).max(1), from: 0 }
+    }
+
+    fn actions(&mut self, chunk: usize, from: usize) {
+        let count = self.best.schedule.actions.len();
+        if from >= count {
+            self.stage = match chunk {
+                0 | 1 if count <= PAIRS_MAX => Stage::Pair { first: 0, second: 1 },
+                0 | 1 => Stage::Nodes(1),
+                _ => Stage::Actions { chunk: chunk.div_ceil(2), from: 0 },
+            };
+            return;
+        }
+        let mut smaller = self.best.schedule.clone();
+        smaller.actions.drain(from..count.min(from + chunk));
+        let left_out = self.attempt(smaller);
+        self.stage = Stage::Actions { chunk, from: if left_out { from } else { from + chunk } };
+    }
+
+    fn pair(&mut self, first: usize, second: usize) {
+        let count = self.best.schedule.actions.len();
+        self.stage = if count <= first + 1 {
+            Stage::Nodes(1)
+        } else if count <= second {
+            Stage::Pair { first: first + 1, second: first + 2 }
+        } else {
+            let mut smaller = self.best.schedule.clone();
+            smaller.actions.remove(second);
+            smaller.actions.remove(first);
+            let left_out = self.attempt(smaller);
+            Stage::Pair { first, second: if left_out { first + 1 } else { second + 1 } }
+        };
+    }
+
+    /// Tries a schedule, and keeps it if it breaks the same guarantee.
+    fn attempt(&mut self, mut schedule: Schedule) -> bool {
+        self.trials += 1;
+        let last = schedule.actions.last().map_or(Mono(0), |action| action.at);
+        schedule.until = schedule.until.min(last + AFTERMATH).max(last);
+        let Ok(report) = trial::of_schedule(&schedule, &self.best.requirements) else {
+            return false;
+        };
+        let same = report
+            .violation
+            .as_ref()
+            .is_some_and(|violation| violation.guarantee == self.guarantee);
+        if same {
+            // The report's schedule does not contain the actions that were skipped.
+            self.best = report;
+            self.progress = true;
+        }
+        same
+    }
+}
+
+/// The most actions for which all pairs are tried.
+const PAIRS_MAX: usize = 24;
+
+/// How many seeds to try with the operations on one key.
+const SEEDS: u64 = 12;
+
+/// How long the first phase may go on after the last action.
+const AFTERMATH: Micros = Micros::from_millis(1_000);
+
+/// The schedule with every generated operation as an action, and no generated clients.
+fn scripted(report: &Report) -> Schedule {
+    let mut schedule = report.schedule.clone();
+    schedule.config.workload.per_second = 0;
+    schedule
+        .actions
+        .retain(|timed| !matches!(timed.action, Action::Workload(_) | Action::CausalShare(_)));
+    let asked = report.generated.iter().cloned();
+    schedule.actions.extend(asked.filter(|timed| timed.at <= report.schedule.until));
+    // The sort is stable, so actions of the same time keep their order and operations follow them.
+    schedule.actions.sort_by_key(|timed| timed.at);
+    schedule
+}
+
+/// The schedule without operations on other keys than that of the violation, with the seed increased by
+/// `nth`.
+fn only_key(report: &Report, nth: u64) -> Option<Schedule> {
+    let key = report.key.as_ref()?;
+    let mut schedule = report.schedule.clone();
+    schedule.config.seed = schedule.config.seed.wrapping_add(nth);
+    schedule.actions.retain(|timed| match &timed.action {
+        Action::Client { operation, .. } => operation.key() == key,
+        _ => true,
+    });
+    Some(schedule)
+}
+
+fn with_nodes(schedule: &Schedule, nodes: u16) -> Schedule {
+    let mut smaller = schedule.clone();
+    smaller.config.nodes = nodes;
+    for timed in &mut smaller.actions {
+        if let Action::Partition { groups } = &mut timed.action {
+            groups.truncate(usize::from(nodes));
+        }
+    }
+    // Actions on nodes that no longer exist are skipped by the trial.
+    smaller
+}
+
+enum Simpler {
+    Schedule(Schedule),
+    Unchanged,
+    NoMore,
+}
+
+/// The number of simplifications that always exist. Those after them each remove a setting.
+const FIXED: usize = 4;
+
+fn simpler(schedule: &Schedule, which: usize) -> Simpler {
+    let mut simple = schedule.clone();
+    let config = &mut simple.config;
+    match which {
+        0 => config.network = NetworkConfig { loss: Ratio::ZERO, ..config.network },
+        1 => config.network = NetworkConfig::default(),
+        2 => config.sync = Micros::from_millis(1),
+        3 => config.workload = Workload { quorum: config.workload.quorum, ..Workload::default() },
+        _ if which - FIXED < config.settings.len() => drop(config.settings.remove(which - FIXED)),
+        _ => return Simpler::NoMore,
+    }
+    if simple == *schedule { Simpler::Unchanged } else { Simpler::Schedule(simple) }
+}
+
+/// Lets an action and all later ones happen earlier: one millisecond after the previous action, or at the
+/// last whole millisecond.
+fn sooner(schedule: &Schedule, which: usize) -> Option<Schedule> {
+    let (index, to_whole_millis) = (which / 2, which % 2 == 1);
+    let mut sooner = schedule.clone();
+    let before = index
+        .checked_sub(1)
+        .map_or(Mono(0), |index| sooner.actions.get(index).map_or(Mono(0), |timed| timed.at));
+    let at = sooner.actions.get(index)?.at;
+    let target = match to_whole_millis {
+        true => Mono(at.0 / 1_000 * 1_000).max(before),
+        false => before + Micros::from_millis(1),
+    };
+    let gain = at - target;
+    let moved: &mut [TimedAction] = &mut sooner.actions[index..];
+    for timed in moved {
+        timed.at = Mono(timed.at.0 - gain.0);
+    }
+    sooner.until = Mono(sooner.until.0 - gain.0);
+    Some(sooner)
+}

@@ -1,0 +1,332 @@
+//! Trials: runs that attack a cluster and then check that it kept its guarantees.
+//!
+//! A trial has two phases. In the first, anything may break. Then all faults end, and by a deadline every
+//! node must run, know the others and agree with them. If one disk is full at the end of the first phase, it
+//! first stays full for a while as the only fault, and the `strong` keyspace must remain available. Finally,
+//! every key is read on two different nodes, and the checkers look at three things: the history of the
+//! clients, whether nodes claimed anything that was not yet durable, and whether all replicas are equal.
+//!
+//! The first phase is described by a [`Schedule`]. A schedule is plain data, so a failing one can be shrunk
+//! ([`crate::shrink`]), shared as a link and kept as a regression test.
+
+mod full_disk;
+mod recovery;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Map;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::storage::disk::memory::MemoryDisk;
+
+use crate::check::answers::ANSWER_LIMIT;
+use crate::check::end_state;
+use crate::check::findings::Findings;
+use crate::checker::{Guarantee, Property, Verdict, Violation};
+use crate::clients::history::History;
+use crate::clients::operations::OperationRecord;
+use crate::search::fault::count::{self, Kind};
+use crate::search::fault::{Fault, Faults};
+use crate::search::nemesis::Nemesis;
+use crate::testbed::action::{ACTIONS_MAX, Action, Run, TimedAction};
+use crate::testbed::config::{ActionRefused, SimConfig};
+use crate::world::World;
+
+/// What is done to a cluster in the first phase, before all faults end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// The state in which the run begins.
+    pub config: SimConfig,
+    /// The actions in the order of their times. Those that are not possible at their time are skipped.
+    pub actions: Vec<TimedAction>,
+    /// When the first phase ends.
+    pub until: Mono,
+}
+
+/// The result of a trial.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// What was done in the first phase. Skipped actions are left out.
+    pub schedule: Schedule,
+    /// The whole run, including the final reads.
+    pub run: Run,
+    /// The guarantees that were checked.
+    pub requirements: Requirements,
+    /// The violation that was found, if any.
+    pub violation: Option<Violation>,
+    /// What the checkers could not decide, and why, if they found no violation.
+    pub undecided: Option<String>,
+    /// The key of the violation, if it is about one key.
+    pub key: Option<Bytes>,
+    /// The number of operations that clients began.
+    pub operations: u64,
+    /// The operations of the generated clients, as actions.
+    pub(crate) generated: Vec<TimedAction>,
+    /// How often each kind of fault occurred in the first phase. Kinds that did not occur have 0.
+    pub faults: Map<Kind, u64>,
+    /// How many requests of each kind the mixed clients sent with success. Empty if the run had none of them.
+    pub requests: Map<&'static str, u64>,
+}
+
+/// The guarantees that a run must keep.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Requirements {
+    /// The consistency guarantees that the history is checked against.
+    pub properties: Vec<Property>,
+    /// Whether to run the second phase. It checks that the cluster recovers, that every request is answered
+    /// in time, and that the state of all nodes is consistent.
+    pub recovers: bool,
+}
+
+impl Default for Requirements {
+    fn default() -> Self {
+        Self { properties: Property::ALL.to_vec(), recovers: true }
+    }
+}
+
+/// How to attack a cluster, and what to check. The nemesis chooses every value that is `None`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The number of rounds: how many times the nemesis injects or repairs faults. It stops early if the run
+    /// would have too many actions.
+    pub rounds: u32,
+    /// The kinds of faults to use.
+    pub faults: Faults,
+    /// The number of nodes; `None` draws it from the seed.
+    pub nodes: Option<u16>,
+    /// The number of client operations per second; `None` uses the nemesis's choice.
+    pub per_second: Option<u32>,
+    /// Whether to change the number of replicas during the run, which moves partitions.
+    pub moves: bool,
+    /// Whether the seed also chooses zones, weights and lower limits, and the run has mixed clients and further faults.
+    pub varied: bool,
+    /// How often to change a setting between the rounds; `None` changes settings only in rounds.
+    pub settings_every: Option<Micros>,
+    /// Settings that stay fixed for the whole run; `None` draws them from the seed and lets them change.
+    pub settings: Option<Vec<(Setting, u64)>>,
+    /// The guarantees to check.
+    pub requirements: Requirements,
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        let requirements = Requirements::default();
+        let (rounds, faults, settings) = (60, Faults::ALL, None);
+        Self {
+            rounds,
+            faults,
+            nodes: None,
+            per_second: None,
+            moves: false,
+            varied: false,
+            settings_every: None,
+            settings,
+            requirements,
+        }
+    }
+}
+
+/// How long the cluster may take to recover after all faults have ended.
+const RECOVERY: Micros = Micros::from_millis(8_000);
+/// How often new operations are copied to the history. The world drops old ones, so this must be short enough
+/// to miss none.
+const HISTORY_INTERVAL: Micros = Micros::from_millis(50);
+/// The largest number of replicas while partitions move.
+const REPLICAS_MAX: u64 = 5;
+
+/// Attacks a cluster with the faults that follow from this seed, and checks it.
+///
+/// # Panics
+///
+/// If the trial has missed an operation, which would be a bug in the trial itself.
+pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
+    let mut nemesis = match plan.moves {
+        true => Nemesis::moving_partitions(seed, REPLICAS_MAX),
+        false => Nemesis::new(seed),
+    };
+    let faults = match plan.settings {
+        Some(_) => plan.faults.without(Fault::Settings),
+        None => plan.faults,
+    };
+    nemesis = nemesis.with_faults(faults);
+    if plan.requirements.properties.contains(&Property::Causal) {
+        nemesis = nemesis.with_causal(seed);
+    }
+    if plan.varied {
+        nemesis = nemesis.with_incidents(seed);
+    }
+    let mut config = nemesis.config(seed);
+    config.nodes = plan.nodes.unwrap_or(config.nodes);
+    config.workload.per_second = plan.per_second.unwrap_or(config.workload.per_second);
+    if let Some(settings) = &plan.settings {
+        config.settings = settings.clone();
+        config.workload.quorum = 0;
+    }
+    let mut trial = Trial::begin(config, &plan.requirements)?;
+    if plan.varied {
+        trial.act(Action::Vary);
+        trial.act(Action::MixedClients(true));
+    }
+    let times = |every: Micros| (1..ACTIONS_MAX / 4).map(move |number| Mono(number * every.0));
+    let mut changes = plan.settings_every.into_iter().flat_map(times).peekable();
+    for _ in 0..plan.rounds {
+        if trial.world.actions().len() as u64 > ACTIONS_MAX / 2 {
+            break; // Leaves room for the actions that end all faults and read all keys.
+        }
+        let round = nemesis.next_round(trial.world.now());
+        while let Some(at) = changes.next_if(|at| *at < round) {
+            trial.pass_until(at);
+            trial.act(nemesis.change_setting(trial.world.nodes()));
+        }
+        trial.pass_until(round);
+        nemesis.act_now(&mut trial.world);
+    }
+    Ok(trial.finish())
+}
+
+/// Carries out a schedule and checks the cluster.
+///
+/// # Panics
+///
+/// If the trial has missed an operation, which would be a bug in the trial itself.
+pub fn of_schedule(
+    schedule: &Schedule,
+    requirements: &Requirements,
+) -> Result<Report, ActionRefused> {
+    let mut trial = Trial::begin(schedule.config.clone(), requirements)?;
+    for TimedAction { at, action } in &schedule.actions {
+        trial.pass_until(*at);
+        // A shrunk schedule may contain a repair without its fault, which the world refuses.
+        trial.act(action.clone());
+    }
+    trial.pass_until(schedule.until);
+    Ok(trial.finish())
+}
+
+impl Schedule {
+    /// The schedule that repeats a run. The trial reads all keys after its end.
+    #[must_use]
+    pub fn of(run: &Run) -> Self {
+        Self { config: run.config.clone(), actions: run.actions.clone(), until: run.until }
+    }
+}
+
+/// Runs a world, and keeps its history and the findings of the checks up to date.
+struct Trial {
+    world: World,
+    history: History,
+    requirements: Requirements,
+    findings: Findings,
+}
+
+impl Trial {
+    fn begin(config: SimConfig, requirements: &Requirements) -> Result<Self, ActionRefused> {
+        let mut world = World::new(config)?;
+        if requirements.recovers {
+            world.check_durability();
+        }
+        let (history, requirements) = (History::default(), requirements.clone());
+        Ok(Self { world, history, requirements, findings: Findings::default() })
+    }
+
+    fn follow(&mut self) {
+        self.history.follow(&self.world);
+        if !self.requirements.recovers {
+            return;
+        }
+        if let Err(problem) = end_state::bounded(&self.world) {
+            self.report_violation(Guarantee::BoundedQueues, problem);
+        }
+        if let Err(problem) = end_state::renewals_are_needed(&self.world) {
+            self.report_violation(Guarantee::Recovery, problem);
+        }
+    }
+
+    /// Carries out an action if it is possible, then updates the history, because a world keeps only recent
+    /// operations.
+    fn act(&mut self, action: Action) {
+        drop(self.world.act(action));
+        self.history.follow(&self.world);
+    }
+
+    fn pass_until(&mut self, until: Mono) {
+        while self.world.now() < until {
+            self.world.run_until(until.min(self.world.now() + HISTORY_INTERVAL), u64::MAX);
+            self.follow();
+        }
+    }
+
+    fn pass(&mut self, span: Micros) {
+        self.pass_until(self.world.now() + span);
+    }
+
+    /// Records a violation, unless there already is one.
+    fn report_violation(&mut self, guarantee: Guarantee, description: String) {
+        let at = self.world.now();
+        self.findings.add(Some(Violation::new(guarantee, Vec::new(), at, description)));
+    }
+
+    fn finish(mut self) -> Report {
+        let schedule = Schedule {
+            config: self.world.config().clone(),
+            actions: self.world.actions().to_vec(),
+            until: self.world.now(),
+        };
+        let disks = (0..self.world.nodes()).filter_map(|node| self.world.disk(node));
+        let mut faults =
+            count::of(&schedule.config, &schedule.actions, disks.map(MemoryDisk::crash_damage));
+        faults.extend(count::in_world(&self.world));
+        if self.requirements.recovers {
+            self.recover();
+        } else {
+            self.pass(ANSWER_LIMIT);
+            self.check_history();
+        }
+        let run = self.world.run();
+        let (violation, undecided) = self.findings.finish();
+        let requests = self.world.clients().mixed().map(|mixed| mixed.succeeded().clone());
+        let first = violation.as_ref().and_then(|violation| violation.operations.first());
+        let mut records = self.history.records();
+        let key = records.find(|record| Some(&record.number) == first);
+        let key = key.map(|record| record.operation.key().clone());
+        let attacked = self.history.records().filter(|record| record.called <= schedule.until);
+        let generated = as_actions(attacked);
+        Report {
+            schedule,
+            run,
+            requirements: self.requirements,
+            violation,
+            undecided,
+            key,
+            operations: self.history.end(),
+            generated,
+            faults,
+            requests: requests.unwrap_or_default(),
+        }
+    }
+
+    fn check_history(&mut self) {
+        self.findings.add(self.world.durability_violation().cloned());
+        assert!(self.history.is_complete(), "the trial has missed an operation");
+        let check = |property: &Property| property.check(&self.history.operations(*property));
+        let verdicts = self.requirements.properties.iter().map(check);
+        self.findings.add_verdict(verdicts.fold(Verdict::Holds, Verdict::and));
+    }
+}
+
+/// The operations of the generated clients, as actions.
+fn as_actions<'a>(records: impl Iterator<Item = &'a OperationRecord>) -> Vec<TimedAction> {
+    let of_clients = records.filter(|record| record.client.is_some());
+    of_clients
+        .map(|record| TimedAction {
+            at: record.called,
+            action: Action::Client {
+                client: record.client,
+                node: record.node,
+                operation: record.operation.clone(),
+            },
+        })
+        .collect()
+}

@@ -1,0 +1,101 @@
+//! Checks that a cluster stays available while the disk of one node is full and nothing else is broken.
+//!
+//! During an attack any request may fail, so failures that only a full disk causes would go unnoticed.
+
+use alloc::format;
+use alloc::string::String;
+
+use bytes::Bytes;
+use kv_core::model::error::RequestError;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+
+use super::{RECOVERY, Trial};
+use crate::check::answers::ANSWER_LIMIT;
+use crate::check::end_state;
+use crate::checker::Guarantee;
+use crate::clients::operations::OperationRecord;
+use crate::search::nemesis::Nemesis;
+use crate::testbed::action::{Action, ClientOperation, StrongOperation};
+
+/// How many writes and reads each node gets.
+const ROUNDS: u16 = 4;
+
+/// The request timeout during this check.
+const TIMEOUT_MS: u64 = 2_000;
+
+/// The size of each value. All values together do not fit into the free part of a log segment.
+const VALUE_BYTES: usize = 40_000;
+
+impl Trial {
+    /// Requires that every node answers reads in the `strong` keyspace, and accepts writes unless most
+    /// replicas may have no room. Nothing is required of shards with two replicas.
+    pub(super) fn serve_with_full_disk(&mut self) {
+        let is_full =
+            |node: &u16| self.world.disk(*node).is_some_and(|disk| disk.capacity().is_some());
+        let Some(full) = (0..self.world.nodes()).find(is_full) else { return };
+        Nemesis::end_faults_except(&mut self.world, Some(full));
+        // Moving a shard's leadership may take most of the short request timeout that applies during an
+        // attack.
+        self.pass(Micros(RECOVERY.0 / 2));
+        // Any of the nodes may still be joining.
+        for node in 0..self.world.nodes() {
+            self.act(Action::Set {
+                node,
+                changes: [(Setting::RequestTimeoutMs, TIMEOUT_MS)].into(),
+            });
+        }
+        self.pass(Micros(RECOVERY.0 / 2));
+        if end_state::healthy(&self.world).is_err() {
+            return; // A node may need room to start, or to receive what it has missed.
+        }
+        let first = self.history.end();
+        for round in 0..ROUNDS {
+            for node in 0..self.world.nodes() {
+                let key = Bytes::from_static(b"room");
+                let mut value = format!("{round} on {node}").into_bytes();
+                value.resize(VALUE_BYTES, b'.');
+                let put = ClientOperation::Put { key: key.clone(), value: value.into() };
+                for operation in [put, ClientOperation::Get { key }] {
+                    let operation = operation.in_strong();
+                    self.act(Action::Client { client: None, node, operation });
+                }
+            }
+            self.pass(ANSWER_LIMIT);
+        }
+        // A member that is leaving has handed over its shards, so it is not a replica any more.
+        let layout = self.world.view(full).and_then(|view| view.layout);
+        let nodes = layout.map_or(0, |layout| layout.staying().count());
+        // A removal from the time of the attack may have ended in the meantime.
+        let stays = |node: u16| {
+            let id = self.world.node_id(node);
+            self.world.layout().is_none_or(|layout| layout.staying().any(|it| it == id))
+        };
+        let failed =
+            self.history.records().filter(|record| first <= record.number && stays(record.node)).find_map(|record| {
+                let reason = failure(record, nodes)?;
+                let (node, what) = (u32::from(record.node) + 1, &record.operation);
+                let full = u32::from(full) + 1;
+                Some(format!(
+                    "the full disk of n{full} was the only fault, but n{node} did not {what}: {reason}"
+                ))
+            });
+        if let Some(problem) = failed {
+            self.report_violation(Guarantee::AnswersInTime, problem);
+        }
+    }
+}
+
+/// Why the outcome of a request is wrong in a cluster of this size, if it is.
+fn failure(record: &OperationRecord, nodes: usize) -> Option<String> {
+    let reads = matches!(record.operation, ClientOperation::Strong(StrongOperation::Get { .. }));
+    match record.outcome.as_ref().map(|(_, outcome)| outcome) {
+        Some(Ok(_)) => None,
+        Some(Err(RequestError::Full)) if !reads && nodes < 3 => None,
+        // With two replicas, both are needed even for reads: a new leader answers them only after the entries
+        // before its own are committed, and the full node may not store those.
+        Some(Err(_)) if nodes == 2 => None,
+        Some(Err(error)) => Some(format!("{error}")),
+        None => Some("there was no answer".into()),
+    }
+}

@@ -1,0 +1,236 @@
+//! The second phase of a trial: all faults end, the cluster must recover, and every check is applied.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::Map;
+use kv_core::model::Keyspace;
+use kv_core::model::time::{Micros, Mono};
+
+use super::{HISTORY_INTERVAL, RECOVERY, Trial};
+use crate::check::answers::{self, ANSWER_LIMIT};
+use crate::check::{causal, end_state, expiry, last_write, receipts};
+use crate::checker::{Guarantee, Property, Violation};
+use crate::search::nemesis::Nemesis;
+use crate::testbed::action::{Action, ClientOperation};
+use crate::testbed::config::Workload;
+
+/// How long background work of a node may take.
+const GRACE: Micros = Micros::from_millis(500);
+
+/// How long a healthy replica may take for a request. A write takes much longer than this to become stable.
+const PROMPTLY: Micros = Micros::from_millis(100);
+
+/// For how long the load continues after all faults have ended.
+const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
+
+/// How often the watches get more time to catch up.
+const WAITS: u32 = 20;
+
+impl Trial {
+    pub(super) fn recover(&mut self) {
+        self.serve_with_full_disk();
+        Nemesis::end_faults(&mut self.world);
+        let deadline = self.world.now() + RECOVERY;
+        self.continue_mixed_load();
+        let mut recovered = self.recovers_by(deadline);
+        // A removal may have waited for a new member, so there can be another node to readmit afterwards.
+        for _ in 0..self.world.nodes() {
+            if !Nemesis::readmit(&mut self.world) {
+                break;
+            }
+            recovered = self.recovers_by(self.world.now() + RECOVERY);
+        }
+        // Nodes work in the background at regular times, so one look could always meet them at it.
+        let limit = self.world.now() + GRACE;
+        while recovered.is_ok() && end_state::idle(&self.world).is_err() && self.world.now() < limit
+        {
+            self.pass(HISTORY_INTERVAL);
+        }
+        recovered = recovered.and_then(|()| end_state::idle(&self.world));
+        match recovered {
+            Err(problem) => self.report_violation(Guarantee::Recovery, problem),
+            Ok(()) => {
+                self.drain();
+                self.converge();
+                self.check_shards_are_independent();
+            }
+        }
+        let (healthy_since, final_reads) = (self.world.now(), self.history.end());
+        self.read_with_contexts();
+        let keys = self.read_all();
+        self.findings.add(answers::check(&self.world, &self.history, final_reads));
+        let expired = expiry::check(&self.history, healthy_since);
+        let violation = expired
+            .or_else(|| last_write::check(&self.history, final_reads))
+            .or_else(|| receipts::check_quorums(&self.history))
+            .or_else(|| self.check_repairs_end(final_reads, &keys));
+        self.findings.add(violation);
+        self.check_history();
+        self.findings.add(causal::check(&self.world, &self.history));
+        let equal = end_state::equal(&self.world, &keys);
+        let shards = equal.and_then(|()| end_state::equal_shards(&self.world));
+        let shards = shards.and_then(|()| self.world.monitor().check_alarms(self.world.actions()));
+        if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
+            self.report_violation(Guarantee::Convergence, problem);
+        }
+        self.check_mixed_clients();
+    }
+
+    /// The mixed clients keep the cluster busy while it recovers.
+    fn continue_mixed_load(&mut self) {
+        if self.world.clients().mixed().is_some() {
+            self.pass(LOAD_DURING_RECOVERY);
+            self.act(Action::MixedClients(false));
+        }
+    }
+
+    /// Runs until a deadline, and checks that the cluster is healthy. A healthy cluster may be handing a shard over to
+    /// its preferred leader just then, so it also counts if it is healthy a moment before and a moment after.
+    fn recovers_by(&mut self, deadline: Mono) -> Result<(), String> {
+        self.pass_until(Mono(deadline.0 - GRACE.0));
+        let earlier = end_state::healthy(&self.world);
+        self.pass_until(deadline);
+        if earlier.is_ok() && end_state::healthy(&self.world).is_err() {
+            self.pass(GRACE);
+        }
+        end_state::healthy(&self.world)
+    }
+
+    /// Waits until the queues of all nodes are empty. No client is active, so anything that stays is a leak.
+    fn drain(&mut self) {
+        const TIMES: u64 = 8;
+        for _ in 0..TIMES {
+            if end_state::drained(&self.world).is_ok() {
+                return;
+            }
+            self.pass(GRACE);
+        }
+        if let Err(problem) = end_state::drained(&self.world) {
+            let problem = format!("{problem}, although no client is active");
+            self.report_violation(Guarantee::BoundedQueues, problem);
+        }
+    }
+
+    /// Waits until all owners of each key hold the same values, although nobody reads the keys.
+    fn converge(&mut self) {
+        const TIMES: u64 = 40;
+        let mut keys = self.history.keys(Keyspace::Eventual);
+        keys.extend(
+            self.world.clients().mixed().into_iter().flat_map(|mixed| mixed.eventual_keys()),
+        );
+        if end_state::is_damaged(&self.world) {
+            return; // Partitions with unreadable keys are compared when these have been restored.
+        }
+        for _ in 0..TIMES {
+            if end_state::equal(&self.world, &keys).is_ok() {
+                return;
+            }
+            self.pass(GRACE);
+        }
+        if let Err(problem) = end_state::equal(&self.world, &keys) {
+            let problem = format!("{problem}, although they had time to compare them");
+            self.report_violation(Guarantee::Convergence, problem);
+        }
+    }
+
+    /// Checks that a client can write in one shard and then read in another without a wait. A replica that waited
+    /// for the other shard would answer only when the write is stable, and never while a node there is down.
+    fn check_shards_are_independent(&mut self) {
+        let replicas = |key: &Bytes| self.world.replicas(Keyspace::Causal, key).first().copied();
+        let keys = self.history.keys(Keyspace::Causal).into_iter();
+        let key_on: Map<u16, Bytes> = keys.filter_map(|key| Some((replicas(&key)?, key))).collect();
+        let mut shards = key_on.into_iter();
+        let (Some(written), Some(read)) = (shards.next(), shards.next()) else { return };
+        // Otherwise, the write below could hide that an earlier one was lost.
+        if end_state::is_damaged(&self.world) || causal::check(&self.world, &self.history).is_some()
+        {
+            return;
+        }
+        let put = ClientOperation::Put { key: written.1, value: Bytes::from_static(b"final") };
+        for (node, operation) in [(written.0, put), (read.0, ClientOperation::Get { key: read.1 })]
+        {
+            self.act(Action::Client { client: Some(0), node, operation: operation.in_causal() });
+            self.pass(PROMPTLY);
+        }
+        let last = self.history.records().last().filter(|record| record.outcome.is_none());
+        if let Some(record) = last {
+            let problem =
+                format!("#{} ({}) waits for another shard", record.number, record.operation);
+            self.report_violation(Guarantee::AnswersInTime, problem);
+        }
+    }
+
+    /// Lets every client read once more with its context, which no replica may keep waiting now.
+    fn read_with_contexts(&mut self) {
+        let records = self.history.covered_by(Property::Causal);
+        let last: Map<u16, Bytes> =
+            records.filter_map(|it| Some((it.client?, it.operation.key().clone()))).collect();
+        for (client, key) in last {
+            let (node, operation) =
+                (client % self.world.nodes(), ClientOperation::Get { key }.in_causal());
+            self.act(Action::Client { client: Some(client), node, operation });
+        }
+    }
+
+    /// Reads every key twice, each time on another node. Returns the keys of the `eventual` keyspace.
+    fn read_all(&mut self) -> Vec<Bytes> {
+        let (keys, strong) =
+            (self.history.keys(Keyspace::Eventual), self.history.keys(Keyspace::Strong));
+        let reads = keys.iter().map(|key| ClientOperation::Get { key: key.clone() });
+        let strong = strong.into_iter().map(|key| ClientOperation::Get { key }.in_strong());
+        let causal = self.history.keys(Keyspace::Causal).into_iter();
+        let causal = causal.map(|key| ClientOperation::Get { key }.in_causal());
+        let reads: Vec<ClientOperation> = reads.chain(strong).chain(causal).collect();
+        for round in 0..2 {
+            for (number, operation) in (0..).zip(&reads) {
+                let node = (number + round) % self.world.nodes();
+                let operation = operation.clone();
+                // The world refuses this only if the run has reached its limit of actions.
+                self.act(Action::Client { client: None, node, operation });
+            }
+            self.pass(ANSWER_LIMIT);
+        }
+        keys
+    }
+
+    /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
+    /// so a repair by the second one counts only if two more reads show the same.
+    ///
+    /// A busy node does not ask all replicas, and so cannot repair all. So the further reads require all.
+    fn check_repairs_end(&mut self, final_reads: u64, keys: &[Bytes]) -> Option<Violation> {
+        let replicas = self
+            .world
+            .layout()
+            .map_or(0, |layout| layout.replicas.min(layout.members.len() as u64));
+        let has_spared = receipts::has_asked_fewer(&self.history, final_reads, replicas);
+        if !has_spared || end_state::equal(&self.world, keys).is_ok() {
+            receipts::check_repairs_end(&self.history, final_reads)?;
+        }
+        // The clients' own quorum takes precedence over the setting.
+        let workload = self.world.workload();
+        self.act(Action::Workload(Workload { quorum: replicas as u32, ..workload }));
+        let more_reads = self.history.end();
+        self.read_all();
+        self.act(Action::Workload(workload));
+        receipts::check_repairs_end(&self.history, more_reads)
+    }
+
+    /// Lets the mixed clients use the healthy cluster until their watches have caught up, and checks all their answers.
+    fn check_mixed_clients(&mut self) {
+        let now = self.world.now();
+        let Some(mixed) = self.world.clients_mut().mixed_mut() else { return };
+        mixed.expect_health(now);
+        self.act(Action::MixedClients(true));
+        self.pass(ANSWER_LIMIT);
+        for _ in 0..WAITS {
+            if self.world.clients().mixed().is_some_and(|mixed| !mixed.has_caught_up()) {
+                self.pass(GRACE);
+            }
+        }
+        let mixed = self.world.clients().mixed();
+        self.findings.add(mixed.and_then(|mixed| mixed.check(self.world.now()).err()));
+    }
+}

@@ -1,0 +1,412 @@
+//! The lowest layer: machines, a network and an event loop. It only delivers, and knows no clients or checks.
+//!
+//! The loop takes the next event from a queue, passes it to a node, and queues whatever the node asks for.
+//! Every effect takes at least one microsecond, so each point in time has a finite number of events. The layers
+//! above learn what happens through a [`Listener`].
+//!
+//! Reads of a disk take no simulated time. Syncs and background jobs do.
+
+pub(crate) mod action;
+pub(crate) mod arrangement;
+pub mod clock;
+pub(crate) mod config;
+mod control;
+pub(crate) mod durable_disk;
+mod inspect;
+pub mod journal;
+pub(crate) mod machine;
+pub(crate) mod network;
+pub(crate) mod queue;
+pub(crate) mod recent_log;
+mod scheduled;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use kv_core::collections::Map;
+use kv_core::hash::{self, Rolling};
+use kv_core::io::{Input, Output};
+use kv_core::model::error::{RequestError, Unknown};
+use kv_core::model::event::{Event, EventKind};
+use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::message::{Envelope, Hello, Lane};
+use kv_core::model::request::Reply;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::node::{Halt, Node};
+
+use crate::testbed::action::{Action, TimedAction};
+use crate::testbed::config::{ActionRefused, SimConfig};
+use crate::testbed::machine::Machine;
+use crate::testbed::network::Network;
+use crate::testbed::queue::{Queue, Ticket};
+use crate::testbed::recent_log::RecentLog;
+use crate::testbed::scheduled::Scheduled;
+
+/// The number of recent events that are always kept.
+const TRACE: u64 = 10_000;
+
+/// The most events that may wait for paused nodes. Each node has an equal share of this limit. Once the share
+/// is used up, further requests of clients are dropped.
+const WAITING_MAX: usize = 100_000;
+
+/// An event that a node reported, numbered across all nodes.
+#[derive(Clone, Debug)]
+pub struct TraceEntry {
+    /// The position of this event in the run, counted from 0.
+    pub index: u64,
+    /// The node that reported the event.
+    pub node: u16,
+    /// The simulated time. `event` carries the time of the node's own clocks.
+    pub at: Mono,
+    /// The event as the node reported it.
+    pub event: Event,
+}
+
+/// Learns what nodes do, at the moment at which they do it.
+pub(crate) trait Listener {
+    /// A node has started, possibly on another disk.
+    fn started(&mut self, node: u16, id: NodeId);
+    /// A node hands a message to the network, which may still refuse or lose it.
+    fn sent(&mut self, testbed: &Testbed, link: (u16, u16), envelope: &Envelope);
+    fn replied(
+        &mut self,
+        testbed: &mut Testbed,
+        node: u16,
+        id: RequestId,
+        outcome: Result<Reply, RequestError>,
+    );
+    fn reported(&mut self, testbed: &mut Testbed, node: u16, event: &EventKind);
+    /// A node has crashed or halted, so it answers none of its open requests.
+    fn stopped(&mut self, testbed: &mut Testbed, node: u16, cause: &Unknown);
+    /// A disk is about to go back in time, or to have its files set aside.
+    fn loses_data(&mut self, testbed: &Testbed, node: u16);
+}
+
+/// The machines and the network of a simulated cluster. Its public methods only read.
+#[derive(Clone, Debug)]
+pub struct Testbed {
+    config: SimConfig,
+    now: Mono,
+    steps: u64,
+    hash: Rolling,
+    queue: Queue<Scheduled>,
+    machines: Vec<Machine>,
+    /// The number of nodes that found the cluster. The others join it when they are started.
+    founders: u16,
+    indices: Map<NodeId, u16>,
+    network: Network,
+    trace: RecentLog<TraceEntry>,
+    actions: Vec<TimedAction>,
+    /// Whether [`Action::Vary`] was carried out.
+    is_varied: bool,
+    /// Whether [`Action::WorstCrashes`] was carried out.
+    has_worst_crashes: bool,
+}
+
+impl Testbed {
+    /// Creates the machines, but starts none of them.
+    pub(crate) fn new(
+        config: SimConfig,
+        founders: u16,
+        recorded: bool,
+    ) -> Result<Self, ActionRefused> {
+        config.check()?;
+        let machines: Vec<Machine> =
+            (0..config.nodes).map(|index| Machine::new(index, &config, recorded)).collect();
+        let mut indices = Map::new();
+        indices.extend((0..).zip(&machines).map(|(index, machine)| (machine.id, index)));
+        Ok(Self {
+            now: Mono::default(),
+            steps: 0,
+            hash: Rolling::default(),
+            queue: Queue::default(),
+            indices,
+            machines,
+            founders,
+            network: Network::new(config.seed, config.network),
+            trace: RecentLog::keeping(TRACE),
+            actions: Vec::new(),
+            is_varied: false,
+            has_worst_crashes: false,
+            config,
+        })
+    }
+
+    /// Runs the next event. Returns whether it is a reminder, on which the caller must act.
+    pub(crate) fn run_next(&mut self, listener: &mut dyn Listener) -> bool {
+        let Some((at, event)) = self.queue.take() else { return false };
+        self.now = at;
+        self.steps += 1;
+        let is_reminder = matches!(event, Scheduled::Reminder);
+        self.handle_event(event, listener);
+        is_reminder
+    }
+
+    /// Sets the time without running any event.
+    pub(crate) fn skip_to(&mut self, now: Mono) {
+        self.now = now;
+    }
+
+    /// Reserves a place in the order of events for something that a higher layer does.
+    pub(crate) fn remind(&mut self, at: Mono) -> Ticket {
+        self.queue.enter(at, Scheduled::Reminder)
+    }
+
+    pub(crate) fn withdraw(&mut self, reminder: Ticket) {
+        self.queue.withdraw(reminder);
+    }
+
+    /// Makes an action part of the run.
+    pub(crate) fn note_action(&mut self, action: Action) {
+        self.actions.push(TimedAction { at: self.now, action });
+    }
+
+    fn handle_event(&mut self, event: Scheduled, listener: &mut dyn Listener) {
+        let Some(event) = self.hold(event) else { return };
+        match event {
+            Scheduled::Arrival { number, .. } => {
+                if let Some((to, envelope, hash)) = self.network.arrive(number) {
+                    self.handle_input(to, Input::Message(envelope), hash, listener);
+                }
+            }
+            Scheduled::Notice(notice) => {
+                let (went_down, came_up) = self.network.take_notice(&notice);
+                for (link, up) in [(went_down, false), (came_up, true)] {
+                    if let Some(link) = link {
+                        let peer = Hello::clone(&link.hello);
+                        self.deliver(notice.to, Input::Link { peer, up }, listener);
+                    }
+                }
+            }
+            Scheduled::Synced { node, upto } => {
+                let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
+                let result = machine.disk.sync_log(upto);
+                self.deliver(node, Input::Synced { upto, result }, listener);
+            }
+            Scheduled::Job { node, id, job } => {
+                let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
+                let result = job.run(&mut machine.disk);
+                self.deliver(node, Input::JobDone { id, result }, listener);
+            }
+            Scheduled::Timer { node } => {
+                if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+                    machine.timer = None;
+                }
+                self.deliver(node, Input::Timer, listener);
+            }
+            Scheduled::Client { node, input } => self.deliver(node, *input, listener),
+            Scheduled::Renew { node } => self.renew(node, listener),
+            Scheduled::Reminder => {}
+        }
+    }
+
+    /// Passes an input to a node, if it is running, and carries out the node's outputs.
+    pub(crate) fn deliver(&mut self, index: u16, input: Input, listener: &mut dyn Listener) {
+        let hash = hash::of_value(&input);
+        self.handle_input(index, input, hash, listener);
+    }
+
+    /// Passes an input from a client to its node without delay, unless the node is paused.
+    pub(crate) fn tell(&mut self, node: u16, input: Input, listener: &mut dyn Listener) {
+        if self.is_paused(node) {
+            self.handle_event(Scheduled::Client { node, input: Box::new(input) }, listener);
+        } else {
+            self.deliver(node, input, listener);
+        }
+    }
+
+    /// Like [`Self::tell`], at a later time.
+    pub(crate) fn tell_at(&mut self, at: Mono, node: u16, input: Input) {
+        self.queue.enter(at, Scheduled::Client { node, input: Box::new(input) });
+    }
+
+    /// Keeps an event back if its node is paused; otherwise returns it.
+    fn hold(&mut self, event: Scheduled) -> Option<Scheduled> {
+        let max = WAITING_MAX / self.machines.len().max(1);
+        let machine = event.node().and_then(|node| self.machines.get_mut(usize::from(node)));
+        let Some(machine) = machine.filter(|machine| machine.paused) else { return Some(event) };
+        match event {
+            // The timer is set again when the node resumes.
+            Scheduled::Timer { .. } => machine.timer = None,
+            // The client gets no answer and gives up.
+            Scheduled::Client { .. } if machine.waiting.len() >= max => {}
+            event => machine.waiting.push(event),
+        }
+        None
+    }
+
+    /// Like [`Self::deliver`], for an input whose hash is already known. A message is hashed only once, when
+    /// it is sent.
+    fn handle_input(&mut self, index: u16, input: Input, hash: u64, listener: &mut dyn Listener) {
+        let truth = self.now;
+        let Some(machine) = self.machines.get_mut(usize::from(index)) else { return };
+        let now = machine.clocks.at(truth);
+        if machine.node().is_none() {
+            return;
+        }
+        self.hash.take(&(truth, index, hash));
+        machine.handle(now, input);
+        self.drain(index, listener);
+    }
+
+    fn drain(&mut self, index: u16, listener: &mut dyn Listener) {
+        let mut unsent = Vec::new();
+        while let Some(output) = self.machines.get_mut(usize::from(index)).and_then(Machine::poll) {
+            let hash = hash::of_value(&output);
+            self.hash.take(&hash);
+            unsent.extend(self.carry_out(index, output, hash, listener));
+        }
+        if let Some(machine) = self.machines.get(usize::from(index)) {
+            self.hash.take(&machine.disk.written());
+            if let Some(cause) = machine.node().and_then(Node::halt_cause) {
+                if cause == Halt::Outdated {
+                    self.queue.enter(self.now + Micros(1), Scheduled::Renew { node: index });
+                }
+                // A halted node's process ends, so its clients see their connections close.
+                listener.stopped(self, index, &Unknown::Halted);
+            }
+        }
+        self.set_timer(index);
+        for envelope in unsent {
+            self.connect(index);
+            self.deliver(index, Input::Unsent(envelope), listener);
+        }
+    }
+
+    /// Returns the message if it could not be sent.
+    fn carry_out(
+        &mut self,
+        index: u16,
+        output: Output,
+        hash: u64,
+        listener: &mut dyn Listener,
+    ) -> Option<Box<Envelope>> {
+        match output {
+            Output::Send { lane, envelope } => {
+                return self.send(index, lane, envelope, hash, listener);
+            }
+            Output::Reply { id, result, .. } => listener.replied(self, index, id, result),
+            Output::Sync { upto } => {
+                self.queue.enter(self.after_disk(index), Scheduled::Synced { node: index, upto });
+            }
+            Output::Job { id, job } => {
+                self.queue.enter(self.after_disk(index), Scheduled::Job { node: index, id, job });
+            }
+            Output::Event(event) => self.record(index, event, listener),
+        }
+        None
+    }
+
+    fn send(
+        &mut self,
+        from: u16,
+        lane: Lane,
+        envelope: Box<Envelope>,
+        hash: u64,
+        listener: &mut dyn Listener,
+    ) -> Option<Box<Envelope>> {
+        let to = *self.indices.get(&envelope.to)?;
+        listener.sent(self, (from, to), &envelope);
+        if self.network.fails_to_wake(from, to) {
+            return Some(envelope);
+        }
+        if self.network.close_if_full(self.now, (from, to), lane) {
+            self.connect(from);
+        }
+        for (number, at) in self.network.send(self.now, (from, to), lane, envelope, hash) {
+            self.queue.enter(at, Scheduled::Arrival { to, number });
+        }
+        None
+    }
+
+    fn record(&mut self, node: u16, event: Event, listener: &mut dyn Listener) {
+        listener.reported(self, node, &event.kind);
+        let at = self.now;
+        self.trace.push(TraceEntry { index: self.trace.end(), node, at, event });
+    }
+
+    /// Sets the timer of a node to its next deadline.
+    fn set_timer(&mut self, index: u16) {
+        let soonest = self.now + Micros(1);
+        let Some(machine) = self.machines.get_mut(usize::from(index)) else { return };
+        let deadline = machine.node().and_then(Node::next_deadline);
+        let deadline = deadline.map(|at| machine.clocks.truth(at).max(soonest));
+        if machine.timer.map(|ticket| ticket.at()) == deadline {
+            return;
+        }
+        if let Some(ticket) = machine.timer.take() {
+            self.queue.withdraw(ticket);
+        }
+        machine.timer = deadline.map(|at| self.queue.enter(at, Scheduled::Timer { node: index }));
+    }
+
+    /// When a sync or job of a node ends that begins now.
+    fn after_disk(&self, node: u16) -> Mono {
+        let machine = self.machines.get(usize::from(node));
+        let delay = machine.map_or(self.config.sync, |machine| machine.disk_delay);
+        self.now + delay.max(Micros(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::settings::Setting;
+
+    use super::*;
+    use crate::Outcome;
+    use crate::{Workload, World};
+
+    /// Notes which nodes have become members.
+    struct Members(Vec<u16>);
+
+    impl Listener for Members {
+        fn reported(&mut self, _: &mut Testbed, node: u16, event: &EventKind) {
+            if matches!(event, EventKind::Founded(_) | EventKind::Joined(_)) {
+                self.0.push(node);
+            }
+        }
+
+        fn started(&mut self, _: u16, _: NodeId) {}
+        fn sent(&mut self, _: &Testbed, _: (u16, u16), _: &Envelope) {}
+        fn replied(&mut self, _: &mut Testbed, _: u16, _: RequestId, _: Outcome) {}
+        fn stopped(&mut self, _: &mut Testbed, _: u16, _: &Unknown) {}
+        fn loses_data(&mut self, _: &Testbed, _: u16) {}
+    }
+
+    #[test]
+    fn nodes_form_a_cluster_without_any_client() {
+        let config = SimConfig { nodes: 3, ..SimConfig::default() };
+        let (mut testbed, mut members) =
+            (Testbed::new(config, 3, false).unwrap(), Members(Vec::new()));
+        (0..3).for_each(|node| testbed.start(node, &mut members));
+        testbed.remind(Mono(5_000_000));
+        while !testbed.run_next(&mut members) {}
+        assert_eq!(testbed.now(), Mono(5_000_000));
+        assert!((0..3).all(|node| members.0.contains(&node)));
+    }
+
+    #[test]
+    fn only_a_limited_number_of_clients_wait_for_a_paused_node() {
+        let workload = Workload { clients: 1_000, per_second: 10_000, ..Workload::default() };
+        // The clients soon give up and send new requests.
+        let settings = [(Setting::RequestTimeoutMs, 100)].into();
+        let config = SimConfig { nodes: 5, workload, settings, ..SimConfig::default() };
+        let mut world = World::new(config).unwrap();
+        world.run_until(Mono(2_000_000), u64::MAX);
+        for node in 0..5 {
+            world.act(Action::Pause { node }).unwrap();
+        }
+        world.run_until(Mono(20_000_000), u64::MAX);
+        let waiting = world.machines.iter().map(|machine| machine.waiting.len());
+        assert_eq!(waiting.collect::<Vec<_>>(), [WAITING_MAX / 5; 5]);
+        for node in 0..5 {
+            world.act(Action::Resume { node }).unwrap();
+        }
+        world.run_until(Mono(23_000_000), u64::MAX);
+        let mut last = world.operations().filter(|record| record.called > Mono(22_500_000));
+        assert!(
+            last.any(|record| matches!(record.outcome, Some((_, Ok(_))))),
+            "no request succeeds after the nodes have resumed"
+        );
+    }
+}

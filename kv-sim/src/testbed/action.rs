@@ -1,0 +1,522 @@
+//! Everything that a person, a script or the nemesis can do to a simulated world.
+//!
+//! Actions are plain data, so they can be stored with a run ([`crate::share_link`]). When an action is
+//! carried out, the world checks whether it is possible ([`crate::World::act`]).
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::id::{FileId, FileKind, Revision};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Ratio;
+use serde::{Deserialize, Serialize};
+
+use crate::testbed::arrangement::Arrangement;
+use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload};
+
+/// The most actions in a run.
+pub const ACTIONS_MAX: u64 = 10_000;
+
+/// A recorded run. `config` and `actions` determine its whole course. `hash` shows whether a replay took the
+/// same course.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    /// The state in which the run began.
+    pub config: SimConfig,
+    /// What was done to the cluster, in order.
+    pub actions: Vec<TimedAction>,
+    /// The simulated time at which the run stopped.
+    pub until: Mono,
+    /// The number of simulator events until then. It is needed because a run can stop between two events of
+    /// the same time.
+    pub steps: u64,
+    /// The hash of the world at the end ([`crate::Testbed::hash`]).
+    pub hash: u64,
+}
+
+/// A change to the simulated world. Nodes are counted from 0.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// A node loses power, possibly in the middle of a job. Its disk keeps a random part of the writes that
+    /// were not synced.
+    Crash {
+        /// The node that crashes.
+        node: u16,
+    },
+    /// A crashed node starts again from its disk.
+    Restart {
+        /// The node that starts.
+        node: u16,
+    },
+    /// A node's process stops, as with `SIGSTOP`. Inputs wait for it, and its links stay open.
+    Pause {
+        /// The node that stops.
+        node: u16,
+    },
+    /// A paused node continues. It handles the inputs that have waited, and any missed deadlines late.
+    Resume {
+        /// The node that continues.
+        node: u16,
+    },
+    /// A node loses power and all data on its disk, and stays down. If it is started again, it keeps its name
+    /// but is a new incarnation.
+    Wipe {
+        /// The node that is wiped.
+        node: u16,
+    },
+    /// Messages from one node to another are lost from now on. The opposite direction is not affected.
+    Cut {
+        /// The index of the sending node, counted from 0.
+        from: u16,
+        /// The index of the receiving node, counted from 0.
+        to: u16,
+    },
+    /// Ends a cut: messages from one node to another arrive again.
+    Reconnect {
+        /// The index of the sending node, counted from 0.
+        from: u16,
+        /// The index of the receiving node, counted from 0.
+        to: u16,
+    },
+    /// Splits the network into groups. Only nodes of the same group can reach each other.
+    Partition {
+        /// The group of each node, by the node's index.
+        groups: Vec<u8>,
+    },
+    /// Ends all cuts and partitions.
+    Heal,
+    /// Changes the settings of the network for messages sent from now on.
+    Network(NetworkConfig),
+    /// Gives one direction of a link its own settings, or removes them.
+    Link {
+        /// The index of the sending node, counted from 0.
+        from: u16,
+        /// The index of the receiving node, counted from 0.
+        to: u16,
+        /// The new settings; `None` returns to those of the network.
+        own: Option<LinkConfig>,
+    },
+    /// Drops one message that is under way.
+    Lose {
+        /// The number of the message ([`crate::InFlight::number`]).
+        message: u64,
+    },
+    /// Delays one message that is under way. Later messages may overtake it.
+    Delay {
+        /// The number of the message ([`crate::InFlight::number`]).
+        message: u64,
+        /// How much later it arrives.
+        by: Micros,
+    },
+    /// An operator changes settings of the cluster.
+    Set {
+        /// The node that receives the request.
+        node: u16,
+        /// The settings to change, with their new values.
+        changes: Vec<(Setting, u64)>,
+    },
+    /// Limits the free space of a node's disk, regardless of how much is stored there.
+    Fill {
+        /// The node whose disk fills up.
+        node: u16,
+        /// The number of bytes that can still be written.
+        free: u64,
+    },
+    /// Ends all shortages of a node's disk: it has room again, files can be created, and a pending failure of
+    /// a sync or a read is cancelled.
+    Free {
+        /// The node whose disk is freed.
+        node: u16,
+    },
+    /// Sets how long each sync and each job of a node takes.
+    Slow {
+        /// The node whose disk changes its speed.
+        node: u16,
+        /// The new duration.
+        wait: Micros,
+    },
+    /// Flips a bit of a file on a node's disk. The damage is durable.
+    Flip {
+        /// The node whose disk is damaged.
+        node: u16,
+        /// The damaged file.
+        file: FileId,
+        /// The position of the damaged byte, counted from 0.
+        offset: u64,
+        /// The bit within that byte, from 0 to 7.
+        bit: u8,
+    },
+    /// The next sync of a node fails, whether of its log or of a file that a job writes. The affected writes
+    /// never become durable.
+    FailSync {
+        /// The node whose sync fails.
+        node: u16,
+    },
+    /// The next time that a node reads a table, it gets bytes from the wrong place.
+    Misread {
+        /// The node that reads wrong bytes.
+        node: u16,
+    },
+    /// Changes the speed of a node's clocks.
+    Drift {
+        /// The node whose clocks drift.
+        node: u16,
+        /// The deviation in parts per million; negative if the clocks run slow.
+        ppm: i32,
+    },
+    /// Changes the wall-clock time of a node.
+    Jump {
+        /// The node whose clock jumps.
+        node: u16,
+        /// The change in microseconds; negative to go back.
+        by: i64,
+    },
+    /// Changes what the generated clients do.
+    Workload(Workload),
+    /// A client sends a request to a node.
+    Client {
+        /// The generated client that sends the request; `None` for a separate client.
+        client: Option<u16>,
+        /// The node that receives the request.
+        node: u16,
+        /// What the client asks for.
+        operation: ClientOperation,
+    },
+    /// An operator asks a node to remove another one from the cluster.
+    Remove {
+        /// The node to remove.
+        node: u16,
+        /// The node that receives the request.
+        by: u16,
+        /// Whether to remove the node at once, without moving its data to other members first.
+        force: bool,
+    },
+    /// A node cannot create any more files, as if its process had run out of file descriptors. [`Self::Free`]
+    /// ends this.
+    Exhaust {
+        /// The node that can no longer create files.
+        node: u16,
+    },
+    /// Sets the share of the generated clients' operations that use the `causal` keyspace.
+    CausalShare(Ratio),
+    /// An operator divides the `causal` keyspace anew.
+    Reshard {
+        /// The node that receives the request.
+        node: u16,
+        /// The new number of shards.
+        shards: u32,
+    },
+    /// An operator moves a node into a shard of the `causal` keyspace.
+    AddReplica {
+        /// The node to move.
+        node: u16,
+        /// The node that receives the request.
+        by: u16,
+        /// The number of the shard, counted from 0.
+        shard: u32,
+    },
+    /// Restarts all nodes with zones, weights and lowered limits that follow from the seed. From then on, links that
+    /// are not in use become dormant.
+    Vary,
+    /// Starts or stops further clients, which send batches, conditional writes, scans and watches.
+    MixedClients(bool),
+    /// Limits the bandwidth of each direction of each link.
+    Bandwidth {
+        /// In bytes; 0 removes the limit.
+        per_second: u32,
+        /// How many bytes may wait. If there are more, the connection is closed and opened again.
+        queue: u32,
+    },
+    /// Tells a node that it is going to be stopped, so that it hands over its work. It runs until it crashes.
+    Stop {
+        /// The node.
+        node: u16,
+    },
+    /// A new machine starts, and its node joins the cluster. It gets the next free index.
+    Add,
+    /// Restarts a new cluster with the layout of a real one.
+    Arrange(Box<Arrangement>),
+    /// Gives one message that is under way another time of arrival, which may also be earlier.
+    Reschedule {
+        /// The number of the message ([`crate::InFlight::number`]).
+        message: u64,
+        /// How long it takes from now.
+        after: Micros,
+    },
+    /// From now on, a crash loses all writes that were not synced, and not only a random part of them.
+    WorstCrashes,
+    /// Takes an image of a node's disk, like a snapshot of its machine. It replaces the previous image.
+    TakeImage {
+        /// The node, running or not.
+        node: u16,
+    },
+    /// A node loses power and stays down. Its disk returns to its image.
+    Revert {
+        /// The node whose disk goes back in time.
+        node: u16,
+        /// The only file that does; `None` for all.
+        file: Option<FileId>,
+    },
+    /// A node loses power and stays down. One of its files loses its end, although that was synced.
+    Shorten {
+        /// The node whose disk is damaged.
+        node: u16,
+        /// The damaged file.
+        file: FileId,
+        /// The position of the first lost byte.
+        offset: u64,
+        /// Whether the file keeps its length, with zeros from there on.
+        zeros: bool,
+    },
+}
+
+/// What a client asks for in a simulated run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientOperation {
+    /// Reads a key.
+    Get {
+        /// The key to read.
+        key: Bytes,
+    },
+    /// Writes a key, replacing the values that a read quorum returns.
+    Put {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+    },
+    /// Deletes a key, replacing the values that a read quorum returns.
+    Delete {
+        /// The key to delete.
+        key: Bytes,
+    },
+    /// An operation in the `strong` keyspace. Generated clients with odd numbers send their writes in
+    /// sessions.
+    Strong(StrongOperation),
+    /// An operation in the `causal` keyspace. A client with a number sends everything it has seen as its context.
+    Causal(CausalOperation),
+}
+
+/// A client's operation in the `causal` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CausalOperation {
+    /// Reads a key.
+    Get {
+        /// The key to read.
+        key: Bytes,
+    },
+    /// Writes a key.
+    Put {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+    },
+    /// Deletes a key.
+    Delete {
+        /// The key to delete.
+        key: Bytes,
+    },
+}
+
+/// A client's operation in the `strong` keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StrongOperation {
+    /// Reads a key.
+    Get {
+        /// The key to read.
+        key: Bytes,
+    },
+    /// Writes a key.
+    Put {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+    },
+    /// Deletes a key.
+    Delete {
+        /// The key to delete.
+        key: Bytes,
+    },
+    /// Writes a key that expires.
+    PutFor {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+        /// How long the value exists.
+        ttl: Micros,
+    },
+    /// Writes a key if it has not changed.
+    PutIf {
+        /// The key to write.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+        /// The revision that the key must have; `None` if it must be absent.
+        revision: Option<Revision>,
+    },
+}
+
+impl Action {
+    /// Whether it makes a table return other bytes than those that were written.
+    #[must_use]
+    pub fn damages_table(&self) -> bool {
+        match self {
+            Self::Flip { .. } | Self::Misread { .. } => true,
+            Self::Revert { file: Some(file), .. } | Self::Shorten { file, .. } => {
+                file.kind() == Some(FileKind::Table)
+            }
+            _ => false,
+        }
+    }
+
+    /// The node that the action affects; `None` if it is not about a single node.
+    #[must_use]
+    pub fn node(&self) -> Option<u16> {
+        match self {
+            Self::Crash { node }
+            | Self::Restart { node }
+            | Self::Pause { node }
+            | Self::Resume { node }
+            | Self::Wipe { node }
+            | Self::Set { node, .. }
+            | Self::Fill { node, .. }
+            | Self::Exhaust { node }
+            | Self::Free { node }
+            | Self::Slow { node, .. }
+            | Self::Flip { node, .. }
+            | Self::FailSync { node }
+            | Self::Misread { node }
+            | Self::Drift { node, .. }
+            | Self::Jump { node, .. }
+            | Self::Remove { node, .. }
+            | Self::Reshard { node, .. }
+            | Self::AddReplica { node, .. }
+            | Self::Stop { node }
+            | Self::TakeImage { node }
+            | Self::Revert { node, .. }
+            | Self::Shorten { node, .. }
+            | Self::Client { node, .. } => Some(*node),
+            Self::Cut { .. }
+            | Self::Reconnect { .. }
+            | Self::Partition { .. }
+            | Self::Heal
+            | Self::Network(_)
+            | Self::Link { .. }
+            | Self::Lose { .. }
+            | Self::Delay { .. }
+            | Self::Reschedule { .. }
+            | Self::CausalShare(_)
+            | Self::Vary
+            | Self::Add
+            | Self::Arrange(_)
+            | Self::MixedClients(_)
+            | Self::WorstCrashes
+            | Self::Bandwidth { .. }
+            | Self::Workload(_) => None,
+        }
+    }
+}
+
+impl ClientOperation {
+    /// The key that the operation reads or changes.
+    #[must_use]
+    pub fn key(&self) -> &Bytes {
+        match self {
+            Self::Get { key } | Self::Put { key, .. } | Self::Delete { key } => key,
+            Self::Causal(
+                CausalOperation::Get { key }
+                | CausalOperation::Put { key, .. }
+                | CausalOperation::Delete { key },
+            ) => key,
+            Self::Strong(
+                StrongOperation::Get { key }
+                | StrongOperation::Put { key, .. }
+                | StrongOperation::Delete { key }
+                | StrongOperation::PutFor { key, .. }
+                | StrongOperation::PutIf { key, .. },
+            ) => key,
+        }
+    }
+
+    /// The value that the operation writes.
+    #[must_use]
+    pub fn value(&self) -> Option<&Bytes> {
+        match self {
+            Self::Put { value, .. }
+            | Self::Causal(CausalOperation::Put { value, .. })
+            | Self::Strong(
+                StrongOperation::Put { value, .. }
+                | StrongOperation::PutFor { value, .. }
+                | StrongOperation::PutIf { value, .. },
+            ) => Some(value),
+            _ => None,
+        }
+    }
+
+    /// The keyspace that the operation uses.
+    #[must_use]
+    pub fn keyspace(&self) -> Keyspace {
+        match self {
+            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Keyspace::Eventual,
+            Self::Strong(_) => Keyspace::Strong,
+            Self::Causal(_) => Keyspace::Causal,
+        }
+    }
+
+    /// The same operation in the `causal` keyspace, instead of the `eventual` one.
+    #[must_use]
+    pub fn in_causal(self) -> Self {
+        Self::Causal(match self {
+            Self::Get { key } => CausalOperation::Get { key },
+            Self::Put { key, value } => CausalOperation::Put { key, value },
+            Self::Delete { key } => CausalOperation::Delete { key },
+            Self::Strong(_) | Self::Causal(_) => return self,
+        })
+    }
+
+    /// Whether the operation uses the `strong` keyspace.
+    #[must_use]
+    pub fn is_strong(&self) -> bool {
+        matches!(self, Self::Strong(_))
+    }
+
+    /// The same operation in the `strong` keyspace. If a time to live is given, a value that is put expires
+    /// after it.
+    #[must_use]
+    pub fn in_strong_for(self, ttl: Option<Micros>) -> Self {
+        match (self.in_strong(), ttl) {
+            (Self::Strong(StrongOperation::Put { key, value }), Some(ttl)) => {
+                Self::Strong(StrongOperation::PutFor { key, value, ttl })
+            }
+            (operation, _) => operation,
+        }
+    }
+
+    /// The same operation in the `strong` keyspace.
+    #[must_use]
+    pub fn in_strong(self) -> Self {
+        Self::Strong(match self {
+            Self::Get { key } => StrongOperation::Get { key },
+            Self::Put { key, value } => StrongOperation::Put { key, value },
+            Self::Delete { key } => StrongOperation::Delete { key },
+            Self::Strong(operation) => operation,
+            Self::Causal(_) => return self,
+        })
+    }
+}
+
+/// An action with its time. It takes effect after all events that are due by then, and after earlier actions
+/// of the same time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimedAction {
+    /// The simulated time of the action.
+    pub at: Mono,
+    /// What is done.
+    pub action: Action,
+}

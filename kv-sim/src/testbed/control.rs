@@ -1,0 +1,307 @@
+//! What can be done to machines and links: starts, crashes, pauses, lost data, wrong clocks and delayed messages.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use kv_core::model::error::Unknown;
+use kv_core::model::id::{FileId, NodeId};
+use kv_core::model::limit::Scale;
+use kv_core::model::ring::Placement;
+use kv_core::model::time::Mono;
+use kv_core::node::survivor::{RecoveryError, Survivor};
+use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::{Job, StoreOptions};
+use serde::Serialize;
+
+use crate::testbed::arrangement::Arrangement;
+use crate::testbed::config::{ActionRefused, RandomSource, refuse};
+use crate::testbed::machine::Machine;
+use crate::testbed::network::Network;
+use crate::testbed::scheduled::Scheduled;
+use crate::testbed::{Listener, Testbed};
+
+impl Testbed {
+    pub(crate) fn machines_mut(&mut self) -> &mut [Machine] {
+        &mut self.machines
+    }
+
+    pub(crate) fn links_mut(&mut self) -> &mut Network {
+        &mut self.network
+    }
+
+    /// From now on, a crash loses everything that is not durable.
+    pub(crate) fn worsen_crashes(&mut self) {
+        self.has_worst_crashes = true;
+    }
+
+    pub(crate) fn start(&mut self, node: u16, listener: &mut dyn Listener) {
+        let listed = self.machines.iter().take(usize::from(self.founders.max(node + 1)));
+        let names = listed.map(|machine| machine.name().into()).collect();
+        let now = self.now;
+        self.mark(&(now, node, "start"));
+        if let Some(machine) = self.machines.get_mut(usize::from(node))
+            && machine.start(&self.config, names, machine.clocks.at(now))
+        {
+            return self.renew(node, listener);
+        }
+        listener.started(node, self.node_id(node));
+        self.drain(node, listener);
+        self.connect(node);
+    }
+
+    pub(crate) fn crash(&mut self, node: u16, listener: &mut dyn Listener) {
+        self.mark(&(self.now, node, "crash"));
+        let job = |event: &Scheduled| match event {
+            Scheduled::Job { node: on, job, .. } if *on == node => Some(Job::clone(job)),
+            _ => None,
+        };
+        let mut jobs: Vec<Job> = self.queue.entries().filter_map(job).collect();
+        jobs.extend(self.abandon(node).iter().filter_map(job));
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            if self.has_worst_crashes {
+                machine.disk = machine.disk.durable();
+                jobs.clear();
+            }
+            machine.crash(jobs.iter());
+        }
+        self.queue.withdraw_all(|event| event.is_lost_in_crash(node));
+        for other in (0..self.nodes()).filter(|other| *other != node) {
+            self.network.abandon_if_dormant(self.now, node, other);
+        }
+        self.network.forget(node);
+        listener.stopped(self, node, &Unknown::Crashed);
+        self.connect(node);
+    }
+
+    /// Removes the events that have waited for a paused node, because it crashes. Returns them.
+    fn abandon(&mut self, node: u16) -> Vec<Scheduled> {
+        let machine = self.machines.get_mut(usize::from(node));
+        let waiting =
+            machine.map_or_else(Vec::new, |machine| core::mem::take(&mut machine.waiting));
+        for event in &waiting {
+            if let Scheduled::Arrival { number, .. } = event {
+                drop(self.network.arrive(*number));
+            }
+        }
+        waiting
+    }
+
+    pub(crate) fn pause(&mut self, node: u16) {
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            machine.paused = true;
+        }
+    }
+
+    /// Handles everything that has arrived since the node was paused, in order.
+    pub(crate) fn resume(&mut self, node: u16, listener: &mut dyn Listener) {
+        let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
+        machine.paused = false;
+        for event in core::mem::take(&mut machine.waiting) {
+            self.handle_event(event, listener);
+        }
+        self.set_timer(node);
+        self.connect(node);
+    }
+
+    pub(crate) fn add_machine(&mut self, listener: &mut dyn Listener) {
+        let index = self.nodes();
+        let is_recorded = !self.journals(0).is_empty();
+        self.machines.push(Machine::new(index, self.config(), is_recorded));
+        self.indices.insert(self.node_id(index), index);
+        self.start(index, listener);
+    }
+
+    /// Gives the machines a random weight each, or three zones in turn. This takes effect when their nodes start.
+    pub(crate) fn place(&mut self, weighted: bool, zoned: bool, rng: &mut Rng) {
+        for (index, machine) in self.machines.iter_mut().enumerate() {
+            let weight = if weighted { rng.between(1, 3) as u8 } else { 1 };
+            let zone = if zoned { format!("zone-{}", index % 3) } else { String::new() };
+            machine.placement = Placement { weight, zone };
+        }
+    }
+
+    pub(crate) fn vary(&mut self, listener: &mut dyn Listener) {
+        let mut rng = RandomSource::Shape.generator(self.config().seed);
+        self.place(rng.below(3) == 0, rng.below(3) > 0, &mut rng);
+        let scale = if rng.below(4) == 0 { Scale::Full } else { Scale::Random(rng.any()) };
+        self.machines.iter_mut().for_each(|machine| machine.scale = scale);
+        self.network.has_dormant_links = true;
+        self.is_varied = true;
+        let running: Vec<u16> = (0..self.nodes()).filter(|node| self.is_up(*node)).collect();
+        running.iter().for_each(|node| self.crash(*node, listener));
+        running.iter().for_each(|node| self.start(*node, listener));
+    }
+
+    pub(crate) fn arrange(
+        &mut self,
+        arrangement: &Arrangement,
+        listener: &mut dyn Listener,
+    ) -> Result<(), ActionRefused> {
+        let failed = |error: RecoveryError| ActionRefused(error.to_string());
+        let ids: Vec<NodeId> = self.machines.iter().map(|machine| machine.id).collect();
+        let layout = self.layout().cloned().and_then(|layout| arrangement.applied_to(layout, &ids));
+        let Some(layout) = layout else {
+            return refuse(
+                "arrange needs a settled cluster, and a valid entry for each of its nodes, partitions and shards",
+            );
+        };
+        (0..self.nodes()).for_each(|node| self.crash(node, listener));
+        let first = &mut self.machines[0];
+        let mut survivor =
+            Survivor::read(StoreOptions::SIMULATED, &first.release, &first.disk).map_err(failed)?;
+        survivor.layout = layout;
+        survivor.recover(&ids.into_iter().collect(), 0, &mut first.disk).map_err(failed)?;
+        for (node, placement) in (0..).zip(&arrangement.placements) {
+            self.machines[usize::from(node)].placement = placement.clone();
+            self.start(node, listener);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn wipe(&mut self, node: u16, listener: &mut dyn Listener) {
+        if self.is_up(node) {
+            self.crash(node, listener);
+        }
+        self.mark(&(self.now(), node, "wipe"));
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            machine.wipe();
+        }
+    }
+
+    pub(crate) fn take_image(&mut self, node: u16) {
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            machine.image = Some(machine.disk.clone());
+        }
+    }
+
+    pub(crate) fn revert(&mut self, node: u16, file: Option<FileId>, listener: &mut dyn Listener) {
+        self.lose_data(node, listener, |Machine { disk, image, .. }| {
+            image.iter().for_each(|image| disk.revert(file, image));
+        });
+    }
+
+    pub(crate) fn shorten(
+        &mut self,
+        node: u16,
+        file: FileId,
+        offset: u64,
+        zeros: bool,
+        listener: &mut dyn Listener,
+    ) {
+        self.lose_data(node, listener, |machine| machine.disk.lose_end(file, offset, zeros));
+    }
+
+    /// Sets the files of a node aside, and starts it as a new incarnation.
+    pub(super) fn renew(&mut self, node: u16, listener: &mut dyn Listener) {
+        self.lose_data(node, listener, |machine| {
+            let files = machine.disk.clone();
+            machine.wipe();
+            machine.outdated = Some(files);
+        });
+        self.start(node, listener);
+    }
+
+    /// Returns the files that a stopped node has set aside to their place, as `kv recover` does.
+    pub(crate) fn put_back(&mut self, node: u16) {
+        if let Some(machine) = self.machines.get_mut(usize::from(node))
+            && let Some(files) = machine.outdated.take()
+        {
+            machine.disk = files;
+        }
+    }
+
+    fn lose_data(
+        &mut self,
+        node: u16,
+        listener: &mut dyn Listener,
+        lose: impl FnOnce(&mut Machine),
+    ) {
+        if self.is_up(node) {
+            self.crash(node, listener);
+        }
+        self.mark(&(self.now(), node, "lose data"));
+        listener.loses_data(self, node);
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            lose(machine);
+        }
+    }
+
+    pub(crate) fn change_disk(&mut self, node: u16, change: impl FnOnce(&mut MemoryDisk)) {
+        self.change_machine(node, |machine| change(&mut machine.disk));
+    }
+
+    pub(crate) fn change_machine(&mut self, node: u16, change: impl FnOnce(&mut Machine)) {
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            change(machine);
+        }
+    }
+
+    pub(crate) fn drift(&mut self, node: u16, ppm: i32) {
+        let now = self.now();
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            machine.clocks.run(now, ppm);
+        }
+        // The node's next deadline is now at another simulated time.
+        self.set_timer(node);
+    }
+
+    /// Changes when a message arrives.
+    pub(crate) fn reschedule(&mut self, message: u64, change: impl FnOnce(Mono) -> Mono) {
+        self.queue.withdraw_all(
+            |event| matches!(event, Scheduled::Arrival { number, .. } if *number == message),
+        );
+        let flight = self.network.find(self.now(), message);
+        let Ok(to) = flight.map(|flight| flight.to) else { return };
+        if let Some(at) = self.network.reschedule(message, change) {
+            self.queue.enter(at, Scheduled::Arrival { to, number: message });
+        }
+    }
+
+    pub(crate) fn reconnect(&mut self, from: u16, to: u16) {
+        self.network.reconnect(from, to);
+        self.connect(from);
+    }
+
+    pub(crate) fn partition(&mut self, groups: Vec<u8>) {
+        self.network.partition(self.now, groups);
+        self.connect_all();
+    }
+
+    pub(crate) fn heal(&mut self) {
+        if self.network.heal() {
+            self.connect_all();
+        }
+    }
+
+    fn connect_all(&mut self) {
+        for node in 0..self.nodes() {
+            self.connect(node);
+        }
+    }
+
+    /// Opens and closes the links of a node to match which nodes run and which links are cut.
+    pub(super) fn connect(&mut self, node: u16) {
+        for other in (0..self.nodes()).filter(|other| *other != node) {
+            let machines = &self.machines;
+            let hello = |index: u16| {
+                machines
+                    .get(usize::from(index))
+                    .and_then(Machine::node)
+                    .map(|node| Arc::new(node.hello()))
+            };
+            let runs = [self.is_up(node), self.is_up(other)];
+            let awake = !self.is_paused(node) && !self.is_paused(other);
+            for (at, notice) in self.network.connect(self.now, (node, other), runs, hello, awake) {
+                self.queue.enter(at, Scheduled::Notice(notice));
+            }
+        }
+    }
+
+    /// Adds something to the hash that is not an input of a node.
+    fn mark(&mut self, what: &impl Serialize) {
+        self.hash.take(what);
+    }
+}

@@ -1,0 +1,336 @@
+//! What can be read from a testbed: the run, the machines, the stored data and the network. Nothing here changes a run.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::health::{Diagnosis, Topology, diagnose};
+use kv_core::model::Keyspace;
+use kv_core::model::causality::{self, Version};
+use kv_core::model::id::{Index, NodeId, Revision, ShardId};
+use kv_core::model::message::Message;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::model::version::{Dot, Object};
+use kv_core::node::{Node, NodeView};
+use kv_core::storage::disk::memory::MemoryDisk;
+
+use crate::testbed::action::{Run, TimedAction};
+use crate::testbed::clock::Clocks;
+use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig};
+use crate::testbed::durable_disk::Image;
+use crate::testbed::journal::Recorder;
+use crate::testbed::machine::{Machine, State};
+use crate::testbed::network::{InFlight, Network};
+use crate::testbed::{Testbed, TraceEntry};
+
+impl Testbed {
+    /// The configuration that the run began with.
+    #[must_use]
+    pub fn config(&self) -> &SimConfig {
+        &self.config
+    }
+
+    /// The simulated time since the beginning of the run.
+    #[must_use]
+    pub fn now(&self) -> Mono {
+        self.now
+    }
+
+    /// When the next simulator event is due, if there is one.
+    #[must_use]
+    pub fn next_due(&self) -> Option<Mono> {
+        self.queue.next()
+    }
+
+    /// A rolling hash over every input and output of every node, their times, and everything written to a
+    /// disk. Runs with equal hashes took the same course.
+    #[must_use]
+    pub fn hash(&self) -> u64 {
+        self.hash.value()
+    }
+
+    /// The number of simulator events so far.
+    #[must_use]
+    pub fn steps(&self) -> u64 {
+        self.steps
+    }
+
+    /// Every action done to the world, in order.
+    #[must_use]
+    pub fn actions(&self) -> &[TimedAction] {
+        &self.actions
+    }
+
+    /// The run so far, as a share link stores it.
+    #[must_use]
+    pub fn run(&self) -> Run {
+        Run {
+            config: self.config.clone(),
+            actions: self.actions.clone(),
+            until: self.now,
+            steps: self.steps,
+            hash: self.hash(),
+        }
+    }
+
+    /// The events from this index on, as far as they are still kept. The latest 10,000 always are.
+    pub fn trace_since(&self, index: u64) -> impl Iterator<Item = &TraceEntry> {
+        self.trace.since(index)
+    }
+
+    /// The number of events so far, which is the index of the next one.
+    #[must_use]
+    pub fn trace_len(&self) -> u64 {
+        self.trace.end()
+    }
+
+    /// Estimates how much memory a clone takes, in multiples of what one node takes.
+    pub(crate) fn weight(&self) -> usize {
+        /// The number of messages that take as much memory as a node.
+        const MESSAGES: usize = 200;
+        /// The number of Raft log entries that take as much memory as a node.
+        const ENTRIES: usize = 1_000;
+        let waiting = self.machines.iter().map(|machine| machine.waiting.len()).sum::<usize>();
+        let entries =
+            self.machines.iter().filter_map(Machine::node).map(Node::log_entries).sum::<u64>();
+        self.machines.len()
+            + (self.network.weight() + waiting) / MESSAGES
+            + entries as usize / ENTRIES
+    }
+
+    /// The number of nodes, running or not.
+    #[must_use]
+    pub fn nodes(&self) -> u16 {
+        self.machines.len() as u16
+    }
+
+    /// The node with this index, if it is running.
+    #[must_use]
+    pub fn node(&self, index: u16) -> Option<&Node> {
+        self.machines.get(usize::from(index)).and_then(Machine::node)
+    }
+
+    /// The id of a node, running or not. Returns the default id if there is no such node.
+    #[must_use]
+    pub fn node_id(&self, index: u16) -> NodeId {
+        self.machines.get(usize::from(index)).map_or_else(NodeId::default, |machine| machine.id)
+    }
+
+    /// The index of the node with this id.
+    #[must_use]
+    pub fn index_of(&self, id: NodeId) -> Option<u16> {
+        self.indices.get(&id).copied()
+    }
+
+    /// Whether a node is running.
+    #[must_use]
+    pub fn is_up(&self, index: u16) -> bool {
+        self.node(index).is_some()
+    }
+
+    /// Why a node could not start from its disk, if that happened.
+    #[must_use]
+    pub fn failure(&self, index: u16) -> Option<&str> {
+        match &self.machines.get(usize::from(index))?.state {
+            State::Failed(reason) => Some(reason),
+            State::Running(_) | State::Down => None,
+        }
+    }
+
+    /// The disk of a node, running or not.
+    #[must_use]
+    pub fn disk(&self, index: u16) -> Option<&MemoryDisk> {
+        self.machines.get(usize::from(index)).map(|machine| &machine.disk)
+    }
+
+    /// The journals of a node, one for each start, oldest first. Empty unless the world is recorded.
+    #[must_use]
+    pub fn journals(&self, index: u16) -> &[Recorder] {
+        self.machines.get(usize::from(index)).map_or(&[], Machine::journals)
+    }
+
+    /// Whether a node is paused.
+    #[must_use]
+    pub fn is_paused(&self, index: u16) -> bool {
+        self.machines.get(usize::from(index)).is_some_and(|machine| machine.paused)
+    }
+
+    /// The clocks of a node, running or not.
+    #[must_use]
+    pub fn clocks(&self, index: u16) -> Option<&Clocks> {
+        self.machines.get(usize::from(index)).map(|machine| &machine.clocks)
+    }
+
+    /// How long each sync and each job of a node takes.
+    #[must_use]
+    pub fn sync_time(&self, index: u16) -> Option<Micros> {
+        self.machines.get(usize::from(index)).map(|machine| machine.disk_delay)
+    }
+
+    /// The zone of a node; empty if it has none.
+    #[must_use]
+    pub fn zone(&self, index: u16) -> &str {
+        self.machines.get(usize::from(index)).map_or("", |machine| &machine.placement.zone)
+    }
+
+    /// The state of a node for display, as of its own clock, if it is running.
+    #[must_use]
+    pub fn view(&self, index: u16) -> Option<NodeView> {
+        let machine = self.machines.get(usize::from(index))?;
+        Some(machine.node()?.view(machine.clocks.at(self.now()).mono))
+    }
+
+    /// The files that a node has set aside, because its data folder was outdated.
+    #[must_use]
+    pub fn outdated_files(&self, node: u16) -> Option<&MemoryDisk> {
+        self.machines.get(usize::from(node))?.outdated.as_ref()
+    }
+
+    pub(crate) fn has_image(&self, node: u16) -> bool {
+        self.machines.get(usize::from(node)).is_some_and(|machine| machine.image.is_some())
+    }
+
+    /// The latest layout that a running node knows.
+    #[must_use]
+    pub fn layout(&self) -> Option<&Layout> {
+        let layouts = (0..self.nodes()).filter_map(|node| self.node(node)?.layout());
+        layouts.max_by_key(|layout| layout.epoch)
+    }
+
+    /// The nodes that should store a key in that layout, in the order of their indices.
+    #[must_use]
+    pub fn replicas(&self, keyspace: Keyspace, key: &[u8]) -> Vec<u16> {
+        let Some(layout) = self.layout() else { return Vec::new() };
+        let ids: Vec<NodeId> = match (keyspace, layout.shard_of(key)) {
+            (Keyspace::Eventual, _) => layout.owners(layout.ring.partition_of(key)),
+            (Keyspace::Strong, Some(shard)) => layout.holders(shard).collect(),
+            (Keyspace::Strong, None) => Vec::new(),
+            (Keyspace::Causal, _) => layout.causal.replicas(causality::partition_of(key)).collect(),
+        };
+        (0..self.nodes()).filter(|node| ids.contains(&self.node_id(*node))).collect()
+    }
+
+    /// The diagnosis of the member with this index; `None` unless it is awake. As on a server, reports reach it
+    /// directly or through one other member.
+    #[must_use]
+    pub fn diagnosis(&self, observer: u16) -> Option<Diagnosis> {
+        let is_awake = |node: u16| self.is_up(node) && !self.is_paused(node);
+        let talk =
+            |one, other| is_awake(other) && !self.is_cut(one, other) && !self.is_cut(other, one);
+        let is_reached =
+            |node: &u16| (0..self.nodes()).any(|via| talk(observer, via) && talk(via, *node));
+        let report = |node| {
+            let mut report = self.node(node)?.report(self.clocks(node)?.at(self.now()).mono)?;
+            // A simulated cut only loses messages. A server closes such a link when its pings stay unanswered.
+            let cut_off = (0..self.nodes())
+                .filter(|other| self.is_cut(node, *other) || self.is_cut(*other, node));
+            report
+                .unlinked
+                .extend(cut_off.map(|other| self.machines[usize::from(other)].name().into()));
+            Some(report)
+        };
+        let reports: Vec<_> = (0..self.nodes()).filter(is_reached).filter_map(report).collect();
+        let node = self.node(observer).filter(|_| is_awake(observer))?;
+        Some(diagnose(&Topology::of(node.layout()?, node.settings()), &reports))
+    }
+
+    /// What a node stores under a key of the `eventual` keyspace, if it is running.
+    #[must_use]
+    pub fn object(&self, index: u16, key: &[u8]) -> Option<Object> {
+        let machine = self.machines.get(usize::from(index))?;
+        machine.disk.inspect(|disk| machine.node()?.object(key, disk))
+    }
+
+    /// Whether a running node cannot tell what it stores under a key because its disk is damaged there.
+    #[must_use]
+    pub fn is_lost(&self, index: u16, key: &[u8]) -> bool {
+        let machine = self.machines.get(usize::from(index));
+        machine.is_some_and(|machine| {
+            machine.node().is_some_and(|node| machine.disk.inspect(|disk| node.is_lost(key, disk)))
+        })
+    }
+
+    /// Whether a node would have a write of `eventual` after a power failure, or know that it was replaced. This opens
+    /// its store, which is slow.
+    #[must_use]
+    pub fn is_on_disk(&self, node: u16, key: &[u8], dot: Dot) -> bool {
+        self.disk(node).is_some_and(|it| Image::of(it).has_seen(self.config().partitions, key, dot))
+    }
+
+    /// The shards that a node has, each with the index of the last applied entry and a digest of its state.
+    #[must_use]
+    pub fn shards(&self, index: u16) -> Vec<(ShardId, Index, u64)> {
+        let machine = self.machines.get(usize::from(index));
+        machine.and_then(|machine| Some(machine.node()?.shards(&machine.disk))).unwrap_or_default()
+    }
+
+    /// The revision and the value that a running node has applied under a key of the `strong` keyspace.
+    #[must_use]
+    pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Revision, Vec<u8>)> {
+        self.disk(index)?.inspect(|disk| self.node(index)?.strong_value(key, disk))
+    }
+
+    /// The write that a running node has applied under a causal key.
+    #[must_use]
+    pub fn causal_version(&self, node: u16, key: &[u8]) -> Option<Version> {
+        self.disk(node)?.inspect(|disk| self.node(node)?.causal_version(key, disk))
+    }
+
+    /// The value of that write.
+    #[must_use]
+    pub fn causal_value(&self, node: u16, key: &[u8]) -> Option<Bytes> {
+        self.causal_version(node, key)?.value
+    }
+
+    /// The number of causal writes that a node holds back until it has what they depend on.
+    #[must_use]
+    pub fn causal_held(&self, node: u16) -> usize {
+        self.node(node).map_or(0, Node::causal_held)
+    }
+
+    /// The current settings of the network.
+    #[must_use]
+    pub fn network(&self) -> NetworkConfig {
+        self.network.config
+    }
+
+    /// Whether a cut or a partition stops messages from one node to another.
+    #[must_use]
+    pub fn is_cut(&self, from: u16, to: u16) -> bool {
+        self.network.is_cut(from, to)
+    }
+
+    /// The settings of one direction of a link, if it has its own.
+    #[must_use]
+    pub fn link_config(&self, from: u16, to: u16) -> Option<LinkConfig> {
+        self.network.own(from, to)
+    }
+
+    /// All messages under way. A lost message stays listed until it would have arrived.
+    pub fn in_flight(&self) -> impl Iterator<Item = &InFlight> {
+        self.network.in_flight()
+    }
+
+    /// The messages under way whose numbers are above this one, with their contents.
+    pub fn sent_after(&self, number: u64) -> impl Iterator<Item = (&InFlight, &Message)> {
+        self.network.sent_after(number)
+    }
+
+    /// The message with this number, if it is under way.
+    #[must_use]
+    pub fn message(&self, number: u64) -> Option<&InFlight> {
+        self.network.message(number)
+    }
+
+    pub(crate) fn machines(&self) -> &[Machine] {
+        &self.machines
+    }
+
+    pub(crate) fn links(&self) -> &Network {
+        &self.network
+    }
+
+    pub(crate) fn is_varied(&self) -> bool {
+        self.is_varied
+    }
+}

@@ -1,0 +1,218 @@
+//! One simulated machine: its disk, its clocks, and the node that runs on it. The disk and the clocks survive
+//! crashes.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use kv_core::io::{Boot, Founding, Input, Output};
+use kv_core::model::id::NodeId;
+use kv_core::model::limit::Scale;
+use kv_core::model::release::{ClusterVersion, Release};
+use kv_core::model::ring::Placement;
+use kv_core::model::ring::sharding::ContextKey;
+use kv_core::model::time::{Micros, Now};
+use kv_core::node::{Node, OpenError};
+use kv_core::rng::Rng;
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::{Job, StoreOptions};
+
+use crate::testbed::clock::Clocks;
+use crate::testbed::config::{RandomSource, SimConfig};
+use crate::testbed::journal::{BYTES_MAX, Recorder, RecordingDisk};
+use crate::testbed::queue::Ticket;
+use crate::testbed::scheduled::Scheduled;
+
+/// Whether journals can be recorded. This is a constant, so builds without the feature contain no code for
+/// it.
+const RECORDS: bool = cfg!(feature = "journals");
+
+#[derive(Clone, Debug)]
+pub(crate) struct Machine {
+    pub(crate) id: NodeId,
+    name: String,
+    /// The address that the node states at its next start.
+    pub(crate) address: String,
+    pub(crate) placement: Placement,
+    pub(crate) scale: Scale,
+    /// The program that the node runs at its next start.
+    pub(crate) release: Release,
+    pub(super) state: State,
+    pub(crate) disk: MemoryDisk,
+    /// What the disk may return to.
+    pub(super) image: Option<MemoryDisk>,
+    /// The files that were set aside, because the node had found them outdated.
+    pub(super) outdated: Option<MemoryDisk>,
+    /// How long each sync and each job takes.
+    pub(crate) disk_delay: Micros,
+    pub(crate) clocks: Clocks,
+    /// Whether the node's process is paused.
+    pub(super) paused: bool,
+    /// The events that have arrived since the node was paused, in order.
+    pub(super) waiting: Vec<Scheduled>,
+    /// The queue entry of the node's next deadline, if it has one.
+    pub(super) timer: Option<Ticket>,
+    /// One journal for each start of the node; `None` if it is not recorded.
+    journals: Option<Vec<Recorder>>,
+    entropy: Rng,
+    crashes: Rng,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum State {
+    Running(Box<Node>),
+    Down,
+    /// The node could not start from its disk, for this reason.
+    Failed(String),
+}
+
+impl Machine {
+    /// Creates a machine that is switched off.
+    pub(crate) fn new(index: u16, config: &SimConfig, recorded: bool) -> Self {
+        let seed = config.seed;
+        let name = format!("n{}", u32::from(index) + 1);
+        Self {
+            id: NodeId::of_name(&name),
+            address: format!("{name}:7000"),
+            name,
+            placement: Placement::default(),
+            scale: Scale::Full,
+            release: release(ClusterVersion::NEWEST),
+            state: State::Down,
+            disk: MemoryDisk::default(),
+            image: None,
+            outdated: None,
+            disk_delay: config.sync,
+            clocks: Clocks::default(),
+            paused: false,
+            waiting: Vec::new(),
+            timer: None,
+            journals: recorded.then(Vec::new),
+            entropy: RandomSource::Entropy(index).generator(seed),
+            crashes: RandomSource::Crash(index).generator(seed),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn node(&self) -> Option<&Node> {
+        match &self.state {
+            State::Running(node) => Some(node),
+            State::Down | State::Failed(_) => None,
+        }
+    }
+
+    /// Starts the node from its disk. `nodes` lists the names of all nodes of the cluster. Returns whether the
+    /// node has found its folder outdated.
+    pub(crate) fn start(&mut self, config: &SimConfig, nodes: Vec<String>, now: Now) -> bool {
+        let boot = Boot {
+            name: self.name.clone(),
+            address: self.address.clone(),
+            entropy: self.entropy.any(),
+            context_key: ContextKey::default(),
+            partitions: config.partitions,
+            shards: config.shards,
+            founding: if self.outdated.is_some() {
+                Founding::Join
+            } else {
+                Founding::Listed { nodes }
+            },
+            placement: self.placement.clone(),
+            storage: StoreOptions::SIMULATED,
+            scale: self.scale,
+            release: self.release.clone(),
+        };
+        if let Some(journals) = self.journals.as_mut().filter(|_| RECORDS) {
+            journals.push(Recorder::new(boot.clone(), now, BYTES_MAX));
+        }
+        let recorder = latest(&mut self.journals).map(|recorder| &*recorder);
+        let opened = match RECORDS {
+            true => Node::open(boot, now, &mut RecordingDisk::new(&mut self.disk, recorder)),
+            false => Node::open(boot, now, &mut self.disk),
+        };
+        let is_outdated = matches!(opened, Err(OpenError::Outdated(_)));
+        self.state = match opened {
+            Ok(node) => State::Running(Box::new(node)),
+            Err(error) => {
+                let reason = error.to_string();
+                if let Some(recorder) = latest(&mut self.journals) {
+                    recorder.refused(&reason);
+                    recorder.done();
+                }
+                State::Failed(reason)
+            }
+        };
+        is_outdated
+    }
+
+    /// Passes an input to the node, if it is running.
+    pub(crate) fn handle(&mut self, now: Now, input: Input) {
+        let State::Running(node) = &mut self.state else { return };
+        let mut recorder = latest(&mut self.journals);
+        if let Some(recorder) = &mut recorder {
+            recorder.input(now, &input);
+        }
+        match RECORDS {
+            true => node.handle(
+                now,
+                input,
+                &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()),
+            ),
+            false => node.handle(now, input, &mut self.disk),
+        }
+    }
+
+    /// The next output of the node, if it is running and has one.
+    pub(crate) fn poll(&mut self) -> Option<Output> {
+        let State::Running(node) = &mut self.state else { return None };
+        let output = node.poll();
+        if let Some(recorder) = latest(&mut self.journals) {
+            match &output {
+                Some(output) => recorder.output(output),
+                None => recorder.done(),
+            }
+        }
+        output
+    }
+
+    /// One journal for each start of the node. Empty if it is not recorded.
+    pub(crate) fn journals(&self) -> &[Recorder] {
+        self.journals.as_deref().unwrap_or_default()
+    }
+
+    /// Replaces the disk with an empty one. The node stays down.
+    pub(crate) fn wipe(&mut self) {
+        self.state = State::Down;
+        self.disk.wipe();
+        (self.image, self.outdated) = (None, None);
+    }
+
+    /// Loses power. The given jobs were in progress, so the disk first gets a random part of their effects.
+    pub(crate) fn crash<'a>(&mut self, jobs: impl Iterator<Item = &'a Job>) {
+        self.state = State::Down;
+        self.timer = None;
+        self.paused = false;
+        for job in jobs {
+            let mut finished = self.disk.clone();
+            drop(job.run(&mut finished));
+            let operations = finished.operations() - self.disk.operations();
+            self.disk.fail_power_after(self.crashes.below(operations + 1));
+            drop(job.run(&mut self.disk));
+        }
+        self.disk.crash(&mut self.crashes);
+    }
+}
+
+/// The current journal, if the machine is recorded.
+fn latest(journals: &mut Option<Vec<Recorder>>) -> Option<&mut Recorder> {
+    journals.as_mut().filter(|_| RECORDS)?.last_mut()
+}
+
+/// A release that supports the cluster versions up to this one. Its name does not depend on the package, so neither
+/// does a run.
+pub(crate) fn release(newest: ClusterVersion) -> Release {
+    Release { name: format!("simulated {newest}"), oldest: ClusterVersion::OLDEST, newest }
+}

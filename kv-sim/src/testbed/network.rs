@@ -1,0 +1,619 @@
+//! The simulated network: latency, loss, cuts, partitions, and the links between nodes.
+//!
+//! Each direction between two nodes is simulated on its own ([`direction`]). Latencies are random, but the
+//! messages of one lane arrive in the order in which they were sent, as on a WebSocket. A cut is silent:
+//! messages that are sent or under way are lost, and neither node is notified. A crash is not silent: the
+//! other nodes see the link go down. Messages sent over a closed connection never arrive, so a restarted node
+//! does not receive anything meant for its previous run.
+//!
+//! Real links use TCP, which neither duplicates nor reorders messages. The simulation can do both, and can
+//! drop or delay a single message, so that the protocols are tested under harder conditions than they meet in
+//! practice.
+//!
+//! The number and total size of messages under way are limited, and further messages are dropped
+//! ([`Network::send`]). Only latencies of minutes, or nodes that are paused for as long, reach the limits.
+//!
+//! Bandwidth is unlimited and links are never dormant, unless a run asks for that ([`connection`]).
+
+mod connection;
+mod direction;
+mod in_flight;
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use kv_core::codec;
+use kv_core::collections::{Map, Set};
+use kv_core::model::message::{Envelope, Hello, Lane, Message};
+use kv_core::model::time::Mono;
+
+use crate::testbed::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
+use connection::{Abandoned, Bandwidth};
+use direction::Direction;
+use in_flight::{Flight, Flights};
+
+/// The most messages under way at once, including those that wait for paused nodes.
+pub(crate) const UNDER_WAY_MAX: usize = 100_000;
+
+/// The most bytes under way at once. Messages sent while fewer than [`UNMEASURED`] are under way do not
+/// count.
+const BYTES_MAX: usize = 32 * 1_024 * 1_024;
+
+/// While fewer messages than this are under way, their sizes are not measured, because that takes time.
+const UNMEASURED: usize = 1_000;
+
+/// The size of a typical message.
+const TYPICAL_BYTES: usize = 500;
+
+/// A message under way.
+#[derive(Clone, Debug)]
+pub struct InFlight {
+    /// The number of the message in this run.
+    pub number: u64,
+    /// The node that sent it.
+    pub from: u16,
+    /// The node that receives it.
+    pub to: u16,
+    /// The kind of the message ([`kv_core::model::message::Message::name`]).
+    pub kind: &'static str,
+    /// The lane of the link that it uses.
+    pub lane: Lane,
+    /// When it was sent.
+    pub sent: Mono,
+    /// When it arrives.
+    pub arrives: Mono,
+    /// Whether the message is lost. It stays listed until it would have arrived.
+    pub lost: bool,
+}
+
+/// Tells node `to` about a change of its link to node `from`.
+#[derive(Clone, Debug)]
+pub(crate) struct Notice {
+    pub(crate) from: u16,
+    pub(crate) to: u16,
+    /// The current connection; `None` if there is none.
+    pub(crate) link: Option<Link>,
+}
+
+/// One end of a connection.
+#[derive(Clone, Debug)]
+pub(crate) struct Link {
+    connection: u64,
+    /// The greeting of the node at the other end.
+    pub(crate) hello: Arc<Hello>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Network {
+    seed: u64,
+    pub(crate) config: NetworkConfig,
+    /// Indexed by [`place_of`].
+    directions: Vec<Option<Direction>>,
+    /// The connections between running nodes. The lower index comes first.
+    connections: Map<(u16, u16), u64>,
+    cuts: Set<(u16, u16)>,
+    /// The group of each node; empty unless the network is partitioned.
+    groups: Vec<u8>,
+    flights: Flights,
+    /// The latest number given to a message or a connection.
+    numbers: u64,
+    bandwidth: Option<Bandwidth>,
+    pub(crate) has_dormant_links: bool,
+    /// How many connections were closed because their queue was full.
+    pub(crate) overflows: u64,
+    /// How many messages were returned because their dormant link did not wake.
+    pub(crate) unsent: u64,
+}
+
+impl Network {
+    pub(crate) fn new(seed: u64, config: NetworkConfig) -> Self {
+        Self {
+            seed,
+            config,
+            directions: Vec::new(),
+            connections: Map::new(),
+            cuts: Set::new(),
+            groups: Vec::new(),
+            flights: Flights::default(),
+            numbers: 0,
+            bandwidth: None,
+            has_dormant_links: false,
+            overflows: 0,
+            unsent: 0,
+        }
+    }
+
+    /// Sends a message, and perhaps a duplicate of it, if the network has room ([`UNDER_WAY_MAX`],
+    /// [`BYTES_MAX`]). Returns the numbers of the messages and when to call [`Self::arrive`] for each.
+    pub(crate) fn send(
+        &mut self,
+        now: Mono,
+        (from, to): (u16, u16),
+        lane: Lane,
+        envelope: Box<Envelope>,
+        hash: u64,
+    ) -> impl Iterator<Item = (u64, Mono)> + use<> {
+        let cut = self.is_cut(from, to);
+        // The sender's end of the connection is stored with the opposite direction.
+        let connection = self.direction(to, from).known.as_ref().map(|link| link.connection);
+        let config = self.config;
+        let leaves = self.transmit(now, (from, to), lane, &envelope);
+        // Random numbers are drawn even if the message cannot arrive, so a cut does not affect later
+        // messages.
+        let delivery = self.direction(from, to).send(leaves, &config, lane);
+        let lost = delivery.lost || cut || connection.is_none();
+        let kind = envelope.message.name();
+        let bytes =
+            if self.flights.len() < UNMEASURED { 0 } else { codec::encode(&*envelope).len() };
+        let room = match self.flights.bytes() + bytes {
+            0..=BYTES_MAX => UNDER_WAY_MAX.saturating_sub(self.flights.len()),
+            _ => 0,
+        };
+        let mut add = |arrives: Mono, envelope: Box<Envelope>| {
+            self.numbers += 1;
+            let number = self.numbers;
+            let info = InFlight { number, from, to, kind, lane, sent: now, arrives, lost };
+            self.flights.insert(Flight { info, connection, envelope, bytes, hash });
+            (number, arrives)
+        };
+        let copy = delivery.duplicate.filter(|_| room > 1).map(|at| (at, envelope.clone()));
+        let first = (room > 0).then(|| add(delivery.arrives, envelope));
+        let duplicate = copy.map(|(at, envelope)| add(at, envelope));
+        first.into_iter().chain(duplicate)
+    }
+
+    /// The memory that the messages under way take, in units of a typical message.
+    pub(crate) fn weight(&self) -> usize {
+        self.flights.len() + self.flights.bytes() / TYPICAL_BYTES
+    }
+
+    /// Removes a message from the network. Returns it with its receiver and its hash, unless it was lost.
+    pub(crate) fn arrive(&mut self, number: u64) -> Option<(u16, Box<Envelope>, u64)> {
+        let Flight { info, connection, envelope, hash, .. } = self.flights.remove(number)?;
+        let known = &self.direction(info.from, info.to).known;
+        let current = known.as_ref().map(|link| link.connection) == connection;
+        (current && !info.lost).then_some((info.to, envelope, hash))
+    }
+
+    /// Finds a message that can still be dropped or delayed. The error says why there is none.
+    pub(crate) fn find(&self, now: Mono, number: u64) -> Result<&InFlight, ActionRefused> {
+        match self.flights.get(number).map(|flight| &flight.info) {
+            None => refuse(format!("message {number} is not in flight")),
+            Some(info) if info.lost => refuse(format!("message {number} is already lost")),
+            Some(info) if info.arrives <= now => refuse(format!(
+                "message {number} has already arrived and waits for its suspended node"
+            )),
+            Some(info) => Ok(info),
+        }
+    }
+
+    /// Marks a message as lost.
+    pub(crate) fn lose(&mut self, number: u64) {
+        if let Some(flight) = self.flights.get_mut(number) {
+            flight.info.lost = true;
+        }
+    }
+
+    /// Changes when a message arrives, regardless of the others on its lane. Returns the new time.
+    pub(crate) fn reschedule(
+        &mut self,
+        number: u64,
+        change: impl FnOnce(Mono) -> Mono,
+    ) -> Option<Mono> {
+        let flight = self.flights.get_mut(number)?;
+        flight.info.arrives = change(flight.info.arrives);
+        Some(flight.info.arrives)
+    }
+
+    /// The settings of one direction of a link, if it has its own.
+    pub(crate) fn own(&self, from: u16, to: u16) -> Option<LinkConfig> {
+        self.directions.get(place_of(from, to))?.as_ref()?.own
+    }
+
+    /// Gives one direction of a link its own settings, or removes them.
+    pub(crate) fn set_own(&mut self, from: u16, to: u16, own: Option<LinkConfig>) {
+        self.direction(from, to).own = own;
+    }
+
+    /// All messages under way, in the order in which they were sent.
+    pub(crate) fn in_flight(&self) -> impl Iterator<Item = &InFlight> {
+        self.flights.iter().map(|flight| &flight.info)
+    }
+
+    pub(crate) fn sent_after(&self, number: u64) -> impl Iterator<Item = (&InFlight, &Message)> {
+        self.flights.after(number).map(|flight| (&flight.info, &flight.envelope.message))
+    }
+
+    pub(crate) fn message(&self, number: u64) -> Option<&InFlight> {
+        self.flights.get(number).map(|flight| &flight.info)
+    }
+
+    pub(crate) fn is_cut(&self, from: u16, to: u16) -> bool {
+        self.cuts.contains(&(from, to)) || self.is_partitioned(from, to)
+    }
+
+    /// Whether a partition separates two nodes.
+    pub(crate) fn is_partitioned(&self, from: u16, to: u16) -> bool {
+        let group = |node: u16| self.groups.get(usize::from(node));
+        group(from) != group(to)
+    }
+
+    pub(crate) fn cut(&mut self, now: Mono, from: u16, to: u16) {
+        self.cuts.insert((from, to));
+        self.lose_cut_messages(now);
+    }
+
+    pub(crate) fn reconnect(&mut self, from: u16, to: u16) {
+        self.cuts.remove(&(from, to));
+    }
+
+    pub(crate) fn partition(&mut self, now: Mono, groups: Vec<u8>) {
+        self.groups = groups;
+        self.lose_cut_messages(now);
+    }
+
+    /// Ends all cuts and partitions. Returns whether there were any.
+    pub(crate) fn heal(&mut self) -> bool {
+        let cut = !self.cuts.is_empty() || !self.groups.is_empty();
+        self.cuts.clear();
+        self.groups.clear();
+        cut
+    }
+
+    fn lose_cut_messages(&mut self, now: Mono) {
+        let mut flights = core::mem::take(&mut self.flights);
+        for Flight { info, .. } in flights.iter_mut() {
+            // A message that has already arrived is not lost. It waits for a paused node.
+            info.lost |= info.arrives > now && self.is_cut(info.from, info.to);
+        }
+        self.flights = flights;
+    }
+
+    /// Drops the links of a node that has crashed.
+    pub(crate) fn forget(&mut self, node: u16) {
+        self.connections.retain(|(low, high), _| *low != node && *high != node);
+        for from in 0..=u16::MAX {
+            // [`place_of`] grows with `from`, so no later direction exists either.
+            let Some(direction) = self.directions.get_mut(place_of(from, node)) else { break };
+            if let Some(direction) = direction {
+                direction.notified = None;
+                direction.known = None;
+                direction.abandoned = None;
+            }
+        }
+    }
+
+    /// Connects two nodes if both run, neither is paused and no cut separates them, and notifies each side
+    /// that can be reached of any change. `runs` tells whether each node runs, `hello` returns the greeting
+    /// of a running node, and `awake` tells whether neither is paused. Returns the notices and when to call
+    /// [`Self::take_notice`] for each.
+    pub(crate) fn connect(
+        &mut self,
+        now: Mono,
+        (a, b): (u16, u16),
+        [a_runs, b_runs]: [bool; 2],
+        hello: impl Fn(u16) -> Option<Arc<Hello>>,
+        awake: bool,
+    ) -> Vec<(Mono, Notice)> {
+        let pair = (a.min(b), a.max(b));
+        let both = a_runs && b_runs;
+        let open = !self.is_cut(a, b) && !self.is_cut(b, a);
+        if both && awake && open && !self.connections.contains_key(&pair) {
+            self.numbers += 1;
+            self.connections.insert(pair, self.numbers);
+        }
+        let connection = self.connections.get(&pair).copied();
+        let mut notices = Vec::new();
+        for (from, to, runs) in [(a, b, b_runs), (b, a, a_runs)] {
+            let reached = runs && !self.is_cut(from, to);
+            let config = self.config;
+            let direction = self.direction(from, to);
+            let is_hidden =
+                connection.is_none() && direction.abandoned == Some(Abandoned::Unnoticed);
+            if !reached || is_hidden || direction.notified == connection {
+                continue;
+            }
+            direction.notified = connection;
+            let at = direction.notify(now, &config);
+            let link = connection.zip(hello(from));
+            let link = link.map(|(connection, hello)| Link { connection, hello });
+            notices.push((at, Notice { from, to, link }));
+        }
+        notices
+    }
+
+    /// Delivers a notice to its receiver. Returns the link that went down and the one that came up; neither
+    /// if a later notice is already under way.
+    pub(crate) fn take_notice(&mut self, notice: &Notice) -> (Option<Link>, Option<Link>) {
+        let direction = self.direction(notice.from, notice.to);
+        let connection = notice.link.as_ref().map(|link| link.connection);
+        if direction.notified != connection {
+            return (None, None);
+        }
+        direction.abandoned = None;
+        let before = core::mem::replace(&mut direction.known, notice.link.clone());
+        (before, notice.link.clone())
+    }
+
+    fn direction(&mut self, from: u16, to: u16) -> &mut Direction {
+        let place = place_of(from, to);
+        if self.directions.len() <= place {
+            self.directions.resize_with(place + 1, || None);
+        }
+        let seed = self.seed;
+        let direction = || Direction::new(RandomSource::Link(from, to).generator(seed));
+        self.directions[place].get_or_insert_with(direction)
+    }
+}
+
+/// The index of the direction between two nodes. The directions among the first n nodes take the first n²
+/// places, so the table only grows with the nodes in use (Szudzik, "An Elegant Pairing Function", 2006).
+fn place_of(from: u16, to: u16) -> usize {
+    let (from, to) = (usize::from(from), usize::from(to));
+    if from < to { to * to + from } else { from * from + from + to }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+    use kv_core::model::release::ClusterVersion;
+    use kv_core::model::release::Release;
+
+    use kv_core::model::error::Unavailable;
+    use kv_core::model::id::{BootCount, Incarnation, MessageId, NodeId};
+    use kv_core::model::message::Message;
+    use kv_core::model::message::cluster::ClusterMessage;
+    use kv_core::model::ring::Placement;
+    use kv_core::model::time::Micros;
+    use kv_core::rng::{Ratio, Rng};
+
+    use super::direction::Delivery;
+    use super::*;
+
+    fn hello(node: u16) -> Arc<Hello> {
+        Arc::new(Hello {
+            node: NodeId(u64::from(node)),
+            name: String::new(),
+            address: String::new(),
+            incarnation: Incarnation(1),
+            boot: BootCount(1),
+            cluster: None,
+            placement: Placement::default(),
+            release: Release::default(),
+            version: ClusterVersion::NEWEST,
+        })
+    }
+
+    fn envelope(id: u64) -> Box<Envelope> {
+        Box::new(Envelope {
+            id: MessageId(id),
+            cluster: None,
+            from: NodeId(0),
+            incarnation: Incarnation(1),
+            to: NodeId(1),
+            message: Message::Cluster(ClusterMessage::Released { round: 0 }),
+        })
+    }
+
+    fn send(network: &mut Network, now: Mono, way: (u16, u16), id: u64) -> (u64, Mono) {
+        network.send(now, way, Lane::Bulk, envelope(id), id).next().unwrap()
+    }
+
+    fn connected(loss: Ratio) -> Network {
+        let mut network = Network::new(7, NetworkConfig { loss, ..NetworkConfig::default() });
+        let notices = network.connect(Mono(0), (0, 1), [true; 2], |node| Some(hello(node)), true);
+        assert_eq!(notices.len(), 2);
+        for (_, notice) in notices {
+            let (before, now) = network.take_notice(&notice);
+            assert!(before.is_none() && now.is_some());
+        }
+        network
+    }
+
+    #[test]
+    fn messages_of_a_lane_arrive_in_the_order_in_which_they_were_sent() {
+        let mut network = connected(Ratio::ZERO);
+        let mut last = Mono(0);
+        for sent in 0..500 {
+            let (number, at) = send(&mut network, Mono(sent * 100), (0, 1), sent);
+            assert!(at >= last);
+            last = at;
+            if sent % 2 == 0 {
+                assert_eq!(network.arrive(number).unwrap().1.id, MessageId(sent));
+            }
+        }
+        assert_eq!(network.in_flight().count(), 250);
+    }
+
+    #[test]
+    fn the_number_and_total_size_of_messages_are_limited() {
+        let mut network = connected(Ratio::ZERO);
+        let twice = NetworkConfig { duplication: Ratio::per_mille(1_000), ..network.config };
+        network.config = twice;
+        for sent in 0..UNDER_WAY_MAX as u64 {
+            drop(network.send(Mono(sent), (0, 1), Lane::Bulk, envelope(sent), sent));
+        }
+        assert_eq!(network.in_flight().count(), UNDER_WAY_MAX);
+        let first = network.in_flight().next().unwrap().number;
+        assert!(network.arrive(first).is_some());
+        let number = send(&mut network, Mono(0), (0, 1), 7).0;
+        assert_eq!(network.find(Mono(0), number).map(|info| info.number), Ok(number));
+        assert_eq!(network.in_flight().count(), UNDER_WAY_MAX, "there is no room for a duplicate");
+
+        let mut network = connected(Ratio::ZERO);
+        let reason = "long".repeat(16 * 1_024);
+        for sent in 0..2 * UNMEASURED as u64 {
+            let mut envelope = envelope(sent);
+            let cause = Unavailable::Halted { reason: reason.as_str().into() };
+            envelope.message = ClusterMessage::JoinRefused(cause.into()).into();
+            drop(network.send(Mono(sent), (0, 1), Lane::Bulk, envelope, sent));
+        }
+        let (under_way, room) = (network.in_flight().count(), BYTES_MAX / reason.len());
+        assert!((UNMEASURED + room - 1..=UNMEASURED + room).contains(&under_way), "{under_way}");
+        assert!(network.weight() >= BYTES_MAX / TYPICAL_BYTES);
+    }
+
+    #[test]
+    fn settings_do_not_affect_each_other() {
+        let calm = NetworkConfig::default();
+        let half = Ratio::per_mille(500);
+        let loss = NetworkConfig { loss: half, ..calm };
+        let duplication = NetworkConfig { duplication: half, ..calm };
+        let reordering = NetworkConfig { reordering: half, ..calm };
+        let stragglers = NetworkConfig { stragglers: half, ..calm };
+        let deliveries = |config: NetworkConfig| {
+            let mut direction = Direction::new(Rng::new(3));
+            // The messages are so far apart that none has to wait for another.
+            (0..300)
+                .map(|sent| direction.send(Mono(sent * 1_000_000), &config, Lane::Bulk))
+                .collect()
+        };
+        let calm: Vec<Delivery> = deliveries(calm);
+        assert!(calm.iter().all(|delivery| !delivery.lost && delivery.duplicate.is_none()));
+        for (config, slows) in
+            [(loss, false), (duplication, false), (reordering, false), (stragglers, true)]
+        {
+            let deliveries: Vec<Delivery> = deliveries(config);
+            let both = || deliveries.iter().zip(&calm);
+            assert!(both().all(|(delivery, calm)| delivery.arrives >= calm.arrives));
+            assert_eq!(both().any(|(delivery, calm)| delivery.arrives != calm.arrives), slows);
+            let count = |holds: fn(&Delivery) -> bool| {
+                deliveries.iter().filter(|delivery| holds(delivery)).count()
+            };
+            assert_eq!(count(|delivery| delivery.lost) > 100, config == loss);
+            assert_eq!(count(|delivery| delivery.duplicate.is_some()) > 100, config == duplication);
+        }
+        let losses = |config| -> Vec<bool> {
+            let deliveries: Vec<Delivery> = deliveries(config);
+            deliveries.iter().map(|delivery| delivery.lost).collect()
+        };
+        let all = NetworkConfig { loss: half, ..duplication };
+        let all = NetworkConfig { reordering: half, stragglers: half, ..all };
+        assert_eq!(losses(all), losses(loss));
+    }
+
+    #[test]
+    fn stragglers_take_longer_within_their_limit() {
+        let config = NetworkConfig {
+            stragglers: Ratio::per_mille(100),
+            straggle: 20,
+            ..NetworkConfig::default()
+        };
+        let mut direction = Direction::new(Rng::new(4));
+        let mut took = |sent: u64| direction.send(Mono(sent), &config, Lane::Bulk).arrives.0 - sent;
+        let took: Vec<u64> = (0..10_000).map(|number| took(number * 1_000_000)).collect();
+        let late = took.iter().filter(|took| **took > config.latency_max.0).count();
+        assert!((800..1_000).contains(&late), "{late}");
+        assert!(took.iter().all(|took| *took <= 20 * config.latency_max.0));
+        assert!(took.iter().any(|took| *took > 10 * config.latency_max.0));
+    }
+
+    #[test]
+    fn messages_can_be_reordered_and_duplicated() {
+        let config = NetworkConfig {
+            reordering: Ratio::per_mille(200),
+            duplication: Ratio::per_mille(200),
+            ..NetworkConfig::default()
+        };
+        let mut network = Network { config, ..connected(Ratio::ZERO) };
+        let mut due = Vec::new();
+        for id in 0..500 {
+            let sent = network.send(Mono(id * 500), (0, 1), Lane::Bulk, envelope(id), id);
+            due.extend(sent.map(|(number, at)| (at, number)));
+        }
+        due.sort_unstable();
+        let mut received: Vec<u64> = Vec::new();
+        for (_, number) in due {
+            received.push(network.arrive(number).unwrap().1.id.0);
+        }
+        assert!((580..620).contains(&received.len()), "{}", received.len());
+        let overtaken = received.windows(2).filter(|pair| pair[0] > pair[1]).count();
+        assert!(overtaken > 50, "{overtaken}");
+        received.sort_unstable();
+        received.dedup();
+        assert_eq!(received.len(), 500, "a message was lost");
+    }
+
+    #[test]
+    fn one_direction_of_a_link_can_have_its_own_settings() {
+        let mut network = connected(Ratio::ZERO);
+        let slow = LinkConfig {
+            latency_min: Micros(300_000),
+            latency_max: Micros(300_000),
+            loss: Ratio::ZERO,
+        };
+        network.set_own(0, 1, Some(slow));
+        assert_eq!(send(&mut network, Mono(0), (0, 1), 1).1, Mono(300_000));
+        assert!(send(&mut network, Mono(0), (1, 0), 1).1 <= Mono(10_000));
+        network.set_own(0, 1, None);
+        assert!(send(&mut network, Mono(400_000), (0, 1), 1).1 <= Mono(410_000));
+    }
+
+    #[test]
+    fn a_single_message_can_be_lost_or_delayed() {
+        let mut network = connected(Ratio::ZERO);
+        let [(lost, _), (late, at), (other, _)] =
+            [1, 2, 3].map(|id| send(&mut network, Mono(0), (0, 1), id));
+        network.lose(lost);
+        assert_eq!(network.reschedule(late, |at| at + Micros(50)), Some(at + Micros(50)));
+        let error = |network: &Network, now, number| network.find(now, number).unwrap_err().0;
+        assert!(error(&network, Mono(0), lost).contains("already lost"));
+        assert!(error(&network, Mono(0), 99).contains("message 99 is not in flight"));
+        assert!(network.find(Mono(0), late).is_ok());
+        assert!(error(&network, at + Micros(50), late).contains("waits for its suspended node"));
+        assert!(network.arrive(lost).is_none());
+        assert!(network.arrive(other).is_some());
+        assert!(network.arrive(late).is_some());
+    }
+
+    #[test]
+    fn a_cut_loses_only_messages_in_its_direction() {
+        let mut network = connected(Ratio::ZERO);
+        let (there, _) = send(&mut network, Mono(0), (0, 1), 1);
+        let (back, _) = send(&mut network, Mono(0), (1, 0), 2);
+        network.cut(Mono(0), 0, 1);
+        network.reconnect(0, 1);
+        assert!(network.arrive(there).is_none());
+        assert!(network.arrive(back).is_some());
+        network.partition(Mono(0), alloc::vec![0, 1, 0]);
+        assert!(network.is_cut(1, 2) && network.is_cut(0, 1) && !network.is_cut(0, 2));
+    }
+
+    #[test]
+    fn a_restarted_node_receives_no_messages_from_before_its_crash() {
+        let mut network = connected(Ratio::ZERO);
+        let (to_dead, _) = send(&mut network, Mono(0), (0, 1), 1);
+        let (of_dead, _) = send(&mut network, Mono(0), (1, 0), 2);
+        network.forget(1);
+        let only_0 = |node| (node == 0).then(|| hello(node));
+        let down = network.connect(Mono(5), (1, 0), [false, true], only_0, true);
+        assert_eq!(down.len(), 1);
+        let up = network.connect(Mono(6), (1, 0), [true; 2], |node| Some(hello(node)), true);
+        assert_eq!(up.len(), 2);
+        assert!(up.iter().all(|(at, _)| *at > Mono(6)));
+        // Messages from the crashed node still arrive, but messages to it do not reach the restarted one.
+        assert!(network.arrive(of_dead).is_some());
+        // The notice of the new connection makes that of the crash obsolete.
+        assert!(matches!(network.take_notice(&down[0].1), (None, None)));
+        for (_, notice) in &up {
+            let (before, now) = network.take_notice(notice);
+            assert_eq!(before.is_some(), notice.to == 0);
+            assert!(now.is_some());
+        }
+        assert!(network.arrive(to_dead).is_none());
+    }
+
+    #[test]
+    fn no_node_is_notified_through_a_cut() {
+        let mut network = connected(Ratio::ZERO);
+        network.cut(Mono(0), 1, 0);
+        network.forget(1);
+        let only_0 = |node| (node == 0).then(|| hello(node));
+        assert!(network.connect(Mono(5), (0, 1), [true, false], only_0, true).is_empty());
+        network.reconnect(1, 0);
+        assert_eq!(network.connect(Mono(6), (0, 1), [true, false], only_0, true).len(), 1);
+        assert!(network.connect(Mono(7), (0, 1), [true, false], only_0, true).is_empty());
+    }
+}

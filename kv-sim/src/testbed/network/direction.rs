@@ -1,0 +1,124 @@
+//! One direction between two nodes. It decides whether and when each message arrives.
+//!
+//! Every message draws the same number of random values in the same order, whatever the settings are. So
+//! changing one setting does not change the effects of the others.
+
+use kv_core::model::message::Lane;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Rng;
+
+use super::Link;
+use super::connection::Abandoned;
+use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig};
+
+/// One direction between two nodes.
+#[derive(Clone, Debug)]
+pub(super) struct Direction {
+    rng: Rng,
+    /// The settings of this direction, if it has its own.
+    pub(super) own: Option<LinkConfig>,
+    /// When the last message of each lane arrives.
+    arrivals: [Mono; 2],
+    /// The connection that the receiver was last notified of. The notice may still be under way.
+    pub(super) notified: Option<u64>,
+    /// The receiver's end of the connection, as far as the receiver knows.
+    pub(super) known: Option<Link>,
+    /// When the last message of the bulk lane has left, if the bandwidth is limited.
+    pub(super) busy_until: Mono,
+    /// Set if the sender has crashed while the link was dormant.
+    pub(super) abandoned: Option<Abandoned>,
+}
+
+/// Whether and when a message arrives.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Delivery {
+    pub(super) arrives: Mono,
+    pub(super) lost: bool,
+    /// When a duplicate arrives, if there is one.
+    pub(super) duplicate: Option<Mono>,
+}
+
+impl Direction {
+    pub(super) fn new(rng: Rng) -> Self {
+        Self {
+            rng,
+            own: None,
+            arrivals: [Mono::default(); 2],
+            notified: None,
+            known: None,
+            busy_until: Mono::default(),
+            abandoned: None,
+        }
+    }
+
+    /// When the last message or notice arrives, or has arrived.
+    pub(super) fn last_arrival(&self) -> Mono {
+        self.arrivals[0].max(self.arrivals[1])
+    }
+
+    /// Lets later messages no longer wait for those that are under way.
+    pub(super) fn drop_queue(&mut self) {
+        (self.arrivals, self.busy_until) = Default::default();
+    }
+
+    /// Decides whether and when a message arrives that is sent now. Unless it is reordered, it arrives after
+    /// earlier messages of its lane. A duplicate ignores the order.
+    pub(super) fn send(&mut self, now: Mono, config: &NetworkConfig, lane: Lane) -> Delivery {
+        let link = self.own.unwrap_or_else(|| config.link());
+        let latency = latency(&mut self.rng, link, config);
+        let lost = self.rng.chance(link.loss);
+        let reordered = self.rng.chance(config.reordering);
+        let duplicated = self.rng.chance(config.duplication);
+        // Drawing the latency of a duplicate is only necessary if there is one, but must always advance the
+        // generator.
+        let mut drawn = self.rng.clone();
+        self.rng.skip(LATENCY_DRAWS);
+        let duplicate =
+            (duplicated && !lost).then(|| now + self::latency(&mut drawn, link, config));
+        let arrives = if reordered { now + latency } else { self.queue(now + latency, &[lane]) };
+        Delivery { arrives, lost, duplicate }
+    }
+
+    /// When a notice about the link arrives that is sent now: after all earlier messages and before all later
+    /// ones.
+    pub(super) fn notify(&mut self, now: Mono, config: &NetworkConfig) -> Mono {
+        let link = self.own.unwrap_or_else(|| config.link());
+        let latency = latency(&mut self.rng, link, config);
+        self.queue(now + latency, &[Lane::Urgent, Lane::Bulk])
+    }
+
+    fn queue(&mut self, at: Mono, lanes: &[Lane]) -> Mono {
+        let last = lanes.iter().map(|lane| self.arrivals[*lane as usize]).max();
+        let at = at.max(last.unwrap_or_default());
+        for lane in lanes {
+            self.arrivals[*lane as usize] = at;
+        }
+        at
+    }
+}
+
+/// How many random values [`latency`] draws.
+const LATENCY_DRAWS: u32 = 3;
+
+fn latency(rng: &mut Rng, link: LinkConfig, config: &NetworkConfig) -> Micros {
+    let normal = rng.between(link.latency_min.0, link.latency_max.0);
+    let is_straggler = rng.chance(config.stragglers);
+    let longer = rng.between(normal, normal.saturating_mul(u64::from(config.straggle)));
+    let latency = if is_straggler { longer.min(SimConfig::DELAY_MAX.0) } else { normal };
+    // Every message takes some time, so that each point in time has a finite number of events.
+    Micros(latency.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drawing_a_latency_advances_the_generator_by_the_declared_number_of_values() {
+        let network = NetworkConfig::default();
+        let (mut drawn, mut passed) = (Rng::new(5), Rng::new(5));
+        latency(&mut drawn, network.link(), &network);
+        passed.skip(LATENCY_DRAWS);
+        assert_eq!(drawn.any(), passed.any());
+    }
+}

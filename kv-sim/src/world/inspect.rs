@@ -1,0 +1,77 @@
+//! What can be read from a world about its clients. For nodes and links, see [`Testbed`](crate::Testbed).
+
+use kv_core::model::causality::CausalContext;
+use kv_core::model::error::RequestError;
+
+use crate::clients::history::History;
+use crate::clients::operations::OperationRecord;
+use crate::clients::requests::Purpose;
+use crate::testbed::config::Workload;
+use crate::world::World;
+
+impl World {
+    /// Estimates how much memory a clone takes, in multiples of what one node takes. Clients take next to none.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        self.testbed.weight()
+    }
+
+    /// The current workload of the generated clients.
+    #[must_use]
+    pub fn workload(&self) -> Workload {
+        self.clients().generators().workload()
+    }
+
+    /// The latest operations of all clients, at least 1,000 of them, in the order of their numbers.
+    pub fn operations(&self) -> impl Iterator<Item = &OperationRecord> {
+        self.clients().operations().since(0)
+    }
+
+    /// The operations from this number on, as far as they are still kept.
+    pub fn operations_since(&self, number: u64) -> impl Iterator<Item = &OperationRecord> {
+        self.clients().operations().since(number)
+    }
+
+    /// Whether a node's removal from the cluster was confirmed, so that it may be switched off.
+    #[must_use]
+    pub fn is_removed(&self, index: u16) -> bool {
+        self.clients().operator().has_removed(index)
+    }
+
+    /// Why changes of settings, members or shards have failed, oldest first.
+    #[must_use]
+    pub fn operator_errors(&self) -> &[RequestError] {
+        self.clients().operator().errors()
+    }
+
+    /// Whether an operator waits for the answer to a change of settings.
+    #[must_use]
+    pub fn awaits_settings(&self) -> bool {
+        self.clients().open_requests().any(|(_, purpose)| purpose == Purpose::Settings)
+    }
+
+    /// Whether any client waits for an answer from this node.
+    #[must_use]
+    pub fn has_open_requests(&self, node: u16) -> bool {
+        self.clients().open_requests().any(|(asked, _)| asked == node)
+    }
+
+    /// What a client sends as its context; `None` until it has had an answer.
+    #[must_use]
+    pub fn causal_context(&self, client: u16) -> Option<&CausalContext> {
+        self.clients().operations().causal_context(client)
+    }
+
+    /// The number of entries in a client's context.
+    #[must_use]
+    pub fn context_entries(&self, client: u16) -> usize {
+        self.causal_context(client).map_or(0, |context| context.writes.latest().count())
+    }
+}
+
+impl History {
+    /// Adds new operations, and the outcomes of those that were still open.
+    pub fn follow(&mut self, world: &World) {
+        self.follow_clients(world.clients());
+    }
+}
