@@ -1,0 +1,263 @@
+//! A whole simulation: a [`Testbed`], the [`Clients`] that use it, and a [`Monitor`] that watches it.
+//!
+//! An action takes effect after all events of its time. A run is therefore the same whether it is played event
+//! by event, in slices or at once.
+
+mod inspect;
+mod perform;
+
+use core::ops::Deref;
+
+use kv_core::io::Input;
+use kv_core::model::error::Unknown;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::{NodeId, RequestId};
+use kv_core::model::message::Envelope;
+use kv_core::model::time::{Mono, Wall};
+
+use crate::check::monitor::Monitor;
+use crate::checker::Violation;
+use crate::clients::Clients;
+use crate::clients::reminders::Due;
+use crate::clients::requests::{Call, Outcome};
+use crate::testbed::action::{Action, ClientOperation, Run, TimedAction};
+use crate::testbed::config::{ActionRefused, SimConfig, refuse};
+use crate::testbed::{Listener, Testbed, clock};
+
+/// A simulated cluster at one point in time. Clone it to be able to return to that point.
+///
+/// Everything that can be read from its [`Testbed`] can be read from the world.
+#[derive(Clone, Debug)]
+pub struct World {
+    testbed: Testbed,
+    listeners: Listeners,
+}
+
+#[derive(Clone, Debug)]
+struct Listeners {
+    clients: Clients,
+    monitor: Monitor,
+}
+
+impl Deref for World {
+    type Target = Testbed;
+
+    fn deref(&self) -> &Testbed {
+        &self.testbed
+    }
+}
+
+impl World {
+    /// Wall-clock time at the beginning of every run.
+    pub const EPOCH: Wall = clock::EPOCH;
+
+    /// Creates a cluster whose nodes all start with empty disks and do not know each other yet.
+    pub fn new(config: SimConfig) -> Result<Self, ActionRefused> {
+        Self::create(config, false)
+    }
+
+    /// Like [`Self::new`], but also records a journal of every node. Recording does not change the run.
+    #[cfg(feature = "journals")]
+    pub fn recorded(config: SimConfig) -> Result<Self, ActionRefused> {
+        Self::create(config, true)
+    }
+
+    fn create(config: SimConfig, recorded: bool) -> Result<Self, ActionRefused> {
+        let founders = config.nodes;
+        let mut world = Self::switched_off(config, founders, recorded)?;
+        (0..founders).for_each(|node| world.start(node));
+        let workload = world.config().workload;
+        world.listeners.clients.generate(&mut world.testbed, workload);
+        Ok(world)
+    }
+
+    /// Creates the machines, but starts none of them.
+    pub(crate) fn switched_off(
+        config: SimConfig,
+        founders: u16,
+        recorded: bool,
+    ) -> Result<Self, ActionRefused> {
+        let testbed = Testbed::new(config, founders, recorded)?;
+        let clients = Clients::new(testbed.config());
+        Ok(Self { testbed, listeners: Listeners { clients, monitor: Monitor::default() } })
+    }
+
+    /// Runs the next simulator event and returns its time. If no event is due, time does not advance.
+    pub fn step(&mut self) -> Mono {
+        if self.testbed.run_next(&mut self.listeners)
+            && let Some(call) = self.wake_client()
+        {
+            self.ask(call);
+        }
+        self.now()
+    }
+
+    /// Runs all events up to a time, but at most `steps_max`. Returns whether it reached that time.
+    pub fn run_until(&mut self, until: Mono, steps_max: u64) -> bool {
+        let last = self.steps().saturating_add(steps_max);
+        while self.next_due().is_some_and(|at| at <= until) {
+            if self.steps() >= last {
+                return false;
+            }
+            self.step();
+        }
+        self.testbed.skip_to(self.now().max(until));
+        true
+    }
+
+    /// Carries out an action, after all events that are due at the current time. The action becomes part of
+    /// the run.
+    pub fn act(&mut self, action: Action) -> Result<(), ActionRefused> {
+        self.run_until(self.now(), u64::MAX);
+        self.check_action(&action)?;
+        self.testbed.note_action(action.clone());
+        self.perform(action);
+        Ok(())
+    }
+
+    /// Replays a run. Compare the hash of the world with that of the run to see whether it took the same
+    /// course; with another build of the core, it may take a different one. Fails if an action is not
+    /// possible at its time.
+    pub fn replay(run: &Run) -> Result<Self, ActionRefused> {
+        let mut world = Self::new(run.config.clone())?;
+        world.go_on_replaying(run, u64::MAX)?;
+        Ok(world)
+    }
+
+    /// Replays at most `steps_max` more events of the run with which this world began. Returns whether the run has
+    /// ended.
+    pub fn go_on_replaying(&mut self, run: &Run, steps_max: u64) -> Result<bool, ActionRefused> {
+        let last = self.steps().saturating_add(steps_max).min(run.steps);
+        let play =
+            |world: &mut Self, to: Mono| world.run_until(to, last.saturating_sub(world.steps()));
+        while let Some(TimedAction { at, action }) = run.actions.get(self.actions().len()) {
+            if *at < self.now() || *at > run.until {
+                return refuse("the actions of the run are not sorted by time");
+            }
+            match play(self, *at) {
+                true => self.act(action.clone())?,
+                false if last < run.steps => return Ok(false),
+                false => {
+                    return refuse("the run has more events before its actions than it declares");
+                }
+            }
+        }
+        // A run can stop between two events of the same time, so the number of events matters too.
+        let has_ended = play(self, run.until) || last == run.steps;
+        if has_ended {
+            self.testbed.skip_to(run.until);
+        }
+        Ok(has_ended)
+    }
+
+    /// From now on, checks that nodes claim only what is durable on their disks. The check does not change
+    /// the run, but slows it down.
+    pub fn check_durability(&mut self) {
+        self.listeners.monitor.check_durability(self.testbed.config().partitions);
+    }
+
+    /// The first violation that was found since [`Self::check_durability`] was called.
+    #[must_use]
+    pub fn durability_violation(&self) -> Option<&Violation> {
+        self.monitor().durability_violation()
+    }
+
+    pub(crate) fn testbed_mut(&mut self) -> &mut Testbed {
+        &mut self.testbed
+    }
+
+    pub(crate) fn clients(&self) -> &Clients {
+        &self.listeners.clients
+    }
+
+    pub(crate) fn clients_mut(&mut self) -> &mut Clients {
+        &mut self.listeners.clients
+    }
+
+    pub(crate) fn monitor(&self) -> &Monitor {
+        &self.listeners.monitor
+    }
+
+    pub(crate) fn monitor_mut(&mut self) -> &mut Monitor {
+        &mut self.listeners.monitor
+    }
+
+    pub(crate) fn start(&mut self, node: u16) {
+        self.testbed.start(node, &mut self.listeners);
+    }
+
+    pub(crate) fn deliver(&mut self, node: u16, input: Input) {
+        self.testbed.deliver(node, input, &mut self.listeners);
+    }
+
+    /// Sends a request to a running node.
+    pub(crate) fn ask(&mut self, call: Call) {
+        let (node, input) = (call.node, self.listeners.clients.open(&mut self.testbed, call));
+        self.testbed.tell(node, input, &mut self.listeners);
+    }
+
+    /// Lets the client act whose reminder is due. Returns what it wants to send.
+    fn wake_client(&mut self) -> Option<Call> {
+        let (testbed, clients) = (&mut self.testbed, &mut self.listeners.clients);
+        match clients.take_due()? {
+            Due::Generated(client) => {
+                let (node, operation) = clients.next_operation(testbed, client)?;
+                self.operate(Some(client), true, node, operation)
+            }
+            Due::Mixed(client) => clients.next_mixed(testbed, client),
+            Due::FirstSettings => clients.first_settings(testbed),
+            // The request may still be carried out.
+            Due::GiveUp(id) => {
+                let node = clients.close(testbed, id, Err(Unknown::NoAnswer.into()))?;
+                testbed.tell(node, Input::Cancel { id }, &mut self.listeners);
+                None
+            }
+        }
+    }
+
+    /// Like [`Clients::operate`], but first asks for a session if the client needs one.
+    fn operate(
+        &mut self,
+        client: Option<u16>,
+        waits: bool,
+        node: u16,
+        operation: ClientOperation,
+    ) -> Option<Call> {
+        let (session, opening) = match client.filter(|_| operation.is_strong()) {
+            Some(client) => self.listeners.clients.next_in_session(&self.testbed, client, node),
+            None => (None, None),
+        };
+        if let Some(call) = opening {
+            self.ask(call);
+        }
+        self.listeners.clients.operate(&mut self.testbed, (client, node), waits, operation, session)
+    }
+}
+
+impl Listener for Listeners {
+    fn started(&mut self, node: u16, id: NodeId) {
+        self.monitor.started(node, id);
+    }
+
+    fn sent(&mut self, testbed: &Testbed, link: (u16, u16), envelope: &Envelope) {
+        self.monitor.sent(testbed, link, envelope);
+    }
+
+    fn replied(&mut self, testbed: &mut Testbed, node: u16, id: RequestId, outcome: Outcome) {
+        self.monitor.replied(testbed, node, &outcome, || self.clients.key_of(id));
+        self.clients.answered(testbed, id, outcome);
+    }
+
+    fn reported(&mut self, testbed: &mut Testbed, node: u16, event: &EventKind) {
+        self.monitor.note_alarm(node, event);
+        self.clients.note_event(testbed, node, event);
+    }
+
+    fn stopped(&mut self, testbed: &mut Testbed, node: u16, cause: &Unknown) {
+        self.clients.lose_requests(testbed, node, cause);
+    }
+
+    fn loses_data(&mut self, testbed: &Testbed, node: u16) {
+        self.clients.note_disk_loss(testbed, node);
+    }
+}
