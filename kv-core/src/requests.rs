@@ -61,13 +61,16 @@ pub(crate) trait OpenRequest {
     }
 }
 
+/// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
+/// A node with a new disk keeps its name and counts its boots from 1 again, so the random incarnation decides
+/// where in the first half of that range they begin.
+pub(crate) fn correlation_base(incarnation: Incarnation, boot: BootCount) -> CorrelationId {
+    (boot.0 << 40) + incarnation.0 % (1 << 39)
+}
+
 impl<T: OpenRequest> Requests<T> {
-    /// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
-    /// A node with a new disk keeps its name and counts its boots from 1 again, so the random incarnation decides
-    /// where in the first half of that range they begin.
     pub(crate) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
-        let last_correlation = (boot.0 << 40) + incarnation.0 % (1 << 39);
-        Self { last_correlation, ..Self::default() }
+        Self { last_correlation: correlation_base(incarnation, boot), ..Self::default() }
     }
 
     /// Returns an id that is greater than all earlier ones.
@@ -188,7 +191,7 @@ impl<T: OpenRequest> Requests<T> {
     }
 }
 
-/// For a further table of a keyspace, which takes its correlation ids from the first one.
+/// For a table that takes its correlation ids from elsewhere.
 impl<T> Default for Requests<T> {
     fn default() -> Self {
         Self {

@@ -1,15 +1,75 @@
-//! Iterates over the objects that this node stores, for scans, hand-offs, comparisons and repairs.
+//! Reads the objects that this node stores: one by its key, or a range for scans, hand-offs, comparisons and repairs.
 //!
 //! An object that is left out looks deleted, and other owners may then drop their copies. So a block that
 //! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
 
-use super::{UNDECODABLE, parse_object_key};
+use alloc::vec::Vec;
+
+use super::Env;
 use crate::format;
+use crate::format::keys::OBJECTS;
 use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
 use crate::storage::{Item, Scan, Step};
+
+pub(super) const UNDECODABLE: ReadFault =
+    ReadFault::Undecodable("an object of the eventual keyspace");
+
+/// The key of an object in the store. It begins with the partition, so all objects of a partition are
+/// adjacent.
+#[must_use]
+pub fn object_key(partition: PartitionId, key: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(3 + key.len());
+    bytes.push(OBJECTS[0]);
+    bytes.extend_from_slice(&partition.0.to_be_bytes());
+    bytes.extend_from_slice(key);
+    bytes
+}
+
+/// Splits the key of an object in the store into its partition and the client's key.
+#[must_use]
+pub fn parse_object_key(bytes: &[u8]) -> Option<(PartitionId, &[u8])> {
+    match bytes {
+        [first, high, low, key @ ..] if [*first] == *OBJECTS => {
+            Some((PartitionId(u16::from_be_bytes([*high, *low])), key))
+        }
+        _ => None,
+    }
+}
+
+/// The keys in the store of a part of a partition.
+pub(super) fn range_of(
+    partition: PartitionId,
+    start: &[u8],
+    end: Option<&[u8]>,
+) -> (Vec<u8>, Vec<u8>) {
+    let end = match end {
+        Some(end) => object_key(partition, end),
+        None => object_key(PartitionId(partition.0.saturating_add(1)), &[]),
+    };
+    (object_key(partition, start), end)
+}
+
+/// Loads what this node stores under a key, with the log position that it depends on. If it cannot
+/// be read, this records an event and returns an error.
+pub(super) fn load<D: Disk>(
+    env: &mut Env<'_, D>,
+    partition: PartitionId,
+    key: &[u8],
+) -> Result<Option<(Object, LogPosition)>, ReadFault> {
+    let found: Result<_, ReadFault> =
+        match env.store.get_with(&object_key(partition, key), &*env.disk, decode) {
+            Ok(found) => found.map(|(object, at)| Ok((object?, at))).transpose(),
+            Err(fault) => Err(fault.into()),
+        };
+    found.inspect_err(|fault| env.out.event(fault.into()))
+}
+
+pub(super) fn decode(bytes: &[u8]) -> Result<Object, ReadFault> {
+    format::decode(bytes).map_err(|_| UNDECODABLE)
+}
 
 /// The objects in a range of the store, ordered by partition and then by key.
 pub(super) struct Objects<'a> {
@@ -51,9 +111,9 @@ impl<'a> Objects<'a> {
     pub(super) fn step(
         &mut self,
         disk: &impl Disk,
-        patience: &mut usize,
+        scan_budget: &mut usize,
     ) -> Result<Option<Step<'_, StoredObject<'_>>>, ReadFault> {
-        Ok(match self.scan.step(disk, patience)? {
+        Ok(match self.scan.step(disk, scan_budget)? {
             Some(Step::Found(item)) => Some(Step::Found(StoredObject::of(item, self.on_damage)?)),
             Some(Step::Passed(key)) => Some(Step::Passed(key)),
             None => None,
@@ -79,10 +139,7 @@ impl<'a> StoredObject<'a> {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use super::*;
-    use crate::eventual::{OBJECTS, object_key};
     use crate::storage::disk::memory::MemoryDisk;
     use crate::storage::{Batch, Store, StoreOptions};
 

@@ -1,6 +1,251 @@
-//! Repair of a damaged disk: an owner gets back from the others what it can no longer read.
+//! The work in the background, and its order. The [`schedule`] says when it is due.
 //!
-//! A [`key`] that a request needs is restored at once. Its whole [`partition`] is recovered in the background.
+//! [`hints`] and [`anti_entropy`] find what an owner has missed, and bring it there in an [`exchange`]. A
+//! [`recovery`] replaces a damaged partition. [`expiry`] and [`tombstones`] clean up.
 
-pub(super) mod key;
-pub(super) mod partition;
+pub(super) mod anti_entropy;
+mod exchange;
+mod expiry;
+pub(super) mod hints;
+pub(super) mod recovery;
+mod schedule;
+mod tombstones;
+pub(super) mod view;
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use self::anti_entropy::{CONFIRMATION, Comparisons};
+use self::exchange::Exchange;
+use self::expiry::delete_expired;
+use self::hints::Hints;
+use self::recovery::Recoveries;
+use self::schedule::Schedule;
+use self::tombstones::remove_tombstones;
+use self::view::RepairView;
+use super::Env;
+use super::coordinator::Coordinator;
+use super::replica::Replica;
+use super::replica::merkle::Tree;
+use crate::collections::Set;
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::message::CorrelationId;
+use crate::model::message::eventual::anti_entropy::AntiEntropy;
+use crate::model::message::eventual::scan::ScanPart;
+use crate::model::request::Room;
+use crate::model::ring::layout::Layout;
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
+use crate::requests::Origin;
+use crate::storage::disk::Disk;
+use crate::timers::earliest;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repairs {
+    schedule: Schedule,
+    comparisons: Comparisons,
+    recoveries: Recoveries,
+    exchange: Exchange,
+    /// Whether there may be expired values to delete.
+    has_expired: bool,
+    /// The next tombstone to examine, until all have been examined.
+    next_tombstone: Option<(PartitionId, Bytes)>,
+}
+
+impl Repairs {
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        let answers = earliest(self.comparisons.next_deadline(), self.recoveries.next_deadline());
+        earliest(self.schedule.next_deadline(), answers)
+    }
+
+    /// Does what is due. The coordinator has the hints, and deletes the expired values.
+    pub(super) fn on_timer<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        coordinator: &mut Coordinator,
+        is_handing_off: bool,
+    ) {
+        let now = env.now.mono;
+        coordinator.hints_mut().expire(now);
+        self.recoveries.expire(now);
+        if self.schedule.take_round(now, interval(env)) {
+            replica.check_suspects(env.store);
+            coordinator.hints_mut().find_unowned(env, replica);
+            replica.claim_own_writes(env);
+            self.has_expired = true;
+            self.next_tombstone.get_or_insert_default();
+            self.walk_tombstones(env, replica, is_handing_off);
+            self.comparisons.compare_next(env, replica, &mut self.exchange);
+        }
+        self.comparisons.compare_again(env, replica, &mut self.exchange);
+        if self.schedule.take_step(now) {
+            replica.build_trees(env, &mut |damaged| self.recoveries.add(damaged));
+            if self.exchange.may_continue(env) {
+                self.list_versions(env, replica);
+                coordinator.hints_mut().deliver_next(env, replica, &mut self.exchange);
+            }
+            self.recoveries.recover_next(env, replica);
+            if self.has_expired {
+                self.has_expired = delete_expired(env, replica, |env, replica, delete| {
+                    coordinator.start(env, replica, Origin::Nobody, delete, None, Room::ANY);
+                });
+            }
+            self.walk_tombstones(env, replica, is_handing_off);
+        }
+        self.plan_step(env, replica, coordinator.hints());
+    }
+
+    pub(super) fn on_message<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        coordinator: &mut Coordinator,
+        from: NodeId,
+        message: AntiEntropy,
+    ) {
+        let Self { comparisons, exchange, .. } = self;
+        exchange.record_traffic(env, &message);
+        match message {
+            AntiEntropy::Roots(roots) => comparisons.on_roots(env, replica, exchange, from, &roots),
+            AntiEntropy::Buckets { partition, hashes } => {
+                comparisons.on_buckets(env, replica, from, partition, &hashes);
+            }
+            AntiEntropy::Versions(versions) => {
+                if let Err(key) = exchange.on_versions(env, replica, from, versions) {
+                    coordinator.restore(env, replica, &key);
+                }
+            }
+            AntiEntropy::Missing { correlation, keys } => {
+                exchange.send_objects(env, replica, from, &keys);
+                let hints = coordinator.hints_mut();
+                hints.on_missing(env, replica, exchange, from, correlation, keys.is_empty());
+            }
+            AntiEntropy::Objects(objects) => {
+                // What cannot be stored now is found again in the next comparison.
+                let _ = coordinator.store_or_restore(env, replica, &objects);
+            }
+        }
+        self.plan_step(env, replica, coordinator.hints());
+    }
+
+    /// Handles what another owner holds. Returns it unless a recovery has asked for it.
+    pub(super) fn on_scanned<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        from: NodeId,
+        correlation: CorrelationId,
+        part: ScanPart,
+    ) -> Option<ScanPart> {
+        self.recoveries.on_recovered(env, replica, &mut self.exchange, from, correlation, part)
+    }
+
+    pub(super) fn on_link_up<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        peer: NodeId,
+    ) {
+        self.recoveries.repeat(env, replica, |owner| *owner == peer);
+        self.prefer(peer, env.now.mono + CONFIRMATION);
+    }
+
+    pub(super) fn follow_layout<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        hints: &mut Hints,
+    ) {
+        self.recoveries.repeat(env, replica, |_| true);
+        self.comparisons.follow_layout(env.layout, replica.id());
+        self.schedule.start(env.now.mono + interval(env));
+        self.plan_step(env, replica, hints);
+        hints.follow_layout(env, replica);
+    }
+
+    /// Ends all work. The traffic so far still counts.
+    pub(super) fn leave(&mut self) {
+        *self = Self { exchange: core::mem::take(&mut self.exchange), ..Self::default() };
+    }
+
+    pub(super) fn view(
+        &self,
+        replica: &Replica,
+        hints: &Hints,
+        layout: &Layout,
+        reachable: &Set<NodeId>,
+        now: Mono,
+    ) -> RepairView {
+        let is_owner = |partition| layout.writers(partition).contains(&replica.id());
+        let (owned, unowned): (Vec<_>, Vec<_>) =
+            replica.trees().iter().partition(|(partition, _)| is_owner(*partition));
+        let keys = |trees: &[(PartitionId, &Tree)]| trees.iter().map(|(_, tree)| tree.live()).sum();
+        let lacks_copy = |(partition, tree): &&(PartitionId, &Tree)| {
+            let copies = || {
+                layout.readers(*partition).iter().filter(|node| reachable.contains(*node)).count()
+            };
+            tree.live() > 0 && copies() < layout.owners(*partition).len()
+        };
+        RepairView {
+            under_replicated_keys: owned
+                .iter()
+                .filter(lacks_copy)
+                .map(|(_, tree)| tree.live())
+                .sum(),
+            traffic_bytes: self.exchange.bytes(),
+            missed: hints.missed_writes(),
+            owned_keys: keys(&owned),
+            owned_partitions: owned.len() as u64,
+            unowned_keys: keys(&unowned),
+            tombstones: replica
+                .trees()
+                .iter()
+                .map(|(_, tree)| tree.tombstones().len() as u64)
+                .sum(),
+            ..self.comparisons.view(now)
+        }
+    }
+
+    fn plan_step<D>(&mut self, env: &Env<'_, D>, replica: &Replica, hints: &Hints) {
+        let has_work = replica.trees().are_due()
+            || self.comparisons.has_listings()
+            || hints.are_due(env.reachable)
+            || self.recoveries.are_due()
+            || self.next_tombstone.is_some()
+            || self.has_expired;
+        if has_work {
+            self.schedule.plan_step(env.now.mono);
+        }
+    }
+
+    /// Compares with this member next, at this time or earlier, because it may lack something.
+    fn prefer(&mut self, peer: NodeId, at: Mono) {
+        if self.schedule.hasten(at) {
+            self.comparisons.prefer(peer);
+        }
+    }
+
+    fn list_versions<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &Replica) {
+        if let Some(peer) = self.comparisons.list_versions(env, replica, &mut self.exchange) {
+            // Only a few partitions and buckets are compared at a time, so there may be more differences.
+            self.prefer(peer, env.now.mono + Micros(interval(env).0 / 8));
+        }
+    }
+
+    fn walk_tombstones<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        is_handing_off: bool,
+    ) {
+        // New owners get the clocks of the moment when the hand-off began.
+        let start = self.next_tombstone.take().filter(|_| !is_handing_off);
+        self.next_tombstone = start.and_then(|start| remove_tombstones(env, replica, &start));
+    }
+}
+
+fn interval<D>(env: &Env<'_, D>) -> Micros {
+    env.settings.span(Setting::AntiEntropyIntervalMs)
+}

@@ -1,248 +1,263 @@
-//! The role of an owner: it stores the objects that coordinators send, and returns them on request.
+//! What this node holds and has seen. The other parts borrow the [`Replica`], and it calls none of them.
 //!
-//! A replica merges each object into its own copy, and confirms once its log is durable up to there. It
-//! refuses messages from an epoch before its own and sends its layout along, so that quorums of
-//! different epochs never miss each other.
+//! Every change of an object goes through it ([`changes`]), so the [`merkle`] trees, the [`partition_clock`]s, the
+//! [`counters`] and the [`feed`] always agree with the store. It also [`answers`] the reads of other nodes.
 
-use alloc::borrow::Cow;
-use alloc::boxed::Box;
-use alloc::vec::Vec;
+pub(super) mod answers;
+pub(super) mod changes;
+pub(super) mod counters;
+pub(super) mod feed;
+pub(super) mod merkle;
+pub(super) mod partition_clock;
+pub(super) mod restores;
 
 use bytes::Bytes;
 
-use super::merkle::{Change, Summary};
-use super::{Env, Eventual, UNSYNCED_MAX, object_key};
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
-use crate::model::event::EventKind;
-use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use self::changes::Changes;
+use self::counters::Counters;
+use self::feed::Feed;
+use self::merkle::{Trees, bucket_of};
+use self::partition_clock::PartitionClocks;
+use self::restores::Restores;
+use super::Env;
+use super::objects::{Objects, OnDamage, object_key, range_of};
+use crate::collections::Map;
+use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
-use crate::model::message::cluster::ClusterMessage;
-use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::Room;
-use crate::model::version::Object;
+use crate::model::message::eventual::anti_entropy::Covered;
+use crate::model::ring::layout::Layout;
+use crate::model::time::{Mono, Stamp};
+use crate::model::version::{Clock, Dot, Object};
+use crate::outbox::Outbox;
+use crate::requests::correlation_base;
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, StoreError};
 
-/// About what the versions of an object take in the log, in bytes.
-const VERSIONS_BYTES: usize = 128;
+/// The maximum number of objects to examine in one step.
+pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };
 
-/// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
-const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };
-
-impl Eventual {
-    pub(super) fn on_store<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        correlation: CorrelationId,
-        epoch: Epoch,
-        objects: &[(Bytes, Object)],
-    ) {
-        let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
-        let stored = if refuses_epoch(env, from, epoch) {
-            Err(Refusal::StaleEpoch)
-        } else {
-            self.store_merged(env, objects)
-        };
-        let (refused, after) = match stored {
-            Ok(_) if is_injected(Bug::AcknowledgeBeforeSync) => (None, LogPosition::START),
-            Ok(at) => (None, at),
-            Err(refusal) => (Some(refusal), LogPosition::START),
-        };
-        env.out.send(from, partition, after, EventualMessage::Stored { correlation, refused });
-    }
-
-    pub(super) fn on_fetch<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        correlation: CorrelationId,
-        epoch: Epoch,
-        key: &Bytes,
-        (room, digest): (Option<Room>, Option<u64>),
-    ) {
-        let partition = env.layout.ring.partition_of(key);
-        let (seen, seen_at) = self.learned(partition);
-        let (object, after) = if refuses_epoch(env, from, epoch) {
-            (Err(Refusal::StaleEpoch), LogPosition::START)
-        } else {
-            let found = Self::load(env, partition, key);
-            if let (Ok(found), Some(_)) = (&found, room) {
-                let nothing = Object::default();
-                let held = found.as_ref().map_or(&nothing, |(object, _)| object);
-                if !held.has_values_of(digest) && env.layout.owners(partition).contains(&from) {
-                    // The coordinator may repair its own copy with this answer.
-                    self.feed.push_repaired(env, key, held);
-                }
-            }
-            match found {
-                Ok(Some((object, _))) if is_injected(Bug::ReadBeforeSync) => {
-                    (Ok(Some(object)), LogPosition::START)
-                }
-                Ok(Some((object, at))) if digest.is_some_and(|it| may_omit(env, &object, it)) => {
-                    let message = EventualMessage::FetchedEqual { correlation, seen };
-                    return env.out.send(from, Some(partition), at.max(seen_at), message);
-                }
-                Ok(Some((object, at))) => (fit(object, room).map(Some), at.max(seen_at)),
-                Ok(None) => (Ok(None), seen_at),
-                Err(_) => {
-                    self.restore(env, key);
-                    if self.wait_for_restore(key, from, correlation, epoch) {
-                        return;
-                    }
-                    (Err(Refusal::Unreadable), LogPosition::START)
-                }
-            }
-        };
-        let message = EventualMessage::Fetched { correlation, object, seen };
-        env.out.send(from, Some(partition), after, message);
-    }
-
-    /// Merges objects into the local copies, all or none. Returns the log position that the copies depend on.
-    pub(super) fn store_merged<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        objects: &[(Bytes, Object)],
-    ) -> Result<LogPosition, Refusal> {
-        let mut changes = Changes::default();
-        let mut after = LogPosition::START;
-        for (key, object) in objects {
-            let merged = self.merge_into(env, key, object, &mut changes);
-            let known_at = merged.inspect_err(|_| self.restore(env, key))?;
-            after = after.max(known_at.unwrap_or_default());
-        }
-        if !changes.batch.is_empty() {
-            after = self.write_objects(env, &changes)?;
-            objects.iter().for_each(|(key, _)| self.cancel_restore(key));
-        }
-        Ok(after)
-    }
-
-    /// Adds the merged copy to `changes`. If the node already knows everything in the object, returns the log
-    /// position of that knowledge instead.
-    pub(super) fn merge_into<D: Disk>(
-        &self,
-        env: &mut Env<'_, D>,
-        key: &Bytes,
-        object: &Object,
-        changes: &mut Changes,
-    ) -> Result<Option<LogPosition>, Refusal> {
-        let partition = env.layout.ring.partition_of(key);
-        // An unreadable copy must not be replaced: it may contain writes that no other replica has.
-        let mine = Self::load(env, partition, key).map_err(|_| Refusal::Unreadable)?;
-        let held = mine.as_ref().map(|(object, _)| object);
-        let before = Summary::of(key, held);
-        let (seen, seen_at) = self.learned(partition);
-        let object = object.without_replaced(held, &seen);
-        let merged = match mine {
-            Some((mut mine, at)) => match mine.merge(&object) {
-                true => Cow::Owned(mine),
-                false => return Ok(Some(at)),
-            },
-            None if !seen.is_empty() && object.is_obsolete(&seen) => return Ok(Some(seen_at)),
-            None => object,
-        };
-        let newest = merged.siblings().max_by_key(|(dot, sibling)| (sibling.stamp, *dot));
-        if let Some((dot, sibling)) = newest {
-            env.clock.follow(sibling.stamp, env.now.wall);
-            env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
-        }
-        changes.put(partition, key, before, &merged);
-        Ok(None)
-    }
-
-    pub(super) fn write_objects<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        changes: &Changes,
-    ) -> Result<LogPosition, Refusal> {
-        if env.store.unsynced_bytes() > UNSYNCED_MAX {
-            return Err(Refusal::Busy);
-        }
-        self.apply(env, changes).map_err(|error| match error {
-            StoreError::Busy => Refusal::Busy,
-            // After a failed write the node halts, so this answer never leaves.
-            StoreError::Full | StoreError::Failed(_) => Refusal::Full,
-        })
-    }
-
-    /// Writes objects to the store, and updates the Merkle trees.
-    pub(super) fn apply<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        changes: &Changes,
-    ) -> Result<LogPosition, StoreError> {
-        let at = match changes.summaries.iter().all(Change::is_delete) {
-            true => env.store.apply_deletes(&changes.batch, env.disk)?,
-            false => env.store.apply(&changes.batch, env.disk)?,
-        };
-        for change in &changes.summaries {
-            env.store.note_dead(change.freed_bytes());
-            self.trees.change(change);
-            if change.affects_values() {
-                self.feed.push(env, &change.key);
-            }
-        }
-        Ok(at)
-    }
+#[derive(Clone, Debug)]
+pub(super) struct Replica {
+    me: NodeId,
+    actor: Incarnation,
+    counters: Counters,
+    clocks: PartitionClocks,
+    trees: Trees,
+    feed: Feed,
+    restores: Restores,
+    last_correlation: CorrelationId,
 }
 
-/// Changes of objects that are written together.
-#[derive(Debug, Default)]
-pub(super) struct Changes {
-    pub(super) batch: Batch,
-    summaries: Vec<Change>,
-}
+impl Replica {
+    pub(super) fn new(
+        me: NodeId,
+        actor: Incarnation,
+        boot: BootCount,
+        counters: Counters,
+        clocks: PartitionClocks,
+    ) -> Self {
+        let (trees, feed, restores) = (Trees::new(0), Feed::new(actor, boot), Restores::default());
+        let last_correlation = correlation_base(actor, boot);
+        Self { me, actor, counters, clocks, trees, feed, restores, last_correlation }
+    }
 
-impl Changes {
-    /// Stores an object. `before` summarizes the one that it replaces.
-    pub(super) fn put(
+    pub(super) fn id(&self) -> NodeId {
+        self.me
+    }
+
+    pub(super) fn trees(&self) -> &Trees {
+        &self.trees
+    }
+
+    pub(super) fn feed_mut(&mut self) -> &mut Feed {
+        &mut self.feed
+    }
+
+    pub(super) fn restores_mut(&mut self) -> &mut Restores {
+        &mut self.restores
+    }
+
+    /// All parts take their ids from here, because some of them get the same kinds of answers.
+    pub(super) fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.feed.next_deadline()
+    }
+
+    pub(super) fn follow_layout(&mut self, layout: &Layout) {
+        if self.trees.partitions() != layout.ring.partitions() {
+            self.trees = Trees::new(layout.ring.partitions());
+        }
+    }
+
+    pub(super) fn leave(&mut self, out: &mut Outbox) {
+        self.feed.end_watches(out);
+        self.restores = Restores::default();
+        self.trees = Trees::new(0);
+    }
+
+    /// The stored clock of a partition. It may lack the latest writes of this node.
+    pub(super) fn stored_clock(&self, partition: PartitionId) -> Option<&Clock> {
+        self.clocks.get(partition).map(|(clock, _)| clock)
+    }
+
+    /// Everything that this node has seen of a partition: what it has learned, and its own writes.
+    pub(super) fn seen(&self, partition: PartitionId) -> Clock {
+        let mut seen = self.stored_clock(partition).cloned().unwrap_or_default();
+        let counter = self.counters.claimed(partition);
+        if counter > 0 {
+            let actor = self.counters.actor(partition, self.actor);
+            seen.advance(Dot { actor, counter }, Stamp::default());
+        }
+        seen
+    }
+
+    /// Like [`Self::seen`], for messages to the owners. A node that is no owner leaves out its own counter: they
+    /// could never learn it, so tombstones that name it would stay forever.
+    pub(super) fn seen_for_owners(&self, layout: &Layout, partition: PartitionId) -> Clock {
+        match layout.writers(partition).contains(&self.me) {
+            true => self.seen(partition),
+            false => self.stored_clock(partition).cloned().unwrap_or_default(),
+        }
+    }
+
+    /// Like [`Self::seen`], with the log position that it depends on. Empty if no tombstone of the partition
+    /// was ever removed, because then the objects alone say enough.
+    pub(super) fn learned(&self, partition: PartitionId) -> (Clock, LogPosition) {
+        match self.clocks.get(partition) {
+            Some((_, at)) => (self.seen(partition), at.max(self.counters.position(partition))),
+            None => (Clock::default(), LogPosition::START),
+        }
+    }
+
+    /// Whether an object names a write that this node has coordinated.
+    pub(super) fn has_written(&self, partition: PartitionId, object: &Object) -> bool {
+        object
+            .clock()
+            .entries()
+            .any(|(actor, _)| self.counters.is_own(partition, self.actor, actor))
+    }
+
+    /// Learns what another owner has seen, because this node holds the same values.
+    pub(super) fn note_equal<D: Disk>(
         &mut self,
+        env: &mut Env<'_, D>,
         partition: PartitionId,
-        key: &Bytes,
-        before: Summary,
-        object: &Object,
+        owner: NodeId,
+        theirs: &Clock,
     ) {
-        self.batch.reserve(key.len() + object.value_bytes() + VERSIONS_BYTES);
-        self.batch.put_record(object_key(partition, key), object);
-        let after = Summary::of(key, Some(object));
-        self.summaries.push(Change { partition, key: key.clone(), before, after });
+        self.counters.note_equal(partition, owner);
+        self.learn(env, partition, theirs);
     }
 
-    /// Removes an object.
-    pub(super) fn remove(&mut self, partition: PartitionId, key: &Bytes, object: &Object) {
-        self.batch.remove(object_key(partition, key));
-        let (before, after) = (Summary::of(key, Some(object)), Summary::default());
-        self.summaries.push(Change { partition, key: key.clone(), before, after });
+    pub(super) fn claim_own_writes<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let (me, layout) = (self.me, env.layout);
+        let others = |partition| layout.writers(partition).into_iter().filter(move |it| *it != me);
+        for (partition, last) in self.counters.claim(others) {
+            let mut retired = Clock::default();
+            retired.advance(last, Stamp::default());
+            self.learn(env, partition, &retired);
+        }
     }
-}
 
-/// Whether it is enough to tell a coordinator that its copy, which has this digest, equals this one.
-fn may_omit<D>(env: &Env<'_, D>, object: &Object, digest: u64) -> bool {
-    env.settings.limit(OMITTED_FROM_BYTES) <= object.value_bytes()
-        && (object.digest() == digest || is_injected(Bug::DifferentCopyCalledEqual))
-}
-
-/// An object as a reader wants it: with values that fit their room, or without them.
-pub(super) fn fit(object: Object, room: Option<Room>) -> Result<Object, Refusal> {
-    match room {
-        None => Ok(object.with_empty_values()),
-        Some(room) => check_room(room, object.value_bytes() as u64).map(|()| object),
+    fn learn<D: Disk>(&mut self, env: &mut Env<'_, D>, partition: PartitionId, theirs: &Clock) {
+        let mut seen = self.seen(partition);
+        if seen.merge(theirs) {
+            // If the disk is full, the node learns this later.
+            let _ = self.write_with_clock(env, Changes::default(), partition, None, Some(seen));
+        }
     }
-}
 
-pub(super) fn check_room(room: Room, bytes: u64) -> Result<(), Refusal> {
-    room.check(bytes).map_err(|_| Refusal::NoRoom(u32::try_from(bytes).unwrap_or(u32::MAX)))
-}
-
-/// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.
-pub(super) fn refuses_epoch<D>(env: &mut Env<'_, D>, from: NodeId, epoch: Epoch) -> bool {
-    let stale = epoch < env.layout.epoch;
-    if stale {
-        let layout = Box::new(env.layout.clone());
-        env.out.send(from, None, LogPosition::START, ClusterMessage::Adopt(layout));
+    /// Reads the objects of a partition in some buckets and within a range, but examines at most `limit`.
+    /// Also returns the first key that was not examined, if that is before the end of the range. `None` if
+    /// an object cannot be read.
+    pub(super) fn read_range<D: Disk>(
+        &self,
+        env: &Env<'_, D>,
+        partition: PartitionId,
+        covered: &Covered,
+        limit: usize,
+    ) -> Option<(Map<Bytes, Object>, Option<Bytes>)> {
+        let mut objects = Map::new();
+        let (prefix, start) = (object_key(partition, b""), object_key(partition, &covered.start));
+        let mut scan = Objects::new(env.store.scan_prefix(&prefix, &start), OnDamage::Fail);
+        let mut examined = 0;
+        while let Some(stored) = scan.next(&*env.disk).ok()? {
+            let key = stored.key;
+            if covered.end.as_ref().is_some_and(|end| end.as_ref() <= key) {
+                break;
+            }
+            if examined == limit {
+                return Some((objects, Some(Bytes::copy_from_slice(key))));
+            }
+            examined += 1;
+            let bucket = bucket_of(key, self.trees.partitions(), covered.buckets as usize) as u32;
+            if covered.numbers.binary_search(&bucket).is_ok() {
+                objects.insert(Bytes::copy_from_slice(key), stored.decode().ok()??);
+            }
+        }
+        Some((objects, None))
     }
-    stale
+
+    /// Continues to build the Merkle trees from what is stored.
+    pub(super) fn build_trees<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        on_damage: &mut dyn FnMut(PartitionId),
+    ) {
+        let partitions = self.trees.partitions();
+        let mut left = env.settings.limit(STEP_OBJECTS);
+        while left > 0
+            && let Some(mut building) = self.trees.next_to_build()
+        {
+            let partition = building.partition;
+            let start = building.next.clone();
+            let covered = Covered::all_from(start);
+            // A partition that cannot be read gets no tree until it has been recovered.
+            let Some((objects, next)) = self.read_range(env, partition, &covered, left) else {
+                on_damage(partition);
+                continue;
+            };
+            for (key, object) in &objects {
+                building.add(key, partitions, object);
+            }
+            left -= objects.len();
+            match next {
+                Some(next) => return self.trees.built_upto(next, building),
+                None => self.trees.built(building),
+            }
+        }
+    }
+
+    pub(super) fn rebuild_tree(&mut self, partition: PartitionId) {
+        self.trees.rebuild(partition);
+    }
+
+    /// Examines the partitions that have objects in a damaged file.
+    pub(super) fn check_file(&mut self, file: FileId, store: &Store) {
+        for partition in (0..self.trees.partitions()).map(PartitionId) {
+            let (start, end) = range_of(partition, &[], None);
+            if store.uses_file(file, &start, &end) {
+                // If the partition cannot be read, it is then recovered.
+                self.trees.rebuild(partition);
+            }
+        }
+    }
+
+    /// Examines the partitions that were unreadable, or of which a compaction could not read everything.
+    pub(super) fn check_suspects(&mut self, store: &mut Store) {
+        self.trees.retry_unreadable();
+        for partition in (0..self.trees.partitions()).map(PartitionId) {
+            let (start, end) = range_of(partition, &[], None);
+            if store.has_suspects(&start, &end) {
+                self.trees.rebuild(partition);
+            } else if self.trees.get(partition).is_some() {
+                store.mark_repaired(&start, &end);
+            }
+        }
+    }
 }

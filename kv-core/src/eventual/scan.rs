@@ -17,41 +17,34 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::objects::{Objects, OnDamage};
-use super::operation::{check_nodes, deliver, timeout};
-use super::read::{Copy, merge_all, values_of};
-use super::replica::{check_room, refuses_epoch};
-use super::{Env, Eventual, UNDECODABLE, object_key, parse_object_key};
+use super::coordinator::plan::{check_nodes, timeout};
+use super::copies::{Copy, merge_all, values_of};
+use super::objects::OnDamage;
+use super::replica::Replica;
+use super::replica::answers::{PART_BYTES, bytes_of};
+use super::{Env, deliver};
 use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::{Invalid, QuorumOption, ReadFault, RequestError, Unavailable};
+use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::Coverage;
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
-use crate::model::request::{RECORD_BYTES, Room};
+use crate::model::request::{Coverage, Room};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
-use crate::requests::{OpenRequest, Origin};
+use crate::outbox::Outbox;
+use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::disk::Disk;
-use crate::storage::{PASSED_MAX, Step};
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;
 
 /// The maximum number of records in a page.
 const LIMIT_MAX: u32 = 10_000;
-
-/// How many objects a node returns at once: as many as the page may have, but within these limits. Some of them
-/// may be tombstones.
-const PART_OBJECTS: core::ops::RangeInclusive<u32> = 100..=1_000;
-
-/// A page, or what a node returns at once, ends when its values have this many bytes.
-const PART_BYTES: usize = 1 << 20;
 
 /// How many partitions the first round of a page covers. Each further round covers four times as many, so that
 /// a page of a small keyspace needs few rounds, and one of a large keyspace little more than it returns.
@@ -60,9 +53,15 @@ const FIRST_PARTITIONS: u16 = 4;
 /// The pause before a round is repeated that needs a replica whose copy is damaged. It may be repaired by then.
 const REPAIR_WAIT: Micros = Micros::from_millis(100);
 
+/// The pages that this node is collecting.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scans {
+    open: Requests<Scan>,
+}
+
 /// A page that this node is collecting for a client.
 #[derive(Clone, Debug)]
-pub(super) struct Scan {
+struct Scan {
     origin: Origin,
     request: ScanRequest,
     /// R and W, pinned when the scan began.
@@ -191,18 +190,25 @@ impl Scan {
     }
 }
 
-impl Eventual {
+impl Scans {
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        self.open.cancel(id);
+    }
+
     /// Starts to collect a page for a client.
-    pub(super) fn scan<D: Disk>(
+    pub(super) fn start<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
         id: RequestId,
         mut request: ScanRequest,
         room: Room,
     ) {
-        if is_injected(Bug::IncompleteScan) {
-            request.coverage = Coverage::Usual;
-        }
+        request.coverage = coverage_of(&request);
         let read_quorum = match self.check_scan(env, &request) {
             Ok(read_quorum) => read_quorum,
             Err(error) => return env.out.reply(id, LogPosition::START, Err(error)),
@@ -239,12 +245,12 @@ impl Eventual {
             after: LogPosition::START,
             next_round: None,
         };
-        self.begin_round(env, scan);
+        self.begin_round(env, replica, scan);
     }
 
     /// Checks a request, and returns its read quorum.
     fn check_scan<D>(&self, env: &Env<'_, D>, request: &ScanRequest) -> Result<u64, RequestError> {
-        if self.scans.len() >= SCANS_MAX {
+        if self.open.len() >= SCANS_MAX {
             return Err(RequestError::Busy);
         }
         if !(1..=LIMIT_MAX).contains(&request.limit) {
@@ -258,7 +264,12 @@ impl Eventual {
     }
 
     /// Asks all readers of the next partitions what they hold.
-    fn begin_round<D: Disk>(&mut self, env: &mut Env<'_, D>, mut scan: Scan) {
+    fn begin_round<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        mut scan: Scan,
+    ) {
         scan.range.end = scan.range.end.min(env.layout.ring.partitions());
         scan.answers.clear();
         scan.next_round = None;
@@ -269,7 +280,7 @@ impl Eventual {
         }
         let mut nodes = Set::new();
         for partition in scan.partitions() {
-            let (readers, need) = scan.readers(env.layout, self.me, partition);
+            let (readers, need) = scan.readers(env.layout, replica.id(), partition);
             let reachable = readers.iter().filter(|node| env.reachable.contains(*node)).count();
             if reachable < need {
                 let cause = Unavailable::ScanQuorum {
@@ -282,13 +293,13 @@ impl Eventual {
             nodes.extend(readers);
         }
         // Answers to earlier rounds must not count, so each round has a correlation id of its own.
-        let correlation = self.operations.new_correlation();
-        let asks_me = nodes.remove(&self.me);
+        let correlation = replica.new_correlation();
+        let asks_me = nodes.remove(&replica.id());
         for node in nodes {
             ask(env, node, correlation, &scan.range);
         }
         if asks_me {
-            match self.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
+            match replica.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
                 Ok((part, at)) => {
                     if let Some(Err(cause)) =
                         scan.range.room.map(|room| room.check(bytes_of(&part)))
@@ -296,7 +307,7 @@ impl Eventual {
                         return end_without_room(env, &scan, cause);
                     }
                     scan.after = scan.after.max(at);
-                    scan.answers.insert(self.me, part);
+                    scan.answers.insert(replica.id(), part);
                 }
                 Err(damage) if scan.request.local => {
                     env.out.event((&damage).into());
@@ -304,124 +315,60 @@ impl Eventual {
                 }
                 Err(damage) => {
                     env.out.event((&damage).into());
-                    scan.available.remove(&self.me);
+                    scan.available.remove(&replica.id());
                 }
             }
         }
-        self.scans.insert(correlation, scan);
-        self.continue_scan(env, correlation);
+        self.open.insert(correlation, scan);
+        self.continue_scan(env, replica, correlation);
     }
 
-    /// Handles a message about a scan.
-    pub(super) fn on_scanning<D: Disk>(
+    /// Handles the answer of a reader.
+    pub(super) fn on_scanned<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
         from: NodeId,
-        message: Scanning,
+        correlation: CorrelationId,
+        part: Result<ScanPart, Refusal>,
     ) {
-        match message {
-            Scanning::Scan { correlation, epoch, range } => {
-                let part = match refuses_epoch(env, from, epoch) {
-                    true => Err(Refusal::StaleEpoch),
-                    false => self.part(env, &range, false, OnDamage::Fail).or_else(|damage| {
-                        env.out.event((&damage).into());
-                        let salvaged =
-                            range.salvages.then(|| self.part(env, &range, false, OnDamage::Skip));
-                        salvaged.and_then(Result::ok).ok_or(Refusal::Unreadable)
-                    }),
-                };
-                let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
-                let part = part.and_then(|(part, _)| fit(part, range.room));
-                let message = EventualMessage::Scanning(Scanning::Scanned { correlation, part });
-                env.out.send(from, None, after, message);
-            }
-            Scanning::Scanned { correlation, part: Ok(part) } => {
-                let Some(part) = self.on_recovered(env, from, correlation, part) else { return };
-                if let Some(scan) = self.scans.get_mut(&correlation) {
+        match part {
+            Ok(part) => {
+                if let Some(scan) = self.open.get_mut(&correlation) {
                     scan.answers.insert(from, part);
-                    self.continue_scan(env, correlation);
+                    self.continue_scan(env, replica, correlation);
                 }
             }
-            Scanning::Scanned { correlation, part: Err(Refusal::Unreadable) } => {
-                if let Some(scan) = self.scans.get_mut(&correlation) {
+            Err(Refusal::Unreadable) => {
+                if let Some(scan) = self.open.get_mut(&correlation) {
                     scan.available.remove(&from);
-                    self.continue_scan(env, correlation);
+                    self.continue_scan(env, replica, correlation);
                 }
             }
-            Scanning::Scanned { correlation, part: Err(Refusal::NoRoom(bytes)) } => {
-                if let Some(scan) = self.scans.remove(&correlation) {
+            Err(Refusal::NoRoom(bytes)) => {
+                if let Some(scan) = self.open.remove(&correlation) {
                     end_without_room(env, &scan, Unavailable::NoRoom { bytes });
                 }
             }
             // If the epoch was refused, the layout that follows starts the round again.
-            Scanning::Scanned { part: Err(_), .. } => {}
+            Err(_) => {}
         }
-    }
-
-    /// What this node holds in a range, and the log position that this depends on. Unless it is for this node
-    /// alone, only the partitions that the range asks for count.
-    fn part<D: Disk>(
-        &self,
-        env: &Env<'_, D>,
-        range: &ScanRange,
-        local: bool,
-        on_damage: OnDamage,
-    ) -> Result<(ScanPart, LogPosition), ReadFault> {
-        let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
-        let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
-        let mut patience = env.settings.limit(PASSED_MAX);
-        for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
-            let partition = PartitionId(partition);
-            // The sender may already count owners that this node does not count yet.
-            if !local && env.layout.writers(partition).contains(&self.me) == range.unowned {
-                continue;
-            }
-            let (seen, seen_at) = self.learned(partition);
-            // With damaged objects left out, this node cannot tell which writes were replaced.
-            if !seen.is_empty() && on_damage == OnDamage::Fail {
-                part.seen.push((partition, seen));
-                after = after.max(seen_at);
-            }
-            let start = match partition == range.start.partition {
-                true => range.start.key.clone(),
-                false => Bytes::new(),
-            };
-            let (prefix, start) =
-                (object_key(partition, &range.prefix), object_key(partition, &start));
-            let mut objects = Objects::new(env.store.scan_prefix(&prefix, &start), on_damage);
-            while let Some(step) = objects.step(&*env.disk, &mut patience)? {
-                let stored = match step {
-                    Step::Found(stored) => stored,
-                    Step::Passed(key) => {
-                        let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
-                        part.next = Some(Position { partition, key: [key, &[0]].concat().into() });
-                        return Ok((part, after));
-                    }
-                };
-                let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
-                if part.objects.len() >= limit || bytes >= PART_BYTES {
-                    part.next = Some(position);
-                    return Ok((part, after));
-                }
-                let Some(object) = stored.decode()? else { continue };
-                let object = if range.values { object } else { object.with_empty_values() };
-                bytes += stored.encoded.len();
-                after = after.max(stored.at);
-                part.objects.push((position, object));
-            }
-        }
-        Ok((part, after))
     }
 
     /// Continues once enough readers of all partitions in the round have answered.
-    fn continue_scan<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
-        let Some(scan) = self.scans.get(&correlation) else { return };
+    fn continue_scan<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        correlation: CorrelationId,
+    ) {
+        let Some(scan) = self.open.get(&correlation) else { return };
         let has_quorum = |partition| {
-            let (readers, need) = scan.readers(env.layout, self.me, partition);
+            let (readers, need) = scan.readers(env.layout, replica.id(), partition);
             readers.iter().filter(|node| scan.answers.contains_key(*node)).count() >= need
         };
         let may_get_quorum = |partition| {
-            let (readers, need) = scan.readers(env.layout, self.me, partition);
+            let (readers, need) = scan.readers(env.layout, replica.id(), partition);
             scan.is_complete()
                 || readers.iter().filter(|node| scan.available.contains(*node)).count() >= need
         };
@@ -430,18 +377,18 @@ impl Eventual {
         }
         if !scan.partitions().all(has_quorum) {
             if !scan.partitions().all(may_get_quorum)
-                && let Some(scan) = self.scans.get_mut(&correlation)
+                && let Some(scan) = self.open.get_mut(&correlation)
             {
                 scan.next_round = Some(env.now.mono + REPAIR_WAIT);
             }
             return;
         }
-        let Some(mut scan) = self.scans.remove(&correlation) else { return };
+        let Some(mut scan) = self.open.remove(&correlation) else { return };
         if scan.range.unowned {
             scan.unowned = Some(core::mem::take(&mut scan.answers));
-            return self.begin_round(env, scan);
+            return self.begin_round(env, replica, scan);
         }
-        let next = scan.merge(env.layout, self.me, env.time.earliest);
+        let next = scan.merge(env.layout, replica.id(), env.time.earliest);
         if let Some(Err(cause)) = scan.range.room.map(|room| room.check(scan.bytes as u64)) {
             return end_without_room(env, &scan, cause);
         }
@@ -461,24 +408,24 @@ impl Eventual {
         scan.range.start = next;
         // The next round begins with a timer, so that a long scan does not hold up other work.
         scan.next_round = Some(env.now.mono);
-        self.scans.insert(correlation, scan);
+        self.open.insert(correlation, scan);
     }
 
     /// When a scan continues or ends.
-    pub(super) fn next_scan_deadline(&self) -> Option<Mono> {
-        self.scans.iter().map(|(_, scan)| scan.next_deadline()).min()
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.open.iter().map(|(_, scan)| scan.next_deadline()).min()
     }
 
     /// Continues the scan that has waited longest, or ends it if it has timed out. A round may take long, so the others
     /// wait for the next timer, which is then due at once.
-    pub(super) fn continue_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
         let first =
-            self.scans.iter().map(|(correlation, scan)| (scan.next_deadline(), correlation)).min();
+            self.open.iter().map(|(correlation, scan)| (scan.next_deadline(), correlation)).min();
         if let Some((_, correlation)) = first.filter(|(due, _)| *due <= env.now.mono)
-            && let Some(scan) = self.scans.remove(&correlation)
+            && let Some(scan) = self.open.remove(&correlation)
         {
             if scan.deadline > env.now.mono {
-                self.begin_round(env, scan);
+                self.begin_round(env, replica, scan);
             } else {
                 let is_silent =
                     |node: &NodeId| scan.next_round.is_none() && !scan.answers.contains_key(node);
@@ -489,16 +436,16 @@ impl Eventual {
     }
 
     /// Starts the current round of each scan again, because the layout has changed.
-    pub(super) fn follow_layout_in_scans<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        for mut scan in self.scans.take_all() {
+    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+        for mut scan in self.open.take_all() {
             scan.unowned = None;
-            self.begin_round(env, scan);
+            self.begin_round(env, replica, scan);
         }
     }
 
     /// Repeats to a node the requests that may have been lost with its previous link.
-    pub(super) fn repeat_scans<D: Disk>(&mut self, env: &mut Env<'_, D>, node: NodeId) {
-        for (correlation, scan) in self.scans.iter() {
+    pub(super) fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, node: NodeId) {
+        for (correlation, scan) in self.open.iter() {
             if scan.next_round.is_none() && !scan.request.local && !scan.answers.contains_key(&node)
             {
                 ask(env, node, correlation, &scan.range);
@@ -507,8 +454,8 @@ impl Eventual {
     }
 
     /// Ends all scans, because this node is no longer a member.
-    pub(super) fn end_scans(&mut self, out: &mut crate::outbox::Outbox) {
-        for scan in self.scans.take_all() {
+    pub(super) fn leave(&mut self, out: &mut Outbox) {
+        for scan in self.open.take_all() {
             if let Origin::Client(id) = scan.origin {
                 out.reply(id, scan.after, Err(Unavailable::Removed.into()));
             }
@@ -516,20 +463,14 @@ impl Eventual {
     }
 }
 
+fn coverage_of(request: &ScanRequest) -> Coverage {
+    if is_injected(Bug::IncompleteScan) { Coverage::Usual } else { request.coverage }
+}
+
 fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range: &ScanRange) {
     let (epoch, range) = (env.layout.epoch, range.clone());
     let message = EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range });
     env.out.send(node, None, LogPosition::START, message);
-}
-
-/// Refuses to send a part that does not fit its room.
-fn fit(part: ScanPart, room: Option<Room>) -> Result<ScanPart, Refusal> {
-    room.map_or(Ok(()), |room| check_room(room, bytes_of(&part))).map(|()| part)
-}
-
-fn bytes_of(part: &ScanPart) -> u64 {
-    let bytes = part.objects.iter().map(|(at, object)| at.key.len() + object.value_bytes());
-    bytes.map(|bytes| bytes as u64 + RECORD_BYTES).sum()
 }
 
 /// Tells the client to ask again with more room.

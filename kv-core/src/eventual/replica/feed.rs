@@ -10,9 +10,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::deliver;
-use super::{Env, Eventual};
 use crate::collections::Map;
+use crate::eventual::{Env, deliver};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
@@ -44,7 +43,7 @@ const DELAY: Micros = Micros::from_millis(10);
 
 /// The feed of one node.
 #[derive(Clone, Debug)]
-pub(super) struct Feed {
+pub(crate) struct Feed {
     end: FeedPosition,
     /// The keys of the changes right before `end`.
     keys: VecDeque<Bytes>,
@@ -52,11 +51,18 @@ pub(super) struct Feed {
     repaired: Map<u64, u64>,
     /// Whether the feed began when the data folder was created.
     is_first: bool,
-    is_watched: bool,
-    is_recording: bool,
+    state: State,
     watches: Requests<Watch>,
     /// When to look at the watches again.
     due: Option<Mono>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Unwatched,
+    /// It filled up before the first watch arrived, and records nothing.
+    Paused,
+    Watched,
 }
 
 /// A request that waits for a change.
@@ -79,23 +85,39 @@ impl OpenRequest for Watch {
     }
 }
 
-impl Eventual {
+impl Feed {
+    /// The feed of a node that has just been opened.
+    pub(crate) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
+        let end = FeedPosition { feed: hash::of_value(&(incarnation, boot)), changes: 0 };
+        Self {
+            end,
+            keys: VecDeque::new(),
+            repaired: Map::new(),
+            is_first: boot == BootCount(1),
+            state: State::Unwatched,
+            watches: Requests::default(),
+            due: None,
+        }
+    }
+
+    pub(super) fn accepts_watches(&self) -> bool {
+        self.watches.len() < WATCHES_MAX
+    }
+
     /// Lets a request wait for this node's feed, or forwards it to the member whose feed it follows.
     pub(super) fn watch<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        me: NodeId,
+        correlation: CorrelationId,
         origin: Origin,
         request: WatchRequest,
     ) {
-        if self.feed.watches.len() >= WATCHES_MAX {
-            return self.refuse(env, origin, RequestError::Busy);
-        }
         let (member, wait) = (request.member, request.wait.min(WAIT_MAX));
-        let (deadline, is_forwarded) = (env.now.mono + wait, member != self.me);
+        let (deadline, is_forwarded) = (env.now.mono + wait, member != me);
         let mut watch = Watch { origin, request, deadline, is_forwarded };
-        let correlation = self.operations.new_correlation();
         if !is_forwarded {
-            (self.feed.is_watched, self.feed.is_recording) = (true, true);
+            self.state = State::Watched;
         } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
             let epoch = env.layout.epoch;
             let request = Box::new(EventualRequest::Watch(watch.request.clone()));
@@ -103,38 +125,21 @@ impl Eventual {
             env.out.send(member, None, LogPosition::START, message);
             watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
         } else {
-            return self.refuse(env, origin, unreachable_member());
+            return deliver(env, origin, None, LogPosition::START, Err(unreachable_member()));
         }
-        if !self.feed.try_answer(env, &mut watch) {
-            self.feed.watches.insert(correlation, watch);
-        }
-    }
-}
-
-impl Feed {
-    /// The feed of a node that has just been opened.
-    pub(super) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
-        let end = FeedPosition { feed: hash::of_value(&(incarnation, boot)), changes: 0 };
-        Self {
-            end,
-            keys: VecDeque::new(),
-            repaired: Map::new(),
-            is_first: boot == BootCount(1),
-            is_watched: false,
-            is_recording: true,
-            watches: Requests::default(),
-            due: None,
+        if !self.try_answer(env, &mut watch) {
+            self.watches.insert(correlation, watch);
         }
     }
 
     /// Records that the values of a key have changed.
-    pub(super) fn push<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
-        if !self.is_recording {
+    pub(crate) fn push<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
+        if self.state == State::Paused {
             return;
         }
         if self.keys.len() == env.settings.share(memory::EVENTUAL_FEED) {
-            if !self.is_watched {
-                (self.keys, self.is_recording) = (VecDeque::new(), false);
+            if self.state == State::Unwatched {
+                (self.keys, self.state) = (VecDeque::new(), State::Paused);
                 return self.interrupt();
             }
             self.keys.pop_front();
@@ -147,9 +152,9 @@ impl Feed {
 
     /// Records that this node gives a key to an owner that lacked it. A watch may have forgotten a gap because that owner
     /// had none. So the key is in this feed, too, in case the owner restarts before the watch has read it there.
-    pub(super) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8], object: &Object) {
+    pub(crate) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8], object: &Object) {
         // A move sends every key, although none has changed.
-        if env.layout.moving.is_some() || !self.is_recording {
+        if env.layout.moving.is_some() || self.state == State::Paused {
             return;
         }
         // An owner with a full disk is sent the same versions again and again. Once in the feed is enough.
@@ -166,17 +171,17 @@ impl Feed {
 
     /// Begins a new feed, because keys have changed without being recorded. Watches will find a gap, and then the keys
     /// that were recorded, which no other feed may have.
-    pub(super) fn interrupt(&mut self) {
+    pub(crate) fn interrupt(&mut self) {
         self.end.feed = self.end.feed.wrapping_add(1);
         self.is_first = false;
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.due
     }
 
     /// Answers the watches that have changes to report, or have waited long enough.
-    pub(super) fn answer_watches<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(crate) fn answer_watches<D>(&mut self, env: &mut Env<'_, D>) {
         if self.due.take_if(|due| *due <= env.now.mono).is_some() {
             let mut watches = core::mem::take(&mut self.watches);
             watches.extract(&mut |watch| self.try_answer(env, watch));
@@ -185,7 +190,7 @@ impl Feed {
     }
 
     /// Gives a client the answer of another member.
-    pub(super) fn pass_on<D>(
+    pub(crate) fn pass_on<D>(
         &mut self,
         env: &mut Env<'_, D>,
         correlation: CorrelationId,
@@ -200,7 +205,7 @@ impl Feed {
 
     /// Ends the waits for a member whose link is lost. If it has restarted, watches must find its gap before the next
     /// owner restarts or is replaced.
-    pub(super) fn on_link_down<D>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub(crate) fn on_link_down<D>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         let mut waits = |it: &mut Watch| it.request.member == peer;
         for watch in self.watches.extract(&mut waits) {
             deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
@@ -208,12 +213,12 @@ impl Feed {
     }
 
     /// Forgets a watch that nobody waits for any more.
-    pub(super) fn cancel(&mut self, id: RequestId) {
+    pub(crate) fn cancel(&mut self, id: RequestId) {
         self.watches.cancel(id);
     }
 
     /// Ends all watches, because this node is no longer a member.
-    pub(super) fn end_watches(&mut self, out: &mut Outbox) {
+    pub(crate) fn end_watches(&mut self, out: &mut Outbox) {
         self.due = None;
         for watch in self.watches.take_all() {
             if let Origin::Client(id) = watch.origin {

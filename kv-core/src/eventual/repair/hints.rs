@@ -14,11 +14,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::anti_entropy::STEP_OBJECTS;
-use super::partition_clock::PartitionClocks;
-use super::replica::Changes;
-use super::{Env, Eventual};
+use super::exchange::Exchange;
 use crate::collections::{Map, Set};
+use crate::eventual::Env;
+use crate::eventual::objects::load;
+use crate::eventual::replica::changes::{Changes, Loss};
+use crate::eventual::replica::{Replica, STEP_OBJECTS};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
@@ -31,14 +32,14 @@ use crate::model::version::Object;
 use crate::storage::disk::Disk;
 
 /// How long an owner may take to answer.
-const PATIENCE: Micros = Micros::from_millis(2_000);
+const TIMEOUT: Micros = Micros::from_millis(2_000);
 
 /// How many times to send an owner what it lacks, before the node waits for the delivery to expire.
 const ATTEMPTS: u32 = 5;
 
 /// The hints of one node.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hints {
+pub(crate) struct Hints {
     /// The keys of writes that each owner has missed.
     missed: Map<NodeId, Set<(PartitionId, Bytes)>>,
     /// The partitions that this node does not own but stores something of, each with the next key to deliver.
@@ -78,13 +79,35 @@ enum Purpose {
     },
 }
 
+impl Delivery {
+    /// A delivery before its first attempt.
+    fn new(
+        partition: PartitionId,
+        objects: Vec<(Bytes, Object)>,
+        owners: Vec<NodeId>,
+        purpose: Purpose,
+    ) -> Self {
+        Self {
+            correlation: 0,
+            partition,
+            objects,
+            owners,
+            awaited: Set::new(),
+            complete: true,
+            attempts: 0,
+            expires: Mono(0),
+            purpose,
+        }
+    }
+}
+
 impl Hints {
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.delivery.as_ref().map(|delivery| delivery.expires)
     }
 
     /// How many writes wait for each owner that has missed some, in the order of ids.
-    pub(super) fn missed_writes(&self) -> Vec<(NodeId, u64)> {
+    pub(crate) fn missed_writes(&self) -> Vec<(NodeId, u64)> {
         self.missed.iter().map(|(owner, keys)| (*owner, keys.len() as u64)).collect()
     }
 
@@ -94,7 +117,7 @@ impl Hints {
     }
 
     /// Ends the current delivery, because a link was lost or the owners have changed.
-    pub(super) fn interrupt(&mut self) {
+    pub(crate) fn interrupt(&mut self) {
         self.delivery = None;
         self.unowned.clear();
     }
@@ -106,7 +129,7 @@ impl Hints {
     }
 
     /// Remembers a write for the owners that cannot be reached now.
-    pub(super) fn remember_missed<D>(
+    pub(crate) fn remember_missed<D>(
         &mut self,
         env: &Env<'_, D>,
         partition: PartitionId,
@@ -124,18 +147,18 @@ impl Hints {
     }
 
     /// Remembers that an owner may lack the latest writes of some keys.
-    pub(super) fn remember<D>(
+    pub(crate) fn remember<D>(
         &mut self,
         env: &Env<'_, D>,
         owner: NodeId,
         partition: PartitionId,
         keys: &[Bytes],
     ) {
-        let has_room =
+        let has_space =
             self.missed.values().map(Set::len).sum::<usize>() < env.settings.share(memory::HINTS);
         let is_wanted =
             env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
-        if !has_room || !is_wanted {
+        if !has_space || !is_wanted {
             return;
         }
         let missed = self.missed.entry(owner).or_default();
@@ -152,46 +175,54 @@ impl Hints {
             delivery.objects.retain(|(key, _)| !keys.contains(key));
         }
     }
-}
 
-impl Eventual {
     /// Looks for objects in partitions that this node does not own.
-    pub(super) fn find_unowned<D: Disk>(&mut self, env: &Env<'_, D>) {
+    pub(super) fn find_unowned<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
         if env.layout.moving.is_some() {
             return; // The members are handing over everything to the new owners.
         }
-        let stored = self.trees.iter().filter(|(_, tree)| !tree.is_empty());
+        let stored = replica.trees().iter().filter(|(_, tree)| !tree.is_empty());
         let stored = stored.map(|(partition, _)| partition);
-        let unowned = stored.filter(|it| !env.layout.writers(*it).contains(&self.me));
+        let unowned = stored.filter(|it| !env.layout.writers(*it).contains(&replica.id()));
         for partition in unowned {
-            self.hints.unowned.entry(partition).or_default();
+            self.unowned.entry(partition).or_default();
         }
     }
 
     /// Forgets the hints for nodes that are no longer members.
-    pub(super) fn follow_layout_in_hints<D: Disk>(&mut self, env: &Env<'_, D>) {
-        self.hints.interrupt();
-        self.hints.missed.retain(|owner, _| env.layout.members.contains_key(owner));
-        self.find_unowned(env);
+    pub(super) fn follow_layout<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
+        self.interrupt();
+        self.missed.retain(|owner, _| env.layout.members.contains_key(owner));
+        self.find_unowned(env, replica);
     }
 
     /// Begins the next delivery, unless there is one.
-    pub(super) fn deliver_hints<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        if self.hints.delivery.is_some() {
+    pub(super) fn deliver_next<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
+    ) {
+        if self.delivery.is_some() {
             return;
         }
         // These come first, because an owner with a full disk is sent what it has missed again and again.
-        if let Some((partition, start)) = self.hints.unowned.pop_first() {
-            self.deliver_unowned(env, partition, start);
+        if let Some((partition, start)) = self.unowned.pop_first() {
+            self.deliver_unowned(env, replica, exchange, partition, start);
         }
-        if self.hints.delivery.is_none() {
-            self.deliver_missed(env);
+        if self.delivery.is_none() {
+            self.deliver_missed(env, replica, exchange);
         }
     }
 
     /// Begins to deliver writes that an owner has missed, if there are any.
-    fn deliver_missed<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let mut missed = self.hints.missed.iter().filter(|(_, keys)| !keys.is_empty());
+    fn deliver_missed<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
+    ) {
+        let mut missed = self.missed.iter().filter(|(_, keys)| !keys.is_empty());
         let Some((&owner, keys)) = missed.find(|(owner, _)| env.reachable.contains(owner)) else {
             return;
         };
@@ -201,24 +232,28 @@ impl Eventual {
             same.take(env.settings.limit(STEP_OBJECTS)).map(|(_, key)| key.clone()).collect();
         let outline = |key: Bytes| {
             // What cannot be read now is left to anti-entropy.
-            let found = Self::load(env, partition, &key).ok().flatten();
+            let found = load(env, partition, &key).ok().flatten();
             let outline = found.map(|(object, _)| object.outline()).unwrap_or_default();
             (key, outline)
         };
         let objects = keys.into_iter().map(outline).collect();
-        self.begin_delivery(env, partition, objects, [owner].into(), Purpose::Missed(owner));
+        self.delivery =
+            Some(Delivery::new(partition, objects, [owner].into(), Purpose::Missed(owner)));
+        self.ask_what_is_missing(env, replica, exchange);
     }
 
     /// Begins to hand over objects of a partition that this node does not own, from a key on.
     fn deliver_unowned<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
         partition: PartitionId,
         start: Bytes,
     ) {
         let covered = Covered::all_from(start);
         let Some((objects, next)) =
-            self.read_range(env, partition, &covered, env.settings.limit(STEP_OBJECTS))
+            replica.read_range(env, partition, &covered, env.settings.limit(STEP_OBJECTS))
         else {
             return;
         };
@@ -229,59 +264,39 @@ impl Eventual {
         if !owners.is_empty() && !objects.is_empty() {
             let objects = objects.into_iter().map(|(key, object)| (key, object.outline()));
             let purpose = Purpose::Unowned { next, removes };
-            self.begin_delivery(env, partition, objects.collect(), owners, purpose);
-            if is_injected(Bug::HintRemovedEarly)
-                && let Some(delivery) = self.hints.delivery.take()
-            {
-                self.remove_unowned(env, &delivery);
-            }
+            self.delivery = Some(Delivery::new(partition, objects.collect(), owners, purpose));
+            self.ask_what_is_missing(env, replica, exchange);
+            self.inject_early_removal(env, replica);
         }
     }
 
-    fn begin_delivery<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        partition: PartitionId,
-        objects: Vec<(Bytes, Object)>,
-        owners: Vec<NodeId>,
-        purpose: Purpose,
-    ) {
-        let expires = env.now.mono + PATIENCE;
-        self.hints.delivery = Some(Delivery {
-            correlation: 0,
-            partition,
-            objects,
-            owners,
-            awaited: Set::new(),
-            complete: true,
-            attempts: 0,
-            expires,
-            purpose,
-        });
-        self.ask_what_is_missing(env);
+    fn inject_early_removal<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+        if let Some(delivery) = self.delivery.take_if(|_| is_injected(Bug::HintRemovedEarly)) {
+            self.remove_unowned(env, replica, &delivery);
+        }
     }
 
     /// Asks all owners of the current delivery what they lack.
-    fn ask_what_is_missing<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let correlation = self.operations.new_correlation();
-        let Some(delivery) = &mut self.hints.delivery else { return };
+    fn ask_what_is_missing<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
+    ) {
+        let correlation = replica.new_correlation();
+        let Some(delivery) = &mut self.delivery else { return };
         delivery.correlation = correlation;
         delivery.attempts += 1;
         delivery.complete = true;
-        delivery.expires = env.now.mono + PATIENCE;
+        delivery.expires = env.now.mono + TIMEOUT;
         delivery.awaited = delivery.owners.iter().copied().collect();
         let (partition, objects) = (delivery.partition, delivery.objects.clone());
         let (owners, after) = (delivery.owners.clone(), env.store.end());
-        let seen = self.seen_for_owners(env.layout, partition);
+        let seen = replica.seen_for_owners(env.layout, partition);
         let versions = Versions { correlation, partition, seen, objects, covers: None };
         for owner in owners {
-            self.send_repair(
-                env,
-                owner,
-                Some(partition),
-                after,
-                AntiEntropy::Versions(versions.clone()),
-            );
+            let message = AntiEntropy::Versions(versions.clone());
+            exchange.send(env, owner, Some(partition), after, message);
         }
     }
 
@@ -289,11 +304,13 @@ impl Eventual {
     pub(super) fn on_missing<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
         from: NodeId,
         correlation: CorrelationId,
         lacks_nothing: bool,
     ) {
-        let Some(delivery) = &mut self.hints.delivery else { return };
+        let Some(delivery) = &mut self.delivery else { return };
         if delivery.correlation != correlation {
             return;
         }
@@ -304,48 +321,52 @@ impl Eventual {
         }
         if !delivery.complete {
             if delivery.attempts < ATTEMPTS {
-                self.ask_what_is_missing(env);
+                self.ask_what_is_missing(env, replica, exchange);
             }
             // An owner that cannot store anything, for example because its disk is full, is asked again only
             // after the delivery has expired.
             return;
         }
-        let Some(delivery) = self.hints.delivery.take() else { return };
+        let Some(delivery) = self.delivery.take() else { return };
         match delivery.purpose {
             Purpose::Missed(owner) => self.forget_missed(env, owner, &delivery),
             Purpose::Unowned { ref next, removes } => {
                 if removes {
-                    self.remove_unowned(env, &delivery);
+                    self.remove_unowned(env, replica, &delivery);
                 }
                 if let Some(next) = next.clone() {
-                    self.hints.unowned.insert(delivery.partition, next);
+                    self.unowned.insert(delivery.partition, next);
                 }
             }
         }
     }
 
     fn forget_missed<D: Disk>(&mut self, env: &mut Env<'_, D>, owner: NodeId, delivery: &Delivery) {
-        let Some(keys) = self.hints.missed.get_mut(&owner) else { return };
+        let Some(keys) = self.missed.get_mut(&owner) else { return };
         for (key, _) in &delivery.objects {
             keys.remove(&(delivery.partition, key.clone()));
         }
         if keys.is_empty() {
-            self.hints.missed.remove(&owner);
+            self.missed.remove(&owner);
         }
         let objects = delivery.objects.len() as u64;
         env.out.event(EventKind::HintsDelivered { to: owner, objects });
     }
 
     /// Removes objects that all owners have, unless they have changed since.
-    fn remove_unowned<D: Disk>(&mut self, env: &mut Env<'_, D>, delivery: &Delivery) {
+    fn remove_unowned<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        delivery: &Delivery,
+    ) {
         let partition = delivery.partition;
-        let is_own = |actor| self.counters.is_own(partition, self.actor, actor);
         let (mut changes, mut removed, mut has_own_writes) = (Changes::default(), 0, false);
         for (key, version) in &delivery.objects {
-            if let Ok(Some((object, _))) = Self::load(env, partition, key)
+            if let Ok(Some((object, _))) = load(env, partition, key)
                 && object.is_equivalent_to(version)
             {
-                has_own_writes |= object.clock().entries().any(|(actor, _)| is_own(actor));
+                has_own_writes |= replica.has_written(partition, &object);
                 changes.remove(partition, key, &object);
                 removed += 1;
             }
@@ -354,15 +375,8 @@ impl Eventual {
             return;
         }
         // This node no longer holds all that it has seen.
-        PartitionClocks::remove(partition, &mut changes.batch);
-        if has_own_writes {
-            self.counters.renew(partition, &mut changes.batch);
-        }
-        if self.write_objects(env, &changes).is_ok() {
-            self.clocks.forget(partition);
-            if has_own_writes {
-                self.counters.confirm_renewal(partition);
-            }
+        let loss = if has_own_writes { Loss::AnyWrites } else { Loss::WritesOfOthers };
+        if replica.write_with_clock(env, changes, partition, Some(loss), None).is_ok() {
             env.out.event(EventKind::UnownedRemoved { partition, objects: removed });
         }
     }

@@ -73,7 +73,7 @@ impl PartitionClocks {
 }
 
 /// The key under which the clock of a partition is stored.
-pub(super) fn clock_key(partition: PartitionId) -> Vec<u8> {
+pub(crate) fn clock_key(partition: PartitionId) -> Vec<u8> {
     let mut key = CLOCKS.to_vec();
     key.extend_from_slice(&partition.0.to_be_bytes());
     key

@@ -33,7 +33,7 @@ const TOMBSTONES_MAX: usize = 10_000;
 
 /// What an object adds to the tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     /// The hash of the key and its live values; zero if there are none.
     hash: u64,
     /// Whether there is an object without a live value.
@@ -45,7 +45,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn of(key: &[u8], object: Option<&Object>) -> Self {
+    pub(crate) fn of(key: &[u8], object: Option<&Object>) -> Self {
         let Some(object) = object else { return Self::default() };
         let bytes = (key.len() + object.value_bytes()) as u64;
         if !object.is_live() {
@@ -86,7 +86,7 @@ impl Change {
 
 /// The tree of one partition.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tree {
+pub(crate) struct Tree {
     /// Empty as long as the partition is.
     leaves: Arc<Vec<u64>>,
     root: u64,
@@ -104,37 +104,37 @@ pub(super) struct Tree {
 
 impl Tree {
     /// The hash of the whole partition.
-    pub(super) fn root(&self) -> u64 {
+    pub(crate) fn root(&self) -> u64 {
         self.root
     }
 
     /// The keys of tombstones that are still stored, up to a limit.
-    pub(super) fn tombstones(&self) -> &Set<Bytes> {
+    pub(crate) fn tombstones(&self) -> &Set<Bytes> {
         &self.tombstones
     }
 
     /// Whether the tree has room again for tombstones that it had to leave out. It must be built again to find them.
-    pub(super) fn misses_tombstones(&self) -> bool {
+    pub(crate) fn misses_tombstones(&self) -> bool {
         self.more_tombstones && self.tombstones.len() < TOMBSTONES_MAX / 2
     }
 
     /// Whether the only values that have expired by now are some that the tree had to leave out.
-    pub(super) fn misses_expired(&self, now: Wall) -> bool {
+    pub(crate) fn misses_expired(&self, now: Wall) -> bool {
         self.forgotten_end.is_some_and(|end| end <= now) && self.expired(now).next().is_none()
     }
 
     /// Whether the node stores nothing of the partition.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.live == 0 && self.tombstones.is_empty() && !self.more_tombstones
     }
 
     /// The number of live keys.
-    pub(super) fn live(&self) -> u64 {
+    pub(crate) fn live(&self) -> u64 {
         self.live
     }
 
     /// The hashes of the buckets. Their number is a power of two, at most [`LEAVES`].
-    pub(super) fn buckets(&self, number: usize) -> Vec<u64> {
+    pub(crate) fn buckets(&self, number: usize) -> Vec<u64> {
         debug_assert!(is_valid(number));
         let mut buckets = vec![0; number];
         for (leaf, hash) in self.leaves.iter().enumerate() {
@@ -144,7 +144,7 @@ impl Tree {
     }
 
     /// The keys whose values have expired by now.
-    pub(super) fn expired(&self, now: Wall) -> impl Iterator<Item = &Bytes> {
+    pub(crate) fn expired(&self, now: Wall) -> impl Iterator<Item = &Bytes> {
         let expired = self.expiring.iter().take_while(move |(end, _)| *end <= now);
         expired.map(|(_, key)| key)
     }
@@ -182,12 +182,12 @@ impl Tree {
 }
 
 /// Whether a tree can have this number of buckets.
-pub(super) fn is_valid(buckets: usize) -> bool {
+pub(crate) fn is_valid(buckets: usize) -> bool {
     buckets.is_power_of_two() && buckets <= LEAVES
 }
 
 /// The bucket of a key, if its partition is one of `partitions` and has this number of buckets.
-pub(super) fn bucket_of(key: &[u8], partitions: u16, buckets: usize) -> usize {
+pub(crate) fn bucket_of(key: &[u8], partitions: u16, buckets: usize) -> usize {
     leaf_of(key, partitions) * buckets / LEAVES
 }
 
@@ -199,7 +199,7 @@ fn leaf_of(key: &[u8], partitions: u16) -> usize {
 
 /// The trees of one node.
 #[derive(Clone, Debug)]
-pub(super) struct Trees {
+pub(crate) struct Trees {
     partitions: u16,
     complete: Map<PartitionId, Tree>,
     /// The partitions whose trees must be built, or built again.
@@ -224,17 +224,17 @@ impl Trees {
     }
 
     /// The number of partitions.
-    pub(super) fn partitions(&self) -> u16 {
+    pub(crate) fn partitions(&self) -> u16 {
         self.partitions
     }
 
     /// The tree of a partition, if it has been built.
-    pub(super) fn get(&self, partition: PartitionId) -> Option<&Tree> {
+    pub(crate) fn get(&self, partition: PartitionId) -> Option<&Tree> {
         self.complete.get(&partition)
     }
 
     /// All trees that have been built.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Tree)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Tree)> {
         self.complete.iter().map(|(partition, tree)| (*partition, tree))
     }
 
@@ -272,7 +272,7 @@ impl Trees {
     }
 
     /// Whether any tree must be built.
-    pub(super) fn are_due(&self) -> bool {
+    pub(crate) fn are_due(&self) -> bool {
         self.building.is_some() || !self.due.is_empty()
     }
 

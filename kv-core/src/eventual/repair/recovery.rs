@@ -5,21 +5,22 @@
 //! whole page, so that nothing depends on the damaged file any more. Only all other owners together know as
 //! much as this node once did, so it waits until they can all be reached.
 //!
-//! A single key that is needed at once is restored by itself ([`super::key`]).
+//! A single key that is needed at once is restored by itself ([`crate::eventual::replica::restores`]).
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::exchange::Exchange;
 use crate::collections::{Map, Set};
-use crate::eventual::objects::{Objects, OnDamage};
-use crate::eventual::partition_clock::PartitionClocks;
-use crate::eventual::read::{Copy, UNAWAITED, merge_all};
-use crate::eventual::replica::Changes;
-use crate::eventual::{Env, Eventual, object_key};
+use crate::eventual::copies::{Copy, merge_all};
+use crate::eventual::objects::{Objects, OnDamage, object_key, range_of};
+use crate::eventual::replica::Replica;
+use crate::eventual::replica::changes::{Changes, Loss};
+use crate::eventual::{Env, UNAWAITED};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
-use crate::model::id::{FileId, LogPosition, NodeId, PartitionId};
+use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
@@ -27,18 +28,18 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
+use crate::storage::Direction;
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Store};
 
 /// How long the other owners may take to answer.
-const PATIENCE: Micros = Micros::from_millis(5_000);
+const TIMEOUT: Micros = Micros::from_millis(5_000);
 
 /// How many objects the other owners return at a time.
 const PAGE_OBJECTS: Limit = Limit { usual: 500, lowest: 8 };
 
 /// The partitions to recover, and the recovery in progress.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Recoveries {
+pub(super) struct Recoveries {
     damaged: Set<PartitionId>,
     current: Option<Recovery>,
 }
@@ -63,85 +64,66 @@ struct Recovery {
 
 impl Recoveries {
     /// Notes that a partition cannot be read completely.
-    pub(crate) fn add(&mut self, partition: PartitionId) {
+    pub(super) fn add(&mut self, partition: PartitionId) {
         self.damaged.insert(partition);
     }
 
     /// Whether the recovery of a partition can begin.
-    pub(crate) fn are_due(&self) -> bool {
+    pub(super) fn are_due(&self) -> bool {
         self.current.is_none() && !self.damaged.is_empty()
     }
 
-    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
         self.current.as_ref().map(|current| current.expires)
     }
 
     /// Gives up on owners that do not answer. The partition is found again when its Merkle tree is built.
-    pub(crate) fn expire(&mut self, now: Mono) {
+    pub(super) fn expire(&mut self, now: Mono) {
         self.current.take_if(|current| current.expires <= now);
-    }
-}
-
-impl Eventual {
-    /// Examines the partitions that have objects in a damaged file.
-    pub fn check_file(&mut self, file: FileId, store: &Store) {
-        for partition in (0..self.trees.partitions()).map(PartitionId) {
-            let (start, end) = range_of(partition, &[], None);
-            if store.uses_file(file, &start, &end) {
-                // If the partition cannot be read, it is then recovered.
-                self.trees.rebuild(partition);
-            }
-        }
-    }
-
-    /// Examines the partitions that may have lost objects because a compaction could not read them.
-    pub(crate) fn check_suspects(&mut self, store: &mut Store) {
-        for partition in (0..self.trees.partitions()).map(PartitionId) {
-            let (start, end) = range_of(partition, &[], None);
-            if store.has_suspects(&start, &end) {
-                self.trees.rebuild(partition);
-            } else if self.trees.get(partition).is_some() {
-                store.mark_repaired(&start, &end);
-            }
-        }
     }
 
     /// Begins to recover the next damaged partition, if there is one and its other owners can be reached.
-    pub(crate) fn recover_next<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        if !self.recoveries.are_due() {
+    pub(super) fn recover_next<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+        if !self.are_due() {
             return;
         }
         // One that cannot be recovered now is found again when its Merkle tree is built.
-        if let Some(partition) = self.recoveries.damaged.pop_first() {
-            let (mine, _) = self.learned(partition);
-            self.request_page(env, Recovery { partition, mine, ..Recovery::default() });
+        if let Some(partition) = self.damaged.pop_first() {
+            let (mine, _) = replica.learned(partition);
+            self.request_page(env, replica, Recovery { partition, mine, ..Recovery::default() });
         }
     }
 
     /// Asks for the current page again if it awaits one of these owners, whose answer may never come.
-    pub(crate) fn repeat_recovery<D: Disk>(
+    pub(super) fn repeat<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
         among: impl Fn(&NodeId) -> bool,
     ) {
-        if let Some(recovery) = self.recoveries.current.take_if(|it| it.awaited.iter().any(among)) {
-            self.request_page(env, Recovery { parts: Vec::new(), ..recovery });
+        if let Some(recovery) = self.current.take_if(|it| it.awaited.iter().any(among)) {
+            self.request_page(env, replica, Recovery { parts: Vec::new(), ..recovery });
         }
     }
 
     /// Asks all other owners for the current page.
-    fn request_page<D: Disk>(&mut self, env: &mut Env<'_, D>, mut recovery: Recovery) {
+    fn request_page<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        mut recovery: Recovery,
+    ) {
         let partition = recovery.partition;
         // While the partition moves, these are its old and its new owners.
         let mut others = env.layout.writers(partition);
-        others.retain(|node| *node != self.me);
+        others.retain(|node| *node != replica.id());
         let are_reachable = others.iter().all(|node| env.reachable.contains(node));
-        let has_copies = env.layout.readers(partition).iter().any(|node| *node != self.me);
+        let has_copies = env.layout.readers(partition).iter().any(|node| *node != replica.id());
         if !has_copies || !are_reachable {
             return;
         }
-        recovery.correlation = self.operations.new_correlation();
-        recovery.expires = env.now.mono + PATIENCE;
+        recovery.correlation = replica.new_correlation();
+        recovery.expires = env.now.mono + TIMEOUT;
         let range = ScanRange {
             room: None,
             start: Position { partition, key: recovery.start.clone() },
@@ -160,18 +142,20 @@ impl Eventual {
             env.out.send(*node, Some(partition), LogPosition::START, message);
         }
         recovery.awaited = others.into_iter().collect();
-        self.recoveries.current = Some(recovery);
+        self.current = Some(recovery);
     }
 
     /// Handles what another owner holds. Returns it if it belongs to a scan.
-    pub(crate) fn on_recovered<D: Disk>(
+    pub(super) fn on_recovered<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
         from: NodeId,
         correlation: CorrelationId,
         part: ScanPart,
     ) -> Option<ScanPart> {
-        let Some(current) = &mut self.recoveries.current else { return Some(part) };
+        let Some(current) = &mut self.current else { return Some(part) };
         if current.correlation != correlation {
             return Some(part);
         }
@@ -179,15 +163,21 @@ impl Eventual {
             current.parts.push(part);
         }
         if current.awaited.is_empty()
-            && let Some(recovery) = self.recoveries.current.take()
+            && let Some(recovery) = self.current.take()
         {
-            self.replace_page(env, recovery);
+            self.replace_page(env, replica, exchange, recovery);
         }
         None
     }
 
     /// Replaces a page by what all owners hold together, and continues with the next one.
-    fn replace_page<D: Disk>(&mut self, env: &mut Env<'_, D>, mut recovery: Recovery) {
+    fn replace_page<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
+        mut recovery: Recovery,
+    ) {
         let partition = recovery.partition;
         let parts = core::mem::take(&mut recovery.parts);
         let next = parts.iter().filter_map(|part| part.next.clone()).min();
@@ -212,76 +202,65 @@ impl Eventual {
         let objects = merge(mine, parts, next.as_ref());
         // By now, this node holds what the others hold, so it has seen what they have seen.
         let seen = next.is_none().then(|| theirs.clone());
-        if self.write_page(env, partition, &range, &objects, is_first, seen) {
+        if write_page(env, replica, partition, &range, &objects, is_first, seen) {
             if is_damaged {
                 // Nobody can name a key that was unreadable here, and that the others have deleted.
-                self.feed.interrupt();
+                replica.feed_mut().interrupt();
             }
             let changed: Vec<Bytes> = changed_keys(&before, &objects).cloned().collect();
-            self.record_recovered(env, partition, &changed);
+            record_recovered(env, replica, exchange, partition, &changed);
             match next {
-                Some(start) => self.request_page(env, Recovery { start, ..recovery }),
-                None => self.trees.rebuild(partition),
+                Some(start) => self.request_page(env, replica, Recovery { start, ..recovery }),
+                None => replica.rebuild_tree(partition),
             }
         }
     }
+}
 
-    /// Records keys in the feeds of all owners. This may be how a write first reaches this node, after a watch has
-    /// relied on it to report that write. The other owners record every key that they are told is missing.
-    fn record_recovered<D>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        partition: PartitionId,
-        keys: &[Bytes],
-    ) {
-        keys.iter().for_each(|key| self.feed.push(env, key));
-        for owner in env.layout.writers(partition) {
-            if owner != self.me && !keys.is_empty() {
-                let message = AntiEntropy::Missing { correlation: UNAWAITED, keys: keys.to_vec() };
-                self.send_repair(env, owner, Some(partition), LogPosition::START, message);
-            }
+/// Records keys in the feeds of all owners. This may be how a write first reaches this node, after a watch has
+/// relied on it to report that write. The other owners record every key that they are told is missing.
+fn record_recovered<D>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    exchange: &mut Exchange,
+    partition: PartitionId,
+    keys: &[Bytes],
+) {
+    keys.iter().for_each(|key| replica.feed_mut().push(env, key));
+    for owner in env.layout.writers(partition) {
+        if owner != replica.id() && !keys.is_empty() {
+            let message = AntiEntropy::Missing { correlation: UNAWAITED, keys: keys.to_vec() };
+            exchange.send(env, owner, Some(partition), LogPosition::START, message);
         }
     }
+}
 
-    /// Writes a page. Returns false if nothing was written, because the disk is full.
-    ///
-    /// The damaged objects may have contained writes that nobody else has. So with the first page, this node
-    /// forgets what it has seen of the partition, until it has written the last one.
-    fn write_page<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        partition: PartitionId,
-        (start, end): &(Vec<u8>, Vec<u8>),
-        objects: &Map<Bytes, Object>,
-        is_first: bool,
-        seen: Option<Clock>,
-    ) -> bool {
-        let mut changes = Changes::default();
-        changes.batch.remove_range(start, end);
-        for (key, object) in objects {
-            changes.batch.put_record(object_key(partition, key), object);
-        }
-        if is_first {
-            PartitionClocks::remove(partition, &mut changes.batch);
-            self.counters.renew(partition, &mut changes.batch);
-        }
-        let seen = seen.filter(|seen| !seen.is_empty());
-        if let Some(seen) = &seen {
-            PartitionClocks::put(partition, seen, &mut changes.batch);
-        }
-        let Ok(at) = self.write_objects(env, &changes) else { return false };
-        if is_first {
-            self.clocks.forget(partition);
-            self.counters.confirm_renewal(partition);
-        }
-        if let Some(seen) = seen {
-            self.clocks.confirm(partition, seen, at);
-        }
-        env.store.mark_repaired(start, end);
-        self.trees.rebuild(partition);
-        env.out.event(EventKind::Recovered { partition, objects: objects.len() as u64 });
-        true
+/// Writes a page. Returns false if nothing was written, because the disk is full.
+///
+/// The damaged objects may have contained writes that nobody else has. So with the first page, this node
+/// forgets what it has seen of the partition, until it has written the last one.
+fn write_page<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    partition: PartitionId,
+    (start, end): &(Vec<u8>, Vec<u8>),
+    objects: &Map<Bytes, Object>,
+    is_first: bool,
+    seen: Option<Clock>,
+) -> bool {
+    let mut changes = Changes::default();
+    changes.batch.remove_range(start, end);
+    for (key, object) in objects {
+        changes.batch.put_record(object_key(partition, key), object);
     }
+    let (loss, seen) = (is_first.then_some(Loss::AnyWrites), seen.filter(|seen| !seen.is_empty()));
+    if replica.write_with_clock(env, changes, partition, loss, seen).is_err() {
+        return false;
+    }
+    env.store.mark_repaired(start, end);
+    replica.rebuild_tree(partition);
+    env.out.event(EventKind::Recovered { partition, objects: objects.len() as u64 });
+    true
 }
 
 /// The keys that do not have the same values in both pages.
@@ -293,15 +272,6 @@ fn changed_keys<'a>(
         |page: &'a Map<Bytes, Object>, key| page.get(key).into_iter().flat_map(Object::live);
     let keys = before.keys().chain(after.keys().filter(|key| !before.contains_key(*key)));
     keys.filter(move |key| !values(before, *key).eq(values(after, *key)))
-}
-
-/// The keys in the store of a part of a partition.
-fn range_of(partition: PartitionId, start: &[u8], end: Option<&[u8]>) -> (Vec<u8>, Vec<u8>) {
-    let end = match end {
-        Some(end) => object_key(partition, end),
-        None => object_key(PartitionId(partition.0.saturating_add(1)), &[]),
-    };
-    (object_key(partition, start), end)
 }
 
 /// Reads the objects in a range, either all of them or only those that are not damaged.

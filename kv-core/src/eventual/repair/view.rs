@@ -2,17 +2,10 @@
 
 use alloc::vec::Vec;
 
-use super::KnownDifference;
-use crate::collections::Set;
-use crate::eventual::Eventual;
-use crate::eventual::merkle::{Tree, bucket_of};
+use crate::eventual::replica::merkle::bucket_of;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::ring;
-use crate::model::ring::layout::Layout;
-use crate::model::time::{Micros, Mono};
-
-/// The maximum number of comparisons in a view.
-const COMPARISONS_MAX: usize = 16;
+use crate::model::time::Micros;
 
 /// What one node stores of the `eventual` keyspace, and how far its copies are from those of other owners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -86,71 +79,5 @@ impl ComparisonView {
         let bucket = bucket_of(key, partitions, self.buckets as usize) as u32;
         ring::partition_of(key, partitions) == self.partition.0
             && self.different.binary_search(&bucket).is_ok()
-    }
-}
-
-impl Eventual {
-    /// The Merkle tree of a partition, with this number of buckets. `None` until it has been built.
-    #[must_use]
-    pub fn tree(&self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
-        let tree = self.trees.get(partition)?;
-        Some(TreeView { root: tree.root(), buckets: tree.buckets(buckets) })
-    }
-
-    /// The number of live keys in a partition.
-    #[must_use]
-    pub fn live_keys(&self, partition: PartitionId) -> u64 {
-        self.trees.get(partition).map_or(0, Tree::live)
-    }
-
-    /// How many writes wait for each owner that has missed some.
-    #[must_use]
-    pub fn missed_writes(&self) -> Vec<(NodeId, u64)> {
-        self.hints.missed_writes()
-    }
-
-    /// Describes what this node has yet to repair.
-    #[must_use]
-    pub fn repairs(&self, layout: &Layout, reachable: &Set<NodeId>, now: Mono) -> RepairView {
-        let is_owner = |partition| layout.writers(partition).contains(&self.me);
-        let (owned, unowned): (Vec<_>, Vec<_>) =
-            self.trees.iter().partition(|(partition, _)| is_owner(*partition));
-        let keys = |trees: &[(PartitionId, &Tree)]| trees.iter().map(|(_, tree)| tree.live()).sum();
-        let differences = &self.comparisons.differences;
-        let oldest = differences.values().map(|difference| difference.since).min();
-        let lacks_copy = |(partition, tree): &&(PartitionId, &Tree)| {
-            let copies = || {
-                layout.readers(*partition).iter().filter(|node| reachable.contains(*node)).count()
-            };
-            tree.live() > 0 && copies() < layout.owners(*partition).len()
-        };
-        RepairView {
-            under_replicated_keys: owned
-                .iter()
-                .filter(lacks_copy)
-                .map(|(_, tree)| tree.live())
-                .sum(),
-            traffic_bytes: self.repair_bytes,
-            missed: self.hints.missed_writes(),
-            owned_keys: keys(&owned),
-            owned_partitions: owned.len() as u64,
-            unowned_keys: keys(&unowned),
-            tombstones: self.trees.iter().map(|(_, tree)| tree.tombstones().len() as u64).sum(),
-            differences: differences.len() as u64,
-            oldest_difference: oldest.map(|since| now - since),
-            comparisons: differences.iter().take(COMPARISONS_MAX).map(comparison).collect(),
-        }
-    }
-}
-
-fn comparison(
-    (&(peer, partition), difference): (&(NodeId, PartitionId), &KnownDifference),
-) -> ComparisonView {
-    ComparisonView {
-        peer,
-        partition,
-        buckets: difference.buckets as u32,
-        different: difference.numbers.clone(),
-        confirmed: difference.confirmed,
     }
 }

@@ -1,0 +1,41 @@
+//! Batches: writes to several keys of one partition that take effect together.
+//!
+//! A batch is one write with one dot. The coordinator stores all of its keys in one log record, and so does each
+//! replica that confirms it ([`super::write`]). So a batch that is refused has changed no key, and one that is
+//! acknowledged has changed them all. This file checks batches.
+//!
+//! Left out: isolation. Reads and repairs work key by key, so a client may see a part of a batch that has not been
+//! acknowledged.
+
+use bytes::Bytes;
+
+use crate::eventual::Env;
+use crate::model::error::{Invalid, RequestError};
+use crate::model::request::check_sizes;
+use crate::model::request::eventual::KeyWrite;
+
+/// The maximum number of keys in a batch.
+const KEYS_MAX: usize = 128;
+
+/// Checks that these writes can be a batch. Returns the first key.
+pub(super) fn check<'a, D>(
+    env: &Env<'_, D>,
+    writes: &'a [KeyWrite],
+) -> Result<&'a Bytes, RequestError> {
+    let Some(first) = writes.first().filter(|_| writes.len() <= KEYS_MAX) else {
+        return Err(
+            Invalid::BatchLength { operations: writes.len() as u64, max: KEYS_MAX as u64 }.into()
+        );
+    };
+    let ring = &env.layout.ring;
+    for (number, write) in writes.iter().enumerate() {
+        check_sizes(&write.key, 0, env.settings)?;
+        if ring.partition_of(&write.key) != ring.partition_of(&first.key) {
+            return Err(Invalid::SeveralPartitions { operation: number as u64 }.into());
+        }
+        if writes[..number].iter().any(|earlier| earlier.key == write.key) {
+            return Err(Invalid::RepeatedKey { operation: number as u64 }.into());
+        }
+    }
+    Ok(&first.key)
+}

@@ -1,0 +1,174 @@
+//! What an operation pins when it begins, so that a change of the settings does not affect it.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::quorum::StandIns;
+use crate::eventual::Env;
+use crate::eventual::replica::changes::ObjectLimits;
+use crate::model::error::{Invalid, QuorumOption, RequestError};
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::request::Room;
+use crate::model::request::eventual::QuorumOptions;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono};
+
+/// The maximum timeout, whatever a client asks for.
+const TIMEOUT_MAX: Micros = Micros::from_millis(600_000);
+
+/// The key, settings and options of an operation. They never change.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    /// For a batch, its first key.
+    pub(super) key: Bytes,
+    pub(super) partition: PartitionId,
+    pub(super) deadline: Mono,
+    /// How large the values that it reads may be. `None` if it reads only to learn what a write replaces.
+    pub(super) room: Option<Room>,
+    pub(super) quorums: Quorums,
+    pub(super) repair: ReadRepair,
+    pub(super) limits: ObjectLimits,
+    /// Whether other nodes stand in for owners that are down.
+    pub(super) sloppy: bool,
+}
+
+impl Plan {
+    pub(super) fn new<D>(
+        env: &Env<'_, D>,
+        key: &Bytes,
+        options: &QuorumOptions,
+        room: Option<Room>,
+    ) -> Result<Self, RequestError> {
+        let settings = env.settings;
+        let siblings_max = options.siblings_max.map_or(u64::MAX, u64::from);
+        Ok(Self {
+            key: key.clone(),
+            partition: env.layout.ring.partition_of(key),
+            deadline: env.now.mono + timeout(env, options.timeout),
+            room,
+            quorums: Quorums::new(options, settings, env.layout.replicas)?,
+            // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
+            repair: if room.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
+            limits: ObjectLimits {
+                clock_threshold: settings.get(Setting::ClockThreshold),
+                siblings_max: settings.get(Setting::SiblingsMax).min(siblings_max),
+            },
+            sloppy: options.sloppy.unwrap_or_else(|| settings.is_on(Setting::SloppyQuorum)),
+        })
+    }
+
+    /// The options with which another operation gets the same quorums.
+    pub(super) fn options(&self, now: Mono) -> QuorumOptions {
+        let nodes = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
+        QuorumOptions {
+            replicas: self.quorums.replicas,
+            read_quorum: nodes(self.quorums.read),
+            write_quorum: nodes(self.quorums.write),
+            owner_reads: nodes(self.quorums.owner_reads),
+            owner_writes: nodes(self.quorums.owner_writes),
+            timeout: Some(self.deadline - now),
+            sloppy: Some(self.sloppy),
+            ttl: None,
+            siblings_max: u32::try_from(self.limits.siblings_max).ok(),
+        }
+    }
+
+    /// Whether the operation reads only to find out what a write replaces.
+    pub(super) fn prepares_write(&self) -> bool {
+        self.room.is_none()
+    }
+
+    pub(super) fn stand_ins<D>(&self, env: &Env<'_, D>) -> StandIns {
+        if self.sloppy { StandIns::choose(env, self.partition) } else { StandIns::default() }
+    }
+}
+
+/// How many nodes an operation needs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Quorums {
+    /// N, if the request limits it: how many owners count.
+    pub(super) replicas: Option<u32>,
+    /// R.
+    pub(super) read: u64,
+    /// W.
+    pub(super) write: u64,
+    /// PR: how many owners must answer a read themselves.
+    pub(super) owner_reads: u64,
+    /// PW: how many owners must confirm a write themselves.
+    pub(super) owner_writes: u64,
+}
+
+impl Quorums {
+    fn new(
+        options: &QuorumOptions,
+        settings: &Settings,
+        replicas: u64,
+    ) -> Result<Self, RequestError> {
+        let check = |nodes: u32, name, max| check_nodes(u64::from(nodes), name, max);
+        let of_all = options.replicas.map(|nodes| check(nodes, QuorumOption::Replicas, replicas));
+        let replicas = of_all.transpose()?.unwrap_or(replicas);
+        let quorum = |option: Option<u32>, name, setting: Setting| match option {
+            Some(nodes) => check(nodes, name, replicas),
+            None => Ok(settings.get(setting).min(replicas)),
+        };
+        let owners = |option: Option<u32>, name| match option {
+            Some(nodes) => check(nodes, name, replicas),
+            None => Ok(0),
+        };
+        Ok(Self {
+            replicas: options.replicas,
+            read: quorum(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?,
+            write: quorum(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?,
+            owner_reads: owners(options.owner_reads, QuorumOption::OwnerReads)?,
+            owner_writes: owners(options.owner_writes, QuorumOption::OwnerWrites)?,
+        })
+    }
+
+    /// The owners that count, of all owners of a partition.
+    pub(super) fn counted(&self, mut owners: Vec<NodeId>) -> Vec<NodeId> {
+        if let Some(replicas) = self.replicas {
+            owners.truncate(replicas as usize);
+        }
+        owners
+    }
+}
+
+/// What a read does about stale replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadRepair {
+    /// It repairs enough of them before it answers.
+    Blocking,
+    /// It repairs them without anybody waiting.
+    InBackground,
+    Off,
+}
+
+impl ReadRepair {
+    fn of(settings: &Settings) -> Self {
+        let is_on = settings.is_on(Setting::ReadRepair);
+        match settings.is_on(Setting::BlockingReadRepair) {
+            _ if !is_on => Self::Off,
+            true => Self::Blocking,
+            false => Self::InBackground,
+        }
+    }
+}
+
+/// Checks a number of nodes that a request asks for.
+pub(crate) fn check_nodes(
+    nodes: u64,
+    option: QuorumOption,
+    replicas: u64,
+) -> Result<u64, RequestError> {
+    if (1..=replicas).contains(&nodes) {
+        return Ok(nodes);
+    }
+    Err(Invalid::Quorum { option, nodes, replicas }.into())
+}
+
+/// How long an operation may take, if its client asks for this timeout.
+pub(crate) fn timeout<D>(env: &Env<'_, D>, asked: Option<Micros>) -> Micros {
+    let default = env.settings.span(Setting::RequestTimeoutMs);
+    asked.unwrap_or(default).min(TIMEOUT_MAX)
+}

@@ -1,0 +1,313 @@
+//! The readers of one read: who is asked, what they have answered, and whether that is enough.
+//!
+//! While a partition moves, one read may count the old owners and the next one the new owners. So both
+//! are asked, and a quorum of each must hold what is returned.
+
+use alloc::vec::Vec;
+
+use super::plan::Plan;
+use super::quorum::{Group, StandIns};
+use crate::collections::Set;
+use crate::collections::pairs::Pairs;
+use crate::eventual::Env;
+use crate::eventual::copies::Copy;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::Unavailable;
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::CorrelationId;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::request::eventual::Receipt;
+use crate::model::time::Mono;
+use crate::model::version::{Clock, Object};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Readers {
+    me: NodeId,
+    quorum: Group,
+    /// While the partition moves, the other owners.
+    others: Option<Group>,
+    asked_at: Mono,
+    spare: Spare,
+    answers: Pairs<NodeId, Copy>,
+}
+
+/// The readers that a [hedged](super::hedging) read does not ask at first.
+#[derive(Clone, Debug, Default)]
+pub(super) enum Spare {
+    #[default]
+    None,
+    Waiting {
+        nodes: Vec<NodeId>,
+        until: Mono,
+    },
+    Asked {
+        nodes: Vec<NodeId>,
+        at: Mono,
+    },
+}
+
+impl Readers {
+    pub(super) fn choose<D>(env: &Env<'_, D>, me: NodeId, plan: &Plan) -> Self {
+        let Plan { quorums, partition, .. } = *plan;
+        let nodes = quorums.counted(env.layout.readers(partition));
+        let mut need = env.layout.read_need(quorums.read, quorums.write).min(nodes.len() as u64);
+        if plan.sloppy && plan.prepares_write() {
+            // Otherwise, a key that has no value yet could not be written: the nodes that stand in for its
+            // owners cannot confirm that.
+            let is_up = |node: &&NodeId| env.reachable.contains(node);
+            need = need.min(nodes.iter().filter(is_up).count() as u64).max(1);
+        }
+        let stand_ins = plan.stand_ins(env);
+        let others = env.layout.other_readers(partition).map(|nodes| {
+            let nodes = quorums.counted(nodes);
+            let need = quorums.read.min(nodes.len() as u64);
+            Group { nodes, need, stand_ins: stand_ins.clone() }
+        });
+        let quorum = Group { nodes, need, stand_ins };
+        Self { me, quorum, others, asked_at: env.now.mono, ..Self::default() }
+    }
+
+    /// The readers of a restore, which needs all of these nodes but this one.
+    pub(super) fn all_except(me: NodeId, mut nodes: Vec<NodeId>, now: Mono) -> Self {
+        nodes.retain(|node| *node != me);
+        let quorum = Group { need: nodes.len() as u64, nodes, stand_ins: StandIns::default() };
+        Self { me, quorum, asked_at: now, ..Self::default() }
+    }
+
+    /// Refuses a read that cannot reach its quorums.
+    pub(super) fn check_reachable(
+        &self,
+        reachable: &Set<NodeId>,
+        owner_reads: u64,
+    ) -> Result<(), Unavailable> {
+        let shortfall = self.shortfall(owner_reads, |node| reachable.contains(node));
+        // A read without any readers fails, too.
+        let shortfall = shortfall.or_else(|| {
+            (self.quorum.need == 0).then(|| (self.quorum.count(|it| reachable.contains(it)), 0))
+        });
+        let Some((count, need)) = shortfall else { return Ok(()) };
+        let replicas = self.quorum.nodes.len() as u32;
+        Err(Unavailable::ReadQuorum { reachable: count as u32, replicas, needed: need as u32 })
+    }
+
+    /// Whether enough readers have answered. While the partition moves, the other owners do not count.
+    pub(super) fn have_enough_answers(&self, owner_reads: u64) -> bool {
+        self.shortfall(owner_reads, |node| self.counts_as_answered(*node)).is_none()
+    }
+
+    /// If too few readers are among some nodes: how many are, and how many must be.
+    fn shortfall(&self, owner_reads: u64, among: impl Fn(&NodeId) -> bool) -> Option<(u64, u64)> {
+        let owners_needed = owner_reads.min(self.quorum.nodes.len() as u64);
+        let owners = (self.quorum.count_owners(&among), owners_needed);
+        let all = (self.quorum.count(&among), self.quorum.need);
+        [owners, all].into_iter().find(|(count, need)| count < need)
+    }
+
+    fn counts_as_answered(&self, node: NodeId) -> bool {
+        self.has_answered(node) || is_injected(Bug::SpareReaderCounts) && self.is_spare(node)
+    }
+
+    /// The quorum, if it is the only one and has no stand-ins.
+    pub(super) fn plain_quorum(&self) -> Option<&Group> {
+        let is_plain = self.others.is_none() && self.quorum.stand_ins.nodes().next().is_none();
+        is_plain.then_some(&self.quorum)
+    }
+
+    /// Keeps some readers spare, and notes in the receipt who is asked.
+    pub(super) fn begin(&mut self, spare: Spare, receipt: &mut Receipt) {
+        self.spare = spare;
+        receipt.needed = self.quorum.need;
+        receipt.stand_ins = self.quorum.stand_ins.nodes().collect();
+        let asked = self.quorum.nodes.iter().filter(|node| !self.is_spare(**node));
+        receipt.asked = asked.chain(&receipt.stand_ins).copied().collect();
+    }
+
+    /// All nodes that are asked, each once.
+    pub(super) fn asked(&self) -> impl Iterator<Item = NodeId> {
+        let others = self.others.iter().flat_map(|group| &group.nodes);
+        let others = others.filter(|node| !self.quorum.nodes.contains(node));
+        let readers = self.quorum.nodes.iter().filter(|node| !self.is_spare(**node));
+        readers.chain(others).copied().chain(self.quorum.stand_ins.nodes())
+    }
+
+    pub(super) fn is_asked(&self, node: NodeId) -> bool {
+        self.asked().any(|asked| asked == node)
+    }
+
+    pub(super) fn has_answered(&self, node: NodeId) -> bool {
+        self.answers.contains(node)
+    }
+
+    pub(super) fn ask<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        plan: &Plan,
+        node: NodeId,
+    ) {
+        let (epoch, key) = (env.layout.epoch, plan.key.clone());
+        let digest = plan.room.and_then(|_| self.own_object()).map(Object::digest);
+        let message = EventualMessage::Fetch { correlation, epoch, key, room: plan.room, digest };
+        env.out.send(node, Some(plan.partition), LogPosition::START, message);
+    }
+
+    /// Asks the spare readers, and returns them.
+    pub(super) fn ask_spare<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        plan: &Plan,
+    ) -> &[NodeId] {
+        if let Spare::Waiting { nodes, .. } = &mut self.spare {
+            self.spare = Spare::Asked { nodes: take_spare(nodes), at: env.now.mono };
+        }
+        let Spare::Asked { nodes, .. } = &self.spare else { return &[] };
+        nodes.iter().for_each(|node| self.ask(env, correlation, plan, *node));
+        nodes
+    }
+
+    pub(super) fn spare_until(&self) -> Option<Mono> {
+        let Spare::Waiting { until, .. } = self.spare else { return None };
+        Some(until)
+    }
+
+    fn is_spare(&self, node: NodeId) -> bool {
+        matches!(&self.spare, Spare::Waiting { nodes, .. } if nodes.contains(&node))
+    }
+
+    /// When a reader was first asked.
+    pub(super) fn asked_at(&self, node: NodeId) -> Mono {
+        match &self.spare {
+            Spare::Asked { nodes, at } if nodes.contains(&node) => *at,
+            _ => self.asked_at,
+        }
+    }
+
+    pub(super) fn record(&mut self, node: NodeId, copy: Copy) {
+        self.answers.insert(node, copy);
+    }
+
+    pub(super) fn answers(&self) -> &Pairs<NodeId, Copy> {
+        &self.answers
+    }
+
+    /// Whether some have answered, and others still may.
+    pub(super) fn expects_more(&self, reachable: &Set<NodeId>) -> bool {
+        let may_answer = |node: &NodeId| {
+            !self.has_answered(*node) && !self.is_spare(*node) && reachable.contains(node)
+        };
+        !self.answers.is_empty() && self.quorum.nodes.iter().any(may_answer)
+    }
+
+    /// What the coordinator held when it answered the read itself.
+    pub(super) fn own_object(&self) -> Option<&Object> {
+        self.answers.get(self.me)?.object.as_ref()
+    }
+
+    /// Whether it counts as an answer that a node has nothing under the key. A stand-in knows only recent writes,
+    /// so its answer does not count, unless it coordinates a write because there is no owner to ask.
+    pub(super) fn counts_absence_on(&self, node: NodeId, plan: &Plan) -> bool {
+        !self.quorum.stand_ins.contains(node)
+            || plan.prepares_write() && node == self.me
+            || is_injected(Bug::EmptyStandInCounts)
+    }
+
+    /// What a client has seen once it gets the object that was merged from all answers so far. This includes
+    /// the writes that the replicas know to be deleted.
+    pub(super) fn seen_in(&self, merged: &Object) -> Clock {
+        let mut seen = merged.clock().clone();
+        self.answers.values().for_each(|copy| {
+            seen.merge(&copy.seen);
+        });
+        seen
+    }
+
+    /// The replicas whose copies lack something of the merged object.
+    pub(super) fn stale(&self, merged: &Object) -> Vec<NodeId> {
+        let stale = self.answers.iter().filter(|(_, copy)| !copy.is_up_to_date(merged));
+        stale.map(|(node, _)| node).collect()
+    }
+
+    /// Whether the quorums hold the merged object, provided that no answer is stale. Only the other owners may lack it.
+    pub(super) fn others_hold(&self, merged: &Object) -> bool {
+        let is_met = |group: &Group| group.need <= group.count(|node| self.has_answered(*node));
+        self.others.as_ref().is_none_or(is_met) || merged.is_equivalent_to(&Object::default())
+    }
+
+    pub(super) fn blocking_repair(
+        &self,
+        merged: Object,
+        seen: Clock,
+        stale: &[NodeId],
+    ) -> BlockingRepair {
+        let mut holders = Set::new();
+        holders.extend(self.answers.keys().filter(|node| !stale.contains(node)));
+        let groups = [&self.quorum].into_iter().chain(&self.others).cloned().collect();
+        BlockingRepair { merged, seen, holders, groups }
+    }
+
+    pub(super) fn timeout_error(&self) -> Unavailable {
+        let answered = self.quorum.count(|node| self.has_answered(*node)) as u32;
+        Unavailable::ReadTimeout { answered, needed: self.quorum.need as u32 }
+    }
+}
+
+fn take_spare(nodes: &mut Vec<NodeId>) -> Vec<NodeId> {
+    if is_injected(Bug::LateReadNotHedged) { Vec::new() } else { core::mem::take(nodes) }
+}
+
+/// A read that returns what it found only once enough replicas hold it.
+#[derive(Clone, Debug)]
+pub(super) struct BlockingRepair {
+    merged: Object,
+    /// What the client knows of the key once it has the answer.
+    seen: Clock,
+    holders: Set<NodeId>,
+    /// The readers and, while the partition moves, the other owners, each with how many must hold the
+    /// object.
+    groups: Vec<Group>,
+}
+
+impl BlockingRepair {
+    pub(super) fn merged(&self) -> &Object {
+        &self.merged
+    }
+
+    pub(super) fn confirm(&mut self, node: NodeId) {
+        self.holders.insert(node);
+    }
+
+    pub(super) fn is_held_by(&self, node: NodeId) -> bool {
+        self.holders.contains(&node)
+    }
+
+    /// The object and what the client has then seen, once enough replicas hold it.
+    pub(super) fn outcome(&self) -> Option<(Object, Clock)> {
+        self.lacking().is_none().then(|| (self.merged.clone(), self.seen.clone()))
+    }
+
+    /// The group that lacks the most replicas: how many of them hold the object, and how many must.
+    /// `None` if no group lacks any.
+    pub(super) fn lacking(&self) -> Option<(u64, u64)> {
+        let counts = self.groups.iter().map(|group| {
+            let held = group.count(|node| self.holders.contains(node));
+            (held, group.need)
+        });
+        counts.filter(|(held, need)| held < need).max_by_key(|(held, need)| need - held)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_needs_each_other_reader() {
+        let mut readers = Readers::all_except(NodeId(1), [1, 2, 3].map(NodeId).into(), Mono(0));
+        for node in [2, 2, 3] {
+            assert!(!readers.have_enough_answers(0));
+            readers.record(NodeId(node), Copy { object: None, seen: Clock::default() });
+        }
+        assert!(readers.have_enough_answers(0));
+    }
+}

@@ -1,0 +1,76 @@
+//! Merges the copies that several replicas hold of one key, for reads, scans and recoveries.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+
+use crate::collections;
+use crate::model::request::eventual::ReadValue;
+use crate::model::time::{Micros, Wall};
+use crate::model::version::{Clock, Dot, Object, Sibling};
+
+/// What a replica holds under a key.
+#[derive(Clone, Debug)]
+pub(super) struct Copy {
+    pub(super) object: Option<Object>,
+    /// What the replica has seen of the partition. It may know of replaced writes that its object does not
+    /// mention.
+    pub(super) seen: Clock,
+}
+
+impl Copy {
+    /// Whether the replica would learn nothing from the merged object.
+    pub(super) fn is_up_to_date(&self, merged: &Object) -> bool {
+        match &self.object {
+            Some(object) => !object.lacks(merged, &self.seen),
+            None => !Object::default().lacks(merged, &self.seen),
+        }
+    }
+}
+
+/// The values in an object that have not expired, newest first. If a write was repeated through several
+/// coordinators, its value appears once.
+pub(crate) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
+    let value = |(dot, sibling): (Dot, &Sibling)| {
+        let value = sibling.value_at(now)?.clone();
+        let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)));
+        Some(ReadValue { dot, stamp: sibling.stamp, value, ttl })
+    };
+    let mut values: Vec<ReadValue> = object.siblings().filter_map(value).collect();
+    // Dots are unique, so no two values are equal in this order.
+    collections::sort_by_key(&mut values, |value| core::cmp::Reverse((value.stamp, value.dot)));
+    let mut different: Vec<ReadValue> = Vec::with_capacity(values.len());
+    for value in values {
+        let repeats = |other: &ReadValue| {
+            other.value == value.value && other.ttl.is_some() == value.ttl.is_some()
+        };
+        if !different.iter().any(repeats) {
+            different.push(value);
+        }
+    }
+    different
+}
+
+/// What all of these replicas hold together.
+pub(super) fn merge_all<'a>(copies: impl Iterator<Item = &'a Copy> + Clone) -> Object {
+    let mut objects = copies.clone().filter_map(|copy| copy.object.as_ref());
+    let mut merged = objects.next().cloned().unwrap_or_default();
+    for object in objects {
+        merged.merge(object);
+    }
+    for Copy { object, seen } in copies.filter(|copy| !copy.seen.is_empty()) {
+        if let Cow::Owned(rest) = merged.without_replaced(object.as_ref(), seen) {
+            merged = rest;
+        }
+    }
+    merged
+}
+
+/// Whether all copies are equal.
+pub(super) fn are_equivalent<'a>(mut copies: impl Iterator<Item = &'a Copy>) -> bool {
+    let first = copies.next().map(|copy| copy.object.as_ref());
+    copies.all(|copy| match (first.flatten(), &copy.object) {
+        (Some(first), Some(object)) => object.is_equivalent_to(first),
+        (None, None) => true,
+        (Some(_), None) | (None, Some(_)) => false,
+    })
+}

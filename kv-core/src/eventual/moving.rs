@@ -1,0 +1,357 @@
+//! The hand-off of partitions: when owners change, every member sends its objects to the new ones.
+//!
+//! A member walks through its objects in the order of its store, one batch at a time. It continues when
+//! every new owner in a batch has it on disk. Repeated and late batches are harmless, because objects
+//! are merged. At the end, the member has done its part of the move. Objects written in the meantime
+//! reach the new owners anyway, because writes go to old and new owners.
+//!
+//! Deletes whose tombstones are gone exist only in partition clocks ([`super::replica::partition_clock`]). So after its
+//! objects, a member hands over the clocks that it had at the start. The new owners now hold everything that it held
+//! then, so they adopt these clocks. With each clock comes a list of the member's keys, by which they find the deleted
+//! values that a stale member has sent them.
+//!
+//! What a member no longer owns is removed later ([`super::repair::hints`]). Left out: sending only differences.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::Env;
+use super::objects::{Objects, OnDamage, object_key};
+use super::replica::Replica;
+use super::replica::changes::Changes;
+use super::replica::merkle::Summary;
+use super::throttle::Throttle;
+use crate::collections::Map;
+use crate::format::keys::OBJECTS;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
+use crate::model::event::EventKind;
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::limit::Limit;
+use crate::model::message::CorrelationId;
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::{Covered, Versions};
+use crate::model::ring::layout::{Layout, Stage};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
+use crate::model::version::{Clock, Object};
+use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, Step};
+
+/// The size at which a batch is full, in bytes.
+const BATCH_BYTES: u64 = 256 << 10;
+
+/// The maximum number of objects to look at for one batch, so that other work is not held up.
+const BATCH_OBJECTS: Limit = Limit { usual: 512, lowest: 8 };
+
+/// How long a batch may stay unconfirmed before it is sent again. Large batches get more time.
+const RESEND: Micros = Micros::from_millis(1_000);
+
+/// This node's part of one stage of a move.
+#[derive(Clone, Debug)]
+pub(super) struct HandOff {
+    since: Epoch,
+    /// Where to continue in the store, or `None` at its end.
+    cursor: Option<Vec<u8>>,
+    /// The clocks that remain to be sent after the objects, each with the next key to list.
+    clocks: Vec<(PartitionId, Clock, Bytes)>,
+    correlation: CorrelationId,
+    /// What each new owner has not confirmed.
+    awaited: Map<NodeId, EventualMessage>,
+    /// The size of the objects in the current batch, in bytes.
+    bytes: u64,
+    throttle: Throttle,
+    after: LogPosition,
+    /// When to send the next batch, or the current one again.
+    next_send_at: Mono,
+    /// Whether the objects could not be read at the last attempt.
+    read_failed: bool,
+    sent: Map<NodeId, u64>,
+}
+
+/// The objects to send to each new owner, with their keys.
+type Batches = Map<NodeId, Vec<(Bytes, Object)>>;
+
+impl HandOff {
+    /// Starts, restarts or ends this node's part of a move, as the layout requires.
+    pub(super) fn follow_layout<D>(
+        env: &Env<'_, D>,
+        replica: &Replica,
+        current: Option<Self>,
+    ) -> Option<Self> {
+        let moving = env.layout.moving.as_ref()?;
+        if current.as_ref().is_some_and(|it| it.since == moving.since) {
+            return current;
+        }
+        let is_copying = moving.stage == Stage::Copy;
+        let partitions = (0..env.layout.ring.partitions()).map(PartitionId);
+        let clocks = partitions.filter(|partition| is_copying && has_clock(replica, *partition));
+        let clocks =
+            clocks.map(|partition| (partition, replica.seen(partition), Bytes::new())).collect();
+        Some(Self {
+            clocks,
+            bytes: 0,
+            throttle: Throttle::default(),
+            since: moving.since,
+            cursor: is_copying.then(|| OBJECTS.to_vec()),
+            correlation: 0,
+            awaited: Map::new(),
+            after: LogPosition::START,
+            next_send_at: env.now.mono,
+            read_failed: false,
+            sent: Map::new(),
+        })
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        (!self.is_done()).then_some(self.next_send_at)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.cursor.is_none() && self.clocks.is_empty() && self.awaited.is_empty()
+    }
+
+    /// The epoch in which the stage began, once this node has done its part.
+    pub(super) fn stage_done(&self) -> Option<Epoch> {
+        self.is_done().then_some(self.since)
+    }
+
+    /// Sends the next batch, or the current one again if it has stayed unconfirmed for too long.
+    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+        if self.next_deadline().is_none_or(|at| env.now.mono < at) {
+            return;
+        }
+        let rate = env.settings.get(Setting::MoveBytesPerSecond);
+        if let Some(wait) = self.throttle.wait(env.now.mono, rate) {
+            self.next_send_at = env.now.mono + wait;
+            return;
+        }
+        if self.awaited.is_empty() {
+            self.correlation = replica.new_correlation();
+            self.read_failed = false;
+            self.bytes = 0;
+            match self.cursor.take() {
+                Some(cursor) => self.next_objects(env, replica, cursor),
+                None => self.next_clock(env, replica),
+            }
+        }
+        self.send_batch(env);
+    }
+
+    /// Records that a new owner has the current batch on disk.
+    pub(super) fn on_handed_off<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        correlation: CorrelationId,
+    ) {
+        if self.correlation != correlation {
+            return;
+        }
+        if let Some(EventualMessage::HandOff { objects, .. }) = self.awaited.remove(&from) {
+            *self.sent.entry(from).or_default() += objects.len() as u64;
+        }
+        if self.awaited.is_empty() {
+            self.next_send_at = env.now.mono;
+        }
+        if self.is_done() {
+            for (to, objects) in core::mem::take(&mut self.sent) {
+                env.out.event(EventKind::HandedOff { to, objects });
+            }
+        }
+    }
+
+    /// Collects objects from the cursor on, for the new owners that may lack them.
+    fn next_objects<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &Replica, cursor: Vec<u8>) {
+        let (batches, bytes) = match self.read_batches(env, replica, &cursor) {
+            Ok(read) => read,
+            Err(damage) => {
+                // Objects may be missing from here on. The hand-off continues when they can be read again.
+                env.out.event((&damage).into());
+                self.cursor = Some(cursor);
+                self.read_failed = true;
+                return;
+            }
+        };
+        self.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
+        self.bytes = bytes;
+        let (correlation, epoch) = (self.correlation, self.since);
+        for (owner, objects) in batches {
+            self.awaited.insert(owner, EventualMessage::HandOff { correlation, epoch, objects });
+        }
+    }
+
+    /// Reads the next objects, and moves the cursor past them. Also returns their size in bytes.
+    fn read_batches<D: Disk>(
+        &mut self,
+        env: &Env<'_, D>,
+        replica: &Replica,
+        cursor: &[u8],
+    ) -> Result<(Batches, u64), ReadFault> {
+        let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
+        let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
+        let mut scan_budget = env.settings.limit(PASSED_MAX);
+        while let Some(step) = objects.step(&*env.disk, &mut scan_budget)? {
+            let stored = match step {
+                Step::Found(stored) => stored,
+                Step::Passed(key) => {
+                    self.cursor = Some([key, &[0]].concat());
+                    break;
+                }
+            };
+            if bytes >= BATCH_BYTES || examined >= env.settings.limit(BATCH_OBJECTS) {
+                self.cursor = Some(object_key(stored.partition, stored.key));
+                break;
+            }
+            examined += 1;
+            let receivers = receivers(env.layout, replica.id(), stored.partition);
+            if receivers.is_empty() {
+                continue;
+            }
+            let Some(object) = stored.decode()? else { continue };
+            self.after = self.after.max(stored.at);
+            for owner in receivers {
+                bytes += stored.encoded.len() as u64;
+                let entry = (Bytes::copy_from_slice(stored.key), object.clone());
+                batches.entry(owner).or_default().push(entry);
+            }
+        }
+        Ok((batches, bytes))
+    }
+
+    /// Lists the next keys of a partition whose clock the new owners need.
+    fn next_clock<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
+        let Some((partition, seen, start)) = self.clocks.pop() else { return };
+        let receivers = receivers(env.layout, replica.id(), partition);
+        // If this node has lost objects since the start, the clock is no longer true.
+        if receivers.is_empty() || !replica.seen(partition).includes(&seen) {
+            return;
+        }
+        let covered = Covered::all_from(start);
+        let Some((objects, end)) =
+            replica.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))
+        else {
+            self.clocks.push((partition, seen, covered.start));
+            self.read_failed = true;
+            return;
+        };
+        self.clocks.extend(end.clone().map(|next| (partition, seen.clone(), next)));
+        self.after = env.store.end();
+        let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
+        let covers = Some(Covered { end, ..covered });
+        let versions = Versions { correlation: self.correlation, partition, seen, objects, covers };
+        let message = EventualMessage::HandOffClock { epoch: self.since, versions };
+        self.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
+    }
+
+    fn send_batch<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        // If nobody has to confirm anything, continue at once, unless the objects cannot be read now.
+        let is_immediate = self.awaited.is_empty() && !self.read_failed;
+        let pause = if is_immediate {
+            Micros(0)
+        } else {
+            Micros(RESEND.0 * (1 + self.bytes / BATCH_BYTES).min(60))
+        };
+        self.next_send_at = env.now.mono + pause;
+        for (&node, message) in &self.awaited {
+            if !self.sent.contains_key(&node) {
+                // The node accepts nothing until it knows of the move.
+                let layout = ClusterMessage::Adopt(Box::new(env.layout.clone()));
+                env.out.send(node, None, LogPosition::START, layout);
+            }
+            env.out.send(node, None, self.after, message.clone());
+        }
+    }
+}
+
+/// Whether there is a clock to hand over. A node's own writes count, too. Otherwise, the owners could never remove
+/// the tombstones that replace them.
+fn has_clock(replica: &Replica, partition: PartitionId) -> bool {
+    match is_injected(Bug::OwnWritesNotHandedOver) {
+        true => replica.stored_clock(partition).is_some(),
+        false => !replica.seen(partition).is_empty(),
+    }
+}
+
+/// The nodes that get this node's copy of a partition. There are none if its owners stay the same.
+fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId> {
+    let mut owners = layout.owners(partition);
+    let stays = layout.old_owners(partition).is_none() && owners.contains(&me);
+    owners.retain(|owner| !stays && *owner != me);
+    owners
+}
+
+/// Confirms the objects that a member has handed over, once they are durable.
+pub(super) fn confirm_objects<D>(
+    env: &mut Env<'_, D>,
+    to: NodeId,
+    correlation: CorrelationId,
+    at: LogPosition,
+) {
+    let after = if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { at };
+    env.out.send(to, None, after, EventualMessage::HandedOff { correlation });
+}
+
+/// Handles the clock of a member that has handed over all of its objects.
+pub(super) fn on_clock<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    from: NodeId,
+    epoch: Epoch,
+    versions: Versions,
+) {
+    let (correlation, partition) = (versions.correlation, versions.partition);
+    if !is_copying_since(env.layout, epoch) || partition.0 >= env.layout.ring.partitions() {
+        return;
+    }
+    // This node still has the objects, because the copying begins anew if a member loses its disk.
+    if adopt_clock(env, replica, versions).is_some() {
+        env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
+    }
+}
+
+/// Adopts a clock, and removes the values that it shows to be deleted. `None` if the disk prevents this.
+fn adopt_clock<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    versions: Versions,
+) -> Option<()> {
+    let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
+    let Covered { start, end, .. } = covers?;
+    let theirs: Map<Bytes, Object> = objects.into_iter().collect();
+    let mut seen = replica.seen(partition);
+    seen.merge(&their_seen);
+    let mut next = Some(start);
+    while let Some(start) = next {
+        let covered = Covered { end: end.clone(), ..Covered::all_from(start) };
+        let mine;
+        (mine, next) =
+            replica.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))?;
+        let mut changes = Changes::default();
+        for (key, object) in &mine {
+            // A value that a later write has replaced stays until that write arrives.
+            let is_listed = |dot| {
+                theirs.get(key).is_some_and(|theirs| {
+                    theirs.knows(dot)
+                        && theirs.siblings().any(|(held, _)| held == dot || !object.knows(held))
+                })
+            };
+            if let Cow::Owned(rest) =
+                object.without(|dot| their_seen.covers(dot) && !is_listed(dot))
+            {
+                changes.put(partition, key, Summary::of(key, Some(object)), &rest);
+            }
+        }
+        replica.write_with_clock(env, changes, partition, None, Some(seen.clone())).ok()?;
+    }
+    Some(())
+}
+
+/// Whether the copying that began in this epoch is in progress.
+pub(super) fn is_copying_since(layout: &Layout, epoch: Epoch) -> bool {
+    layout.moving.as_ref().is_some_and(|moving| moving.since == epoch)
+}

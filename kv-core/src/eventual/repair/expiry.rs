@@ -1,0 +1,69 @@
+//! Expiry: values that were written with a lifetime.
+//!
+//! A value carries the time at which it ends, so every node hides it from then on, even if it can reach no
+//! other node. Later, the first owner that can be reached deletes it, as a client would that has read it. So
+//! writes that this owner has not seen survive, and the tombstone is removed like any other.
+//!
+//! These times are compared with the time that the members agree on, so one wrong clock expires nothing early.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::eventual::Env;
+use crate::eventual::objects::load;
+use crate::eventual::replica::Replica;
+use crate::model::id::PartitionId;
+use crate::model::limit::Limit;
+use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Wall};
+use crate::model::version::Context;
+use crate::storage::disk::Disk;
+
+/// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
+const GRACE: Micros = Micros::from_millis(10_000);
+
+/// How many keys to delete in one step.
+const STEP_KEYS: Limit = Limit { usual: 64, lowest: 1 };
+
+/// Deletes some of the values that have expired. Returns whether there may be more.
+pub(super) fn delete_expired<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    mut coordinate: impl FnMut(&mut Env<'_, D>, &mut Replica, EventualRequest),
+) -> bool {
+    let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
+    let write_quorum = env.settings.get(Setting::WriteQuorum);
+    let mut expired: Vec<(PartitionId, Bytes)> = Vec::new();
+    // Most partitions have none, so their owners need not be computed.
+    let trees = replica.trees().iter().filter(|(_, tree)| tree.expired(until).next().is_some());
+    for (partition, tree) in trees {
+        let mut owners = env.layout.owners(partition);
+        let needed = write_quorum.min(owners.len() as u64);
+        owners.retain(|owner| env.reachable.contains(owner));
+        if owners.first() == Some(&replica.id()) && owners.len() as u64 >= needed {
+            let keys = tree.expired(until).take(env.settings.limit(STEP_KEYS) - expired.len());
+            expired.extend(keys.map(|key| (partition, key.clone())));
+        }
+        if expired.len() == env.settings.limit(STEP_KEYS) {
+            break;
+        }
+    }
+    let forgetful = replica.trees().iter().filter(|(_, tree)| tree.misses_expired(until));
+    for partition in forgetful.map(|(partition, _)| partition).collect::<Vec<_>>() {
+        replica.rebuild_tree(partition);
+    }
+    for (partition, key) in &expired {
+        if let Ok(Some((object, _))) = load(env, *partition, key) {
+            let basis = Basis::Context(Context::of(key, object.clock().clone()));
+            let (key, options) = (key.clone(), QuorumOptions::default());
+            coordinate(env, replica, EventualRequest::Delete { key, basis, options });
+        }
+    }
+    // If the first one could not be deleted, for example because the disk is full, the others wait, too.
+    let remains = |(partition, key): &(PartitionId, Bytes)| {
+        replica.trees().get(*partition).is_some_and(|tree| tree.expired(until).any(|it| it == key))
+    };
+    expired.len() == env.settings.limit(STEP_KEYS) && !expired.first().is_some_and(remains)
+}

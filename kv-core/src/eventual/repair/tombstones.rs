@@ -1,0 +1,81 @@
+//! Removes the tombstones that say no more than the [clock of their partition](crate::eventual::replica::partition_clock).
+//!
+//! In each interval of anti-entropy, a node walks through all of its tombstones, a few in each step. Those that must
+//! stay therefore never keep it from reaching the others.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::eventual::Env;
+use crate::eventual::objects::load;
+use crate::eventual::replica::changes::Changes;
+use crate::eventual::replica::merkle::Tree;
+use crate::eventual::replica::{Replica, STEP_OBJECTS};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::event::EventKind;
+use crate::model::id::PartitionId;
+use crate::model::message::eventual::Refusal;
+use crate::model::version::Clock;
+use crate::storage::disk::Disk;
+
+/// Examines some tombstones from `start` on. Returns where to continue, unless the walk has ended.
+pub(super) fn remove_tombstones<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    start: &(PartitionId, Bytes),
+) -> Option<(PartitionId, Bytes)> {
+    let trees =
+        replica.trees().iter().filter(|(at, tree)| *at >= start.0 && !tree.tombstones().is_empty());
+    let mut left = env.settings.limit(STEP_OBJECTS);
+    for partition in trees.map(|(partition, _)| partition).collect::<Vec<_>>() {
+        // Tombstones in other partitions have yet to reach the owners.
+        let is_owner = env.layout.writers(partition).contains(&replica.id());
+        let Some(tree) = replica.trees().get(partition).filter(|_| is_owner) else { continue };
+        let first = if partition == start.0 { start.1.clone() } else { Bytes::new() };
+        let mut rest = tree.tombstones().range(first..).cloned();
+        let keys: Vec<Bytes> = rest.by_ref().take(left).collect();
+        let next = rest.next();
+        drop(rest);
+        left -= keys.len();
+        // If the disk refuses, the next interval tries again.
+        remove_obsolete(env, replica, partition, &keys).ok()?;
+        if let Some(next) = next {
+            return Some((partition, next));
+        }
+        if replica.trees().get(partition).is_some_and(Tree::misses_tombstones) {
+            replica.rebuild_tree(partition);
+        }
+    }
+    None
+}
+
+fn remove_obsolete<D: Disk>(
+    env: &mut Env<'_, D>,
+    replica: &mut Replica,
+    partition: PartitionId,
+    keys: &[Bytes],
+) -> Result<(), Refusal> {
+    let seen = covering_clock(replica, partition);
+    let (mut changes, mut removed) = (Changes::default(), 0);
+    for key in keys {
+        if let Ok(Some((object, _))) = load(env, partition, key)
+            && seen.as_ref().is_none_or(|seen| object.is_obsolete(seen))
+        {
+            changes.remove(partition, key, &object);
+            removed += 1;
+        }
+    }
+    if removed == 0 {
+        return Ok(());
+    }
+    // From now on, only the clock knows of these deletes. So it is written with the removals.
+    replica.write_with_clock(env, changes, partition, None, seen)?;
+    env.out.event(EventKind::TombstonesRemoved { partition, keys: removed });
+    Ok(())
+}
+
+/// The clock that takes the place of the tombstones. Only the injected bug does without one.
+fn covering_clock(replica: &Replica, partition: PartitionId) -> Option<Clock> {
+    (!is_injected(Bug::TombstoneRemovedEarly)).then(|| replica.seen(partition))
+}

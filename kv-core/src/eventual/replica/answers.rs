@@ -1,0 +1,241 @@
+//! What a replica answers to coordinators that store, read, scan or watch.
+//!
+//! A replica merges each object into its own copy, and confirms once its log is durable up to there. It
+//! refuses messages from an epoch before its own and sends its layout along, so that quorums of
+//! different epochs never miss each other.
+
+use alloc::boxed::Box;
+
+use bytes::Bytes;
+
+use super::Replica;
+use crate::eventual::objects::{
+    Objects, OnDamage, UNDECODABLE, load, object_key, parse_object_key,
+};
+use crate::eventual::{Env, deliver};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::{ReadFault, RequestError};
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
+use crate::model::limit::Limit;
+use crate::model::message::CorrelationId;
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
+use crate::model::message::eventual::{EventualMessage, Refusal};
+use crate::model::request::eventual::watch::WatchRequest;
+use crate::model::request::{RECORD_BYTES, Room};
+use crate::model::version::Object;
+use crate::requests::Origin;
+use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, Step};
+
+/// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
+const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };
+
+/// How many objects a node returns at once: as many as the page may have, but within these limits. Some of them
+/// may be tombstones.
+const PART_OBJECTS: core::ops::RangeInclusive<u32> = 100..=1_000;
+
+/// A page, or what a node returns at once, ends when its values have this many bytes.
+pub(crate) const PART_BYTES: usize = 1 << 20;
+
+/// The node that has sent a request, with the correlation id and the epoch in it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender {
+    pub(crate) from: NodeId,
+    pub(crate) correlation: CorrelationId,
+    pub(crate) epoch: Epoch,
+}
+
+impl Replica {
+    /// Returns the copy of a key to a coordinator. If it cannot be read, nothing is sent.
+    pub(crate) fn on_fetch<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        sender: Sender,
+        key: &Bytes,
+        (room, digest): (Option<Room>, Option<u64>),
+    ) -> Result<(), ReadFault> {
+        let Sender { from, correlation, epoch } = sender;
+        if refuses_epoch(env, from, epoch) {
+            self.refuse_fetch(env, sender, key, Refusal::StaleEpoch);
+            return Ok(());
+        }
+        let partition = env.layout.ring.partition_of(key);
+        let (seen, seen_at) = self.learned(partition);
+        let found = load(env, partition, key)?;
+        let nothing = Object::default();
+        let held = found.as_ref().map_or(&nothing, |(object, _)| object);
+        if room.is_some()
+            && !held.has_values_of(digest)
+            && env.layout.owners(partition).contains(&from)
+        {
+            // The coordinator may repair its own copy with this answer.
+            self.feed.push_repaired(env, key, held);
+        }
+        let (object, after) = match found {
+            Some((object, _)) if is_injected(Bug::ReadBeforeSync) => {
+                (Ok(Some(object)), LogPosition::START)
+            }
+            Some((object, at)) if digest.is_some_and(|it| may_omit(env, &object, it)) => {
+                let message = EventualMessage::FetchedEqual { correlation, seen };
+                env.out.send(from, Some(partition), at.max(seen_at), message);
+                return Ok(());
+            }
+            Some((object, at)) => (fit(object, room).map(Some), at.max(seen_at)),
+            None => (Ok(None), seen_at),
+        };
+        let message = EventualMessage::Fetched { correlation, object, seen };
+        env.out.send(from, Some(partition), after, message);
+        Ok(())
+    }
+
+    pub(crate) fn refuse_fetch<D>(
+        &self,
+        env: &mut Env<'_, D>,
+        Sender { from, correlation, .. }: Sender,
+        key: &Bytes,
+        refusal: Refusal,
+    ) {
+        let partition = env.layout.ring.partition_of(key);
+        let (seen, _) = self.learned(partition);
+        let message = EventualMessage::Fetched { correlation, object: Err(refusal), seen };
+        env.out.send(from, Some(partition), LogPosition::START, message);
+    }
+
+    pub(crate) fn watch<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        origin: Origin,
+        request: WatchRequest,
+    ) {
+        if !self.feed.accepts_watches() {
+            return deliver(env, origin, None, LogPosition::START, Err(RequestError::Busy));
+        }
+        let correlation = self.new_correlation();
+        self.feed.watch(env, self.me, correlation, origin, request);
+    }
+
+    pub(crate) fn on_scan<D: Disk>(&self, env: &mut Env<'_, D>, sender: Sender, range: &ScanRange) {
+        let Sender { from, correlation, epoch } = sender;
+        let part = match refuses_epoch(env, from, epoch) {
+            true => Err(Refusal::StaleEpoch),
+            false => self.part(env, range, false, OnDamage::Fail).or_else(|damage| {
+                env.out.event((&damage).into());
+                let salvaged = range.salvages.then(|| self.part(env, range, false, OnDamage::Skip));
+                salvaged.and_then(Result::ok).ok_or(Refusal::Unreadable)
+            }),
+        };
+        let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
+        let part = part.and_then(|(part, _)| fit_part(part, range.room));
+        let message = EventualMessage::Scanning(Scanning::Scanned { correlation, part });
+        env.out.send(from, None, after, message);
+    }
+
+    /// What this node holds in a range, and the log position that this depends on. Unless it is for this node
+    /// alone, only the partitions that the range asks for count.
+    pub(crate) fn part<D: Disk>(
+        &self,
+        env: &Env<'_, D>,
+        range: &ScanRange,
+        local: bool,
+        on_damage: OnDamage,
+    ) -> Result<(ScanPart, LogPosition), ReadFault> {
+        let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
+        let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
+        let mut scan_budget = env.settings.limit(PASSED_MAX);
+        for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
+            let partition = PartitionId(partition);
+            // The sender may already count owners that this node does not count yet.
+            if !local && env.layout.writers(partition).contains(&self.me) == range.unowned {
+                continue;
+            }
+            let (seen, seen_at) = self.learned(partition);
+            // With damaged objects left out, this node cannot tell which writes were replaced.
+            if !seen.is_empty() && on_damage == OnDamage::Fail {
+                part.seen.push((partition, seen));
+                after = after.max(seen_at);
+            }
+            let start = match partition == range.start.partition {
+                true => range.start.key.clone(),
+                false => Bytes::new(),
+            };
+            let (prefix, start) =
+                (object_key(partition, &range.prefix), object_key(partition, &start));
+            let mut objects = Objects::new(env.store.scan_prefix(&prefix, &start), on_damage);
+            while let Some(step) = objects.step(&*env.disk, &mut scan_budget)? {
+                let stored = match step {
+                    Step::Found(stored) => stored,
+                    Step::Passed(key) => {
+                        let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
+                        part.next = Some(Position { partition, key: [key, &[0]].concat().into() });
+                        return Ok((part, after));
+                    }
+                };
+                let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
+                if part.objects.len() >= limit || bytes >= PART_BYTES {
+                    part.next = Some(position);
+                    return Ok((part, after));
+                }
+                let Some(object) = stored.decode()? else { continue };
+                let object = if range.values { object } else { object.with_empty_values() };
+                bytes += stored.encoded.len();
+                after = after.max(stored.at);
+                part.objects.push((position, object));
+            }
+        }
+        Ok((part, after))
+    }
+}
+
+/// Confirms objects once they are durable, or refuses them.
+pub(crate) fn answer_store<D>(
+    env: &mut Env<'_, D>,
+    Sender { from, correlation, .. }: Sender,
+    partition: Option<PartitionId>,
+    stored: Result<LogPosition, Refusal>,
+) {
+    let (refused, after) = match stored {
+        Ok(_) if is_injected(Bug::AcknowledgeBeforeSync) => (None, LogPosition::START),
+        Ok(at) => (None, at),
+        Err(refusal) => (Some(refusal), LogPosition::START),
+    };
+    env.out.send(from, partition, after, EventualMessage::Stored { correlation, refused });
+}
+
+/// Whether it is enough to tell a coordinator that its copy, which has this digest, equals this one.
+fn may_omit<D>(env: &Env<'_, D>, object: &Object, digest: u64) -> bool {
+    env.settings.limit(OMITTED_FROM_BYTES) <= object.value_bytes()
+        && (object.digest() == digest || is_injected(Bug::DifferentCopyCalledEqual))
+}
+
+/// An object as a reader wants it: with values that fit their room, or without them.
+pub(crate) fn fit(object: Object, room: Option<Room>) -> Result<Object, Refusal> {
+    match room {
+        None => Ok(object.with_empty_values()),
+        Some(room) => check_room(room, object.value_bytes() as u64).map(|()| object),
+    }
+}
+
+/// Refuses to send a part that does not fit its room.
+fn fit_part(part: ScanPart, room: Option<Room>) -> Result<ScanPart, Refusal> {
+    room.map_or(Ok(()), |room| check_room(room, bytes_of(&part))).map(|()| part)
+}
+
+pub(crate) fn bytes_of(part: &ScanPart) -> u64 {
+    let bytes = part.objects.iter().map(|(at, object)| at.key.len() + object.value_bytes());
+    bytes.map(|bytes| bytes as u64 + RECORD_BYTES).sum()
+}
+
+fn check_room(room: Room, bytes: u64) -> Result<(), Refusal> {
+    room.check(bytes).map_err(|_| Refusal::NoRoom(u32::try_from(bytes).unwrap_or(u32::MAX)))
+}
+
+/// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.
+pub(crate) fn refuses_epoch<D>(env: &mut Env<'_, D>, from: NodeId, epoch: Epoch) -> bool {
+    let stale = epoch < env.layout.epoch;
+    if stale {
+        let layout = Box::new(env.layout.clone());
+        env.out.send(from, None, LogPosition::START, ClusterMessage::Adopt(layout));
+    }
+    stale
+}

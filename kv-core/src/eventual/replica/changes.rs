@@ -1,0 +1,362 @@
+//! How a replica changes its objects: it writes new values, merges the copies of others, and replaces damaged ones.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::Replica;
+use super::merkle::{Change, Summary};
+use super::partition_clock::PartitionClocks;
+use crate::eventual::Env;
+use crate::eventual::objects::{load, object_key};
+use crate::hash;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::{Conflict, Invalid, RequestError, Unknown};
+use crate::model::event::EventKind;
+use crate::model::id::{LogPosition, PartitionId};
+use crate::model::message::eventual::Refusal;
+use crate::model::request::eventual::{Basis, KeyWrite};
+use crate::model::time::Wall;
+use crate::model::version::{Clock, Context, Dot, Object, Sibling};
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, StoreError};
+
+/// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
+const UNSYNCED_MAX: u64 = 128 << 20;
+
+/// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
+/// applies only if there are siblings. Each owner may accept this much during a partition, and the smallest memory
+/// budget must suffice to merge and read all of it.
+const SIBLINGS_BYTES_MAX: usize = 8 << 20;
+
+/// About what the versions of an object take in the log, in bytes.
+const VERSIONS_BYTES: usize = 128;
+
+/// Changes of objects that are written together.
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    pub(crate) batch: Batch,
+    summaries: Vec<Change>,
+}
+
+impl Changes {
+    /// Stores an object. `before` summarizes the one that it replaces.
+    pub(crate) fn put(
+        &mut self,
+        partition: PartitionId,
+        key: &Bytes,
+        before: Summary,
+        object: &Object,
+    ) {
+        self.batch.reserve(key.len() + object.value_bytes() + VERSIONS_BYTES);
+        self.batch.put_record(object_key(partition, key), object);
+        let after = Summary::of(key, Some(object));
+        self.summaries.push(Change { partition, key: key.clone(), before, after });
+    }
+
+    /// Removes an object.
+    pub(crate) fn remove(&mut self, partition: PartitionId, key: &Bytes, object: &Object) {
+        self.batch.remove(object_key(partition, key));
+        let (before, after) = (Summary::of(key, Some(object)), Summary::default());
+        self.summaries.push(Change { partition, key: key.clone(), before, after });
+    }
+}
+
+/// Why nothing was written.
+pub(crate) struct Failure<E> {
+    pub(crate) error: E,
+    /// The key that must be restored first, if that is the cause.
+    pub(crate) unreadable: Option<Bytes>,
+}
+
+impl<E> From<E> for Failure<E> {
+    fn from(error: E) -> Self {
+        Self { error, unreadable: None }
+    }
+}
+
+/// What a replica may have lost of a partition. Either way, it forgets its clock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    WritesOfOthers,
+    /// It also continues as a new actor.
+    AnyWrites,
+}
+
+/// How large the objects of a write may become.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ObjectLimits {
+    pub(crate) clock_threshold: u64,
+    pub(crate) siblings_max: u64,
+}
+
+/// A write that is in the log of its coordinator.
+#[derive(Clone, Debug)]
+pub(crate) struct Written {
+    /// The keys with their new objects. There is at least one.
+    pub(crate) objects: Vec<(Bytes, Object)>,
+    pub(crate) dot: Dot,
+    /// What the client has seen once the write has succeeded.
+    pub(crate) context: Context,
+}
+
+impl Replica {
+    /// Writes new values under one dot, in one log record. `seen` is the context of a write that has none.
+    pub(crate) fn write<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        partition: PartitionId,
+        writes: &[KeyWrite],
+        mut seen: Option<Context>,
+        limits: ObjectLimits,
+    ) -> Result<(Written, LogPosition), Failure<RequestError>> {
+        if env.store.unsynced_bytes() > UNSYNCED_MAX {
+            return Err(RequestError::Busy.into());
+        }
+        if let Some(start) = env.unchecked_start {
+            self.counters.retire(partition, self.actor, start);
+        }
+        let mut changes = Changes::default();
+        let counter = self.counters.next(partition, &mut changes.batch);
+        let mut dot = Dot { actor: self.counters.actor(partition, self.actor), counter };
+        let (mut objects, mut first_context, mut pruned) = (Vec::new(), None, Vec::new());
+        for write in writes {
+            let key = write.key.clone();
+            let context = self.context(partition, write, seen.take())?;
+            let found = match load(env, partition, &key) {
+                Ok(found) => found.map(|(object, _)| object),
+                Err(fault) => return Err(Failure { error: fault.into(), unreadable: Some(key) }),
+            };
+            let before = Summary::of(&key, found.as_ref());
+            let mut object = found.unwrap_or_default();
+            dot = dot_for(&object, dot);
+            let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
+            add_value(env, &mut object, write, &context, dot)?;
+            let pairs = object.prune(limits.clock_threshold, dot);
+            pruned
+                .extend((pairs > 0).then(|| EventKind::ClockPruned { key: hash::of(&key), pairs }));
+            changes.put(partition, &key, before, &object);
+            // The object's clock also covers siblings that the client has not seen.
+            first_context.get_or_insert_with(|| match has_unseen {
+                false => Context::of(&key, object.clock().clone()),
+                true => context.after_write(&key, dot),
+            });
+            objects.push((key, object));
+            check_siblings(&objects, limits.siblings_max)?;
+        }
+        let at = self.apply(env, &changes).map_err(|error| match error {
+            StoreError::Full => RequestError::Full,
+            StoreError::Busy => RequestError::Busy,
+            StoreError::Failed(error) => Unknown::Disk(error.into()).into(),
+        })?;
+        self.counters.confirm(partition, counter, at);
+        for (key, _) in &objects {
+            self.restores.cancel(key);
+            env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
+        }
+        pruned.into_iter().for_each(|event| env.out.event(event));
+        let context = first_context.unwrap_or_default();
+        Ok((Written { objects, dot, context }, at))
+    }
+
+    /// What a write has seen. Refuses a context that was not made for its key.
+    fn context(
+        &self,
+        partition: PartitionId,
+        write: &KeyWrite,
+        seen: Option<Context>,
+    ) -> Result<Context, RequestError> {
+        let context = match &write.basis {
+            Basis::Context(context) => context.clone(),
+            Basis::ReadFirst => seen.unwrap_or_default(),
+        };
+        // A context that claims counters which were never used would make later writes look seen.
+        let used = self.counters.used(partition);
+        let actor = self.counters.actor(partition, self.actor);
+        let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
+        if !context.latest().all(is_used) || !context.is_of(&write.key) {
+            return Err(Invalid::ForeignContext.into());
+        }
+        Ok(context)
+    }
+
+    /// Merges objects into the local copies, all or none. Returns the log position that the copies depend on.
+    pub(crate) fn store_merged<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        objects: &[(Bytes, Object)],
+    ) -> Result<LogPosition, Failure<Refusal>> {
+        let mut changes = Changes::default();
+        let mut after = LogPosition::START;
+        for (key, object) in objects {
+            let merged = self.merge_into(env, key, object, &mut changes);
+            let known_at =
+                merged.map_err(|error| Failure { error, unreadable: Some(key.clone()) })?;
+            after = after.max(known_at.unwrap_or_default());
+        }
+        if !changes.batch.is_empty() {
+            after = self.write_objects(env, &changes)?;
+            objects.iter().for_each(|(key, _)| self.restores.cancel(key));
+        }
+        Ok(after)
+    }
+
+    /// Adds the merged copy to `changes`. If the node already knows everything in the object, returns the log
+    /// position of that knowledge instead.
+    fn merge_into<D: Disk>(
+        &self,
+        env: &mut Env<'_, D>,
+        key: &Bytes,
+        object: &Object,
+        changes: &mut Changes,
+    ) -> Result<Option<LogPosition>, Refusal> {
+        let partition = env.layout.ring.partition_of(key);
+        // An unreadable copy must not be replaced: it may contain writes that no other replica has.
+        let mine = load(env, partition, key).map_err(|_| Refusal::Unreadable)?;
+        let held = mine.as_ref().map(|(object, _)| object);
+        let before = Summary::of(key, held);
+        let (seen, seen_at) = self.learned(partition);
+        let object = object.without_replaced(held, &seen);
+        let merged = match mine {
+            Some((mut mine, at)) => match mine.merge(&object) {
+                true => Cow::Owned(mine),
+                false => return Ok(Some(at)),
+            },
+            None if !seen.is_empty() && object.is_obsolete(&seen) => return Ok(Some(seen_at)),
+            None => object,
+        };
+        let newest = merged.siblings().max_by_key(|(dot, sibling)| (sibling.stamp, *dot));
+        if let Some((dot, sibling)) = newest {
+            env.clock.follow(sibling.stamp, env.now.wall);
+            env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
+        }
+        changes.put(partition, key, before, &merged);
+        Ok(None)
+    }
+
+    /// Writes an object in place of one that cannot be read. That one may have contained writes that nobody
+    /// else has, so this node no longer claims to have seen the whole partition.
+    pub(crate) fn replace_damaged<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        partition: PartitionId,
+        key: &Bytes,
+        object: &Object,
+    ) -> Result<LogPosition, Refusal> {
+        let mut changes = Changes::default();
+        let store_key = object_key(partition, key);
+        match *object == Object::default() {
+            // A removal is written as well, because a key that cannot be read is not known to be absent.
+            true => changes.batch.remove(store_key),
+            false => changes.batch.put_record(store_key, object),
+        }
+        env.out.event(EventKind::Repaired { replica: self.me, key: hash::of(key) });
+        let at = self.write_with_clock(env, changes, partition, Some(Loss::AnyWrites), None)?;
+        self.feed.push(env, key);
+        self.trees.rebuild(partition);
+        Ok(at)
+    }
+
+    /// Writes changes in one log record with what this node has seen of their partition from now on.
+    pub(crate) fn write_with_clock<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        mut changes: Changes,
+        partition: PartitionId,
+        loss: Option<Loss>,
+        seen: Option<Clock>,
+    ) -> Result<LogPosition, Refusal> {
+        if loss.is_some() {
+            PartitionClocks::remove(partition, &mut changes.batch);
+        }
+        if loss == Some(Loss::AnyWrites) {
+            self.counters.renew(partition, &mut changes.batch);
+        }
+        if let Some(seen) = &seen {
+            PartitionClocks::put(partition, seen, &mut changes.batch);
+        }
+        let at = self.write_objects(env, &changes)?;
+        if loss.is_some() {
+            self.clocks.forget(partition);
+        }
+        if loss == Some(Loss::AnyWrites) {
+            self.counters.confirm_renewal(partition);
+        }
+        if let Some(seen) = seen {
+            self.clocks.confirm(partition, seen, at);
+        }
+        Ok(at)
+    }
+
+    fn write_objects<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        changes: &Changes,
+    ) -> Result<LogPosition, Refusal> {
+        if env.store.unsynced_bytes() > UNSYNCED_MAX {
+            return Err(Refusal::Busy);
+        }
+        self.apply(env, changes).map_err(|error| match error {
+            StoreError::Busy => Refusal::Busy,
+            // After a failed write the node halts, so this answer never leaves.
+            StoreError::Full | StoreError::Failed(_) => Refusal::Full,
+        })
+    }
+
+    /// Writes objects to the store, and updates the Merkle trees.
+    fn apply<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        changes: &Changes,
+    ) -> Result<LogPosition, StoreError> {
+        let at = match changes.summaries.iter().all(Change::is_delete) {
+            true => env.store.apply_deletes(&changes.batch, env.disk)?,
+            false => env.store.apply(&changes.batch, env.disk)?,
+        };
+        for change in &changes.summaries {
+            env.store.note_dead(change.freed_bytes());
+            self.trees.change(change);
+            if change.affects_values() {
+                self.feed.push(env, &change.key);
+            }
+        }
+        Ok(at)
+    }
+}
+
+/// A write gets the reserved dot, whatever the clock of its object says.
+fn dot_for(object: &Object, reserved: Dot) -> Dot {
+    if is_injected(Bug::CounterFromClock) { object.clock().next(reserved.actor) } else { reserved }
+}
+
+/// Adds the value of a write to an object, in place of what the context covers.
+fn add_value<D>(
+    env: &mut Env<'_, D>,
+    object: &mut Object,
+    write: &KeyWrite,
+    context: &Context,
+    dot: Dot,
+) -> Result<(), RequestError> {
+    if object.knows(dot) {
+        return Err(Conflict::ContextAhead.into());
+    }
+    let stamp = env.clock.tick(env.now.wall);
+    let expires = write.ttl.map(|ttl| Wall(env.time.latest.0.saturating_add(ttl.0)));
+    object.write(context, dot, Sibling { stamp, value: write.value.clone(), expires });
+    Ok(())
+}
+
+/// Returns an error if the siblings are too many or too large.
+fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestError> {
+    let siblings = objects
+        .iter()
+        .map(|(_, object)| object.siblings().count() as u64)
+        .max()
+        .unwrap_or_default();
+    let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
+    if siblings > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
+        return Err(Conflict::TooManySiblings { siblings }.into());
+    }
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! Restoring: a replica that cannot read a key on its damaged disk gets it back from the other replicas.
+//!
+//! A replica that cannot read a key asks all other nodes that reads count. When every one of them has
+//! answered, it writes the merged result. Only all of them together know as much as it once did,
+//! whatever the quorums were. Until then it refuses to store the key, so it confirms nothing that their
+//! answers could lack. If it can read the key again in between and has written it, the answers are void.
+//! Coordinators that ask for the key meanwhile wait until it is restored, or until they time out.
+//!
+//! Meanwhile, the whole partition is examined and recovered in the background ([`crate::eventual::repair::recovery`]).
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::answers::Sender;
+use crate::collections::Map;
+use crate::model::message::CorrelationId;
+
+/// The maximum number of keys that are restored at a time.
+const RESTORING_MAX: usize = 64;
+
+/// The maximum number of requests that wait for one of them.
+const WAITING_MAX: usize = 64;
+
+/// The keys that are being restored.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Restores(Map<Bytes, Restore>);
+
+#[derive(Clone, Debug)]
+struct Restore {
+    /// The operation that asks the other replicas.
+    correlation: CorrelationId,
+    waiting: Vec<Sender>,
+}
+
+impl Restores {
+    pub(crate) fn may_begin(&self, key: &Bytes) -> bool {
+        !self.0.contains_key(key) && self.0.len() < RESTORING_MAX
+    }
+
+    pub(crate) fn begin(&mut self, key: Bytes, correlation: CorrelationId) {
+        self.0.insert(key, Restore { correlation, waiting: Vec::new() });
+    }
+
+    /// Follows an operation that starts again under another correlation id.
+    pub(crate) fn renumber(&mut self, key: &Bytes, before: CorrelationId, after: CorrelationId) {
+        if let Some(restore) = self.0.get_mut(key).filter(|it| it.correlation == before) {
+            restore.correlation = after;
+        }
+    }
+
+    /// Lets a coordinator wait for a key. Returns false if it cannot wait.
+    pub(crate) fn wait(&mut self, key: &Bytes, sender: Sender) -> bool {
+        let restore = self.0.get_mut(key).filter(|it| it.waiting.len() < WAITING_MAX);
+        restore.map(|it| it.waiting.push(sender)).is_some()
+    }
+
+    /// Voids the answers for a key that this node has written since, because they may lack that write.
+    pub(super) fn cancel(&mut self, key: &Bytes) {
+        self.0.remove(key);
+    }
+
+    /// Returns the coordinators that have waited, or `None` if the answers of this operation are void.
+    pub(crate) fn end(&mut self, key: &Bytes, correlation: CorrelationId) -> Option<Vec<Sender>> {
+        self.0.get(key).filter(|it| it.correlation == correlation)?;
+        self.0.remove(key).map(|it| it.waiting)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_from_before_a_write_restore_nothing() {
+        let (mut restores, key) = (Restores::default(), Bytes::from_static(b"k"));
+        restores.begin(key.clone(), 1);
+        assert!(!restores.may_begin(&key));
+        restores.cancel(&key);
+        restores.begin(key.clone(), 2);
+        assert!(restores.end(&key, 1).is_none());
+        assert!(restores.end(&key, 2).is_some());
+    }
+}
