@@ -451,15 +451,7 @@ impl Node {
         if self.timers.take_due(REVIEW_TIMER, now.mono) {
             self.voters_due = true;
             self.strong.request_review();
-            self.with_strong(now, disk, |strong, env| {
-                strong.follow_layout(env);
-                strong.leave_shards(env);
-                strong.mark_lost_changes(env.store);
-                strong.balance_leaders(env);
-                strong.note_commits(env);
-                strong.review_history(env);
-                strong.compact_logs(env);
-            });
+            self.with_strong(now, disk, |strong, env| strong.review(env));
             self.transfer_to_first_listed(now);
             self.review_exports(now);
             self.review_surveys(now, disk);

@@ -3,21 +3,19 @@
 //! Each key belongs to a shard ([`Layout::shard_of`]), and each shard is replicated by its own Raft group.
 //!
 //! Any node accepts any request. It carries out the request itself, or asks one node that can
-//! ([`forward`]). A write becomes an entry of the shard's log, and is answered once the entry is applied to
+//! ([`requests`]). A write becomes an entry of the shard's log, and is answered once the entry is applied to
 //! the shard's state ([`state`]). Any replica can answer a read, after it has applied everything that was
-//! committed when the read arrived ([`reading`]). A watch waits until a matching key changes
-//! ([`watching`]). If a client numbers its writes, each of them is carried out at most once ([`sessions`]).
+//! committed when the read arrived. A watch waits until a matching key changes.
+//! If a client numbers its writes, each of them is carried out at most once ([`sessions`]).
 //!
-//! These modules connect the shards with their Raft groups:
+//! [`Strong`] only connects its parts:
 //!
-//! - [`shard`] passes writes and reads to the groups, and applies what they have committed.
-//! - [`placement`] creates and removes the shards of this node, and changes who votes in their groups.
-//! - [`ticks`] appends the entries that delete what has expired, and that remove history.
-//! - [`leaders`] spreads the leaderships over the members.
-//! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
-//! - [`compaction`] shortens their logs.
+//! - [`requests`] owns the open operations, and their attempts.
+//! - [`shard`] owns the replicas on this node.
+//! - [`placement`] creates and removes these replicas, and changes who votes in their groups. It also lets a shard
+//!   go on after it has lost its majority.
+//! - [`turn`] passes writes and reads to the groups, and applies what they have committed.
 //! - [`recovery`] replaces damaged state with a snapshot, and state that differs from that of the other replicas.
-//! - [`era`] lets a shard go on after it has lost its majority.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
 //! - [`offline`] applies the log of a stopped node, for a backup.
 //!
@@ -29,45 +27,38 @@
 //!
 //! Left out: moving keys between shards, and writes across shards.
 
-mod clock;
 mod command;
-mod commits;
-mod compaction;
-mod era;
-mod feed;
-mod forward;
 mod full_disk;
-mod leaders;
 mod offline;
-mod operation;
 mod placement;
-mod reading;
 mod recovery;
+mod requests;
 mod sessions;
 mod shard;
-mod shard_sets;
-mod snapshot;
 mod state;
 mod store_key;
-mod ticks;
-mod watching;
+mod turn;
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::command::writes_in;
+use self::full_disk::SpaceGuard;
 pub use self::offline::Remains;
-use self::operation::Operation;
-pub use self::placement::{NewShard, limits};
-use self::shard::ShardReplica;
-use self::shard_sets::ShardSets;
+pub use self::placement::NewShard;
+use self::placement::Placement;
+pub use self::placement::limits::limits;
+use self::requests::Operations;
+pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
+use self::shard::{Shards, records};
 pub use self::store_key::{data as data_key, describe_key, value_of};
 use crate::checks::Checks;
-use crate::collections::{Map, Set};
+use crate::collections::Set;
 use crate::model::id::{
-    BootCount, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, Revision, ShardId,
+    BootCount, Epoch, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, RequestId,
+    Revision, ShardId,
 };
-use crate::model::message::CorrelationId;
+use crate::model::message::cluster::ReplicaReport;
+use crate::model::message::raft::RaftMessage;
 use crate::model::message::strong::StrongMessage;
 use crate::model::request::Room;
 use crate::model::request::strong::StrongRequest;
@@ -76,9 +67,9 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::pins::Pins;
-use crate::raft::Promises;
 use crate::raft::groups::Groups;
-use crate::requests::{Origin, Requests};
+use crate::raft::{OpenError, RaftEvent};
+use crate::requests::Origin;
 use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
@@ -121,107 +112,217 @@ pub struct Env<'a, D> {
 /// The strong keyspace on one node.
 #[derive(Clone, Debug)]
 pub struct Strong {
-    me: NodeId,
-    replicas: Map<ShardId, ShardReplica>,
-    operations: Requests<Box<Operation>>,
-    /// How many of the operations are watches.
-    watches: usize,
-    /// When each waiting operation is tried again.
-    retries: Set<(Mono, CorrelationId)>,
-    /// The requests sent to other nodes, each with the operation that it is for.
-    attempts: Map<CorrelationId, CorrelationId>,
-    last_round: u64,
-    /// The messages to send at the end of the turn.
-    outgoing: Map<NodeId, Vec<StrongMessage>>,
-    shards: ShardSets,
-    /// For the shards that this node has left, what their replicas had promised.
-    promises: Map<ShardId, Promises>,
-    /// Whether the leaders of shards must review who votes in their groups.
-    review_due: bool,
-    /// When the next tick is due.
-    tick_at: Option<Mono>,
-    /// The time of the last input.
-    now: Mono,
-    /// Whether something waits for the end of the turn, so that a timer is due immediately.
-    has_turn_timer: bool,
-    /// Whether that timer has fired, so that everything that has gathered in this turn can proceed.
+    operations: Operations,
+    shards: Shards,
+    placement: Placement,
+    space: SpaceGuard,
+    /// Whether the timer for the end of the turn has fired, so that everything that has gathered can proceed.
     turn_ended: bool,
 }
-
-/// The maximum number of open operations on a node, not counting watches.
-pub const OPERATIONS_MAX: usize = 20_000;
-
-/// The maximum number of open watches on a node.
-pub const WATCHES_MAX: usize = 1 << 17;
 
 impl Strong {
     /// Creates the state of a node that was just opened. It holds no shards yet.
     #[must_use]
     pub fn new(me: NodeId, incarnation: Incarnation, boot: BootCount, now: Mono) -> Self {
         Self {
-            me,
-            replicas: Map::new(),
-            operations: Requests::new(incarnation, boot),
-            watches: 0,
-            retries: Set::new(),
-            attempts: Map::new(),
-            last_round: 0,
-            outgoing: Map::new(),
-            shards: ShardSets::default(),
-            promises: Map::new(),
-            review_due: false,
-            tick_at: None,
-            now,
-            has_turn_timer: false,
+            operations: Operations::new(me, incarnation, boot),
+            shards: Shards::new(now),
+            placement: Placement::default(),
+            space: SpaceGuard::default(),
             turn_ended: false,
         }
     }
 
-    /// Adds the removal of a shard's state from the store to a batch.
-    fn remove(shard: ShardId, batch: &mut Batch) {
-        let (start, end) = Self::range(shard);
-        batch.remove_range(start, end);
+    /// Handles a client's request.
+    pub fn on_request<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        id: RequestId,
+        request: StrongRequest,
+        timeout: Option<Micros>,
+        room: Room,
+    ) {
+        self.shards.set_now(env.now.mono);
+        self.operations.start(env, &mut self.shards, Origin::Client(id), request, timeout, room);
     }
 
-    /// About how many bytes the state of a shard takes in tables.
-    fn bytes_in_tables(shard: ShardId, store: &Store) -> u64 {
-        let (start, end) = Self::range(shard);
-        store.table_bytes_in(&start, &end)
+    /// Handles requests and answers from another member.
+    pub fn on_messages<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        messages: Vec<StrongMessage>,
+    ) {
+        self.shards.set_now(env.now.mono);
+        self.operations.on_messages(env, &mut self.shards, from, messages);
+    }
+
+    /// Tries again with the requests in a message that never left.
+    pub fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        peer: NodeId,
+        messages: &[StrongMessage],
+    ) {
+        self.shards.set_now(env.now.mono);
+        self.operations.on_unsent(env, &mut self.shards, peer, messages);
+    }
+
+    /// Handles a lost link. The requests sent over it have an unknown outcome.
+    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+        self.shards.set_now(env.now.mono);
+        self.operations.fail_attempts(env, &mut self.shards, |node| node == peer);
+    }
+
+    /// Handles a new layout. Nodes that are no longer members will not answer.
+    pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.shards.set_now(env.now.mono);
+        let members = &env.layout.members;
+        self.operations.fail_attempts(env, &mut self.shards, |node| !members.contains_key(&node));
+    }
+
+    /// Handles a client that no longer waits. A write that has begun continues.
+    pub fn cancel(&mut self, id: RequestId) {
+        self.operations.cancel(&mut self.shards, id);
+    }
+
+    /// Refuses the requests of clients that wait for another attempt, and cannot have taken effect.
+    pub fn recall<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.operations.recall(env);
+    }
+
+    /// Ends all operations, because this node is no longer a member.
+    pub fn leave(&mut self, out: &mut Outbox) {
+        self.operations.leave(out);
+    }
+
+    /// When [`Self::on_timer`] must be called next, if at all.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        if self.shards.awaits_turn_end() || self.operations.outgoing.awaits_turn_end() {
+            return Some(self.shards.now());
+        }
+        earliest(self.operations.next_deadline(), self.shards.next_deadline())
+    }
+
+    /// Handles the timers that have expired: operations time out or are tried again, and those that have
+    /// gathered proceed.
+    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.shards.set_now(env.now.mono);
+        self.turn_ended |= self.shards.end_turn();
+        self.turn_ended |= self.operations.outgoing.end_turn();
+        self.operations.on_timer(env, &mut self.shards);
+        self.shards.make_snapshots(env);
+    }
+
+    /// Does the work that no input causes, or that has failed before. Call this about once a second.
+    pub fn review<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.follow_layout(env);
+        self.placement.leave_shards(env, &mut self.shards, &mut self.operations);
+        self.shards.review(env);
+    }
+
+    /// Opens the shards that are in the store.
+    pub fn open<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Result<(), OpenError> {
+        self.placement.open(env, &mut self.shards)
+    }
+
+    /// Creates the shards of a cluster that this node founds. The caller writes the batch, then passes the
+    /// shards to [`Self::insert_shards`].
+    pub fn create_shards<D: Disk>(&self, env: &mut Env<'_, D>, batch: &mut Batch) -> Vec<NewShard> {
+        placement::create_shards(env, batch)
+    }
+
+    /// Adds new shards whose first records are in the log, which ended at `at` then.
+    pub fn insert_shards<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: Vec<NewShard>,
+        at: LogPosition,
+    ) {
+        placement::insert_shards(env, &mut self.shards, shards, at);
+    }
+
+    /// Creates the shards that the layout newly assigns to this node.
+    pub fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
+    }
+
+    /// Removes all shards, because this node joins or founds another cluster. The caller writes the batch.
+    pub fn forget_shards<D: Disk>(&mut self, env: &mut Env<'_, D>, batch: &mut Batch) {
+        self.shards.set_now(env.now.mono);
+        self.placement.forget_shards(env, &mut self.shards, &mut self.operations, batch);
+    }
+
+    /// As the leader of shards, makes sure that the assigned members vote in their groups. Returns the
+    /// shards for which that is newly the case, each with the epoch of its placement.
+    pub fn review_voters<D>(&mut self, env: &mut Env<'_, D>) -> Vec<(ShardId, Epoch)> {
+        self.placement.review_voters(env, &self.shards)
+    }
+
+    /// Makes [`Self::review_voters`] look at all shards.
+    pub fn request_review(&mut self) {
+        self.placement.request_review();
+    }
+
+    /// Whether [`Self::review_voters`] has something to do.
+    #[must_use]
+    pub fn wants_review(&self) -> bool {
+        self.placement.wants_review()
+    }
+
+    /// Notes an event of a Raft group that concerns who votes in it.
+    pub fn on_raft_event(&mut self, group: GroupId, event: RaftEvent) {
+        self.placement.on_raft_event(group, event);
+    }
+
+    /// Drops the messages of past eras. One of the current era replaces an outdated replica.
+    pub fn sort_out_eras<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        messages: &mut Vec<RaftMessage>,
+    ) {
+        self.placement.sort_out_eras(env, &mut self.shards, &mut self.operations, messages);
+    }
+
+    /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
+    pub fn report_replicas<D>(&self, env: &Env<'_, D>) -> Vec<ReplicaReport> {
+        placement::era::report_replicas(env, &self.shards)
+    }
+
+    /// Whether a read or write waits for the answer of a node.
+    #[must_use]
+    pub fn awaits(&self, node: NodeId) -> bool {
+        self.operations.awaits(node)
     }
 
     /// The range of store keys that contains the state of a shard. The end is exclusive.
     #[must_use]
     pub fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {
-        (store_key::prefix(shard), store_key::end(shard))
+        records::range(shard)
     }
 
     /// The shards on this node.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + '_ {
-        self.replicas.keys().copied()
-    }
-
-    /// The last entry of a shard that is applied here. `None` if this node does not hold the shard.
-    #[must_use]
-    pub fn applied(&self, shard: ShardId) -> Option<Index> {
-        self.replicas.get(&shard).map(|replica| replica.state.applied())
-    }
-
-    /// How many revisions of a shard can be read here. `None` if this node does not hold the shard.
-    #[must_use]
-    pub fn revisions_kept(&self, shard: ShardId) -> Option<u64> {
-        self.replicas.get(&shard).map(|replica| replica.state.revisions_kept())
+        self.shards.ids()
     }
 
     /// The shards whose state is damaged, until a snapshot replaces it.
     #[must_use]
     pub fn damaged(&self) -> &Set<ShardId> {
-        &self.shards.damaged
+        self.shards.damage.shards()
     }
 
-    /// How many client sessions a shard remembers. `None` if this node does not hold the shard.
+    /// How many operations are open, including those for other nodes, but not watches.
     #[must_use]
-    pub fn sessions(&self, shard: ShardId) -> Option<u64> {
-        self.replicas.get(&shard).map(|replica| replica.state.sessions() as u64)
+    pub fn operations(&self) -> usize {
+        self.operations.without_watches()
+    }
+
+    /// How many watches are open, including those for other nodes.
+    #[must_use]
+    pub fn watches(&self) -> usize {
+        self.operations.watches()
     }
 
     /// How many requests of this node's clients are open.
@@ -230,22 +331,28 @@ impl Strong {
         self.operations.clients() as u64
     }
 
-    /// How many operations are open, including those for other nodes, but not watches.
+    /// The last entry of a shard that is applied here. `None` if this node does not hold the shard.
     #[must_use]
-    pub fn operations(&self) -> usize {
-        self.operations.len() - self.watches
+    pub fn applied(&self, shard: ShardId) -> Option<Index> {
+        self.shards.get(shard).map(|replica| replica.state().applied())
     }
 
-    /// How many watches are open, including those for other nodes.
+    /// How many revisions of a shard can be read here. `None` if this node does not hold the shard.
     #[must_use]
-    pub fn watches(&self) -> usize {
-        self.watches
+    pub fn revisions_kept(&self, shard: ShardId) -> Option<u64> {
+        self.shards.get(shard).map(|replica| replica.state().revisions_kept())
+    }
+
+    /// How many client sessions a shard remembers. `None` if this node does not hold the shard.
+    #[must_use]
+    pub fn sessions(&self, shard: ShardId) -> Option<u64> {
+        self.shards.get(shard).map(|replica| replica.state().sessions() as u64)
     }
 
     /// Whether the store contains a key of any shard.
     pub fn has_keys(&self, store: &Store, disk: &impl Disk) -> Result<bool, Unreadable> {
-        for shard in self.replicas.keys() {
-            let data = store_key::kind(*shard, store_key::DATA);
+        for shard in self.shards() {
+            let data = store_key::kind(shard, store_key::DATA);
             if store.scan_prefix(&data, &data).next(disk)?.is_some() {
                 return Ok(true);
             }
@@ -277,96 +384,5 @@ impl Strong {
             rolling.update(item.value);
         }
         Ok(rolling.value())
-    }
-
-    /// Handles a client's request.
-    pub fn on_request<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        id: RequestId,
-        request: StrongRequest,
-        timeout: Option<Micros>,
-        room: Room,
-    ) {
-        self.now = env.now.mono;
-        self.start(env, Origin::Client(id), request, timeout, room);
-    }
-
-    /// Handles requests and answers from another member.
-    pub fn on_messages<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        messages: Vec<StrongMessage>,
-    ) {
-        self.now = env.now.mono;
-        for message in messages {
-            match message {
-                StrongMessage::Forward { correlation, request, timeout, room } => {
-                    if let Some(origin) =
-                        self.operations.accept_forwarded(env.layout, from, correlation)
-                    {
-                        self.start(env, origin, *request, Some(timeout), room);
-                    }
-                }
-                StrongMessage::Answer { correlation, result } => {
-                    self.on_answer(env, from, correlation, result.map(|reply| *reply));
-                }
-            }
-        }
-    }
-
-    /// Handles a client that no longer waits. A write that has begun continues.
-    pub fn cancel(&mut self, id: RequestId) {
-        let Some(correlation) = self.operations.detach(id) else { return };
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        if let StrongRequest::Watch { shard, keys, .. } = &operation.request {
-            if let Some(replica) = self.replicas.get_mut(shard) {
-                replica.watches.remove(&keys.prefix(), correlation);
-            }
-            self.forget(correlation);
-        }
-    }
-
-    /// Ends all operations, because this node is no longer a member.
-    pub fn leave(&mut self, out: &mut Outbox) {
-        for operation in self.operations.take_all() {
-            if let Origin::Client(id) = operation.origin {
-                out.reply(id, LogPosition::START, Err(operation.removal_error()));
-            }
-        }
-        self.watches = 0;
-        self.retries.clear();
-        self.attempts.clear();
-        self.outgoing.clear();
-    }
-
-    /// When [`Self::on_timer`] must be called next, if at all.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<Mono> {
-        if self.has_turn_timer {
-            return Some(self.now);
-        }
-        let retry = self.retries.first().map(|(at, _)| *at);
-        let waiting = earliest(self.operations.next_deadline(), retry);
-        earliest(waiting, earliest(self.next_step(), self.tick_at))
-    }
-
-    /// Handles the timers that have expired: operations time out or are tried again, and those that have
-    /// gathered proceed.
-    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        self.now = env.now.mono;
-        self.turn_ended |= core::mem::take(&mut self.has_turn_timer);
-        let now = env.now.mono;
-        while let Some(&(at, correlation)) = self.retries.first()
-            && at <= now
-        {
-            self.retries.pop_first();
-            self.try_again(env, correlation);
-        }
-        while let Some(correlation) = self.operations.pop_expired(now) {
-            self.expire(env, correlation);
-        }
-        self.make_snapshots(env.settings, env.store, &*env.disk);
     }
 }

@@ -15,14 +15,15 @@
 
 use alloc::vec::Vec;
 
+use super::Env;
 use super::command::Command;
-use super::leaders::transfer_leadership;
-use super::shard::NotProposed;
-use super::snapshot::CHUNK_BYTES;
-use super::{Env, Strong};
+use super::shard::leaders::transfer_leadership;
+use super::shard::proposals::NotProposed;
+use super::shard::records;
+use super::shard::snapshot::CHUNK_BYTES;
+use crate::collections::Map;
 use crate::hash;
-use crate::model::event::EventKind;
-use crate::model::id::{Index, NodeId, ShardId, Term};
+use crate::model::id::{NodeId, ShardId, Term};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
@@ -36,19 +37,26 @@ const ENTRY_HEAD: u64 = 128;
 /// If the leadership of a shard returns within this time, the successor has no free space either.
 const RETURN_WINDOW: Micros = Micros::from_millis(5_000);
 
+/// Admits commands to the logs that this node leads, or passes on the leadership.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SpaceGuard {
+    /// A shard stays here when it leaves this node, because this is about the disk.
+    transferred: Map<ShardId, Transferred>,
+}
+
 /// The latest attempt to pass on the leadership of a shard for lack of space.
 #[derive(Clone, Debug)]
-pub(super) struct Transferred {
+struct Transferred {
     at: Mono,
     term: Term,
     /// Its successor, and those of the attempts just before it.
     successors: Vec<NodeId>,
 }
 
-impl Strong {
+impl SpaceGuard {
     /// Checks that there is space for a command to a shard that this node leads. `pending` is the size of
     /// the commands of this turn so far, and is increased if there is space.
-    pub(super) fn check_space<D: Disk>(
+    pub(super) fn check<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         shard: ShardId,
@@ -87,7 +95,7 @@ impl Strong {
         let Some(group) = env.groups.get(shard.group()) else { return false };
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
         let (now, term) = (env.now.mono, group.term());
-        let mut successors = match self.shards.transferred.get(&shard) {
+        let mut successors = match self.transferred.get(&shard) {
             Some(last) if last.term == term && now < last.at + timeout => return true,
             Some(last) if last.term < term && now < last.at + timeout + RETURN_WINDOW => {
                 last.successors.clone()
@@ -95,96 +103,53 @@ impl Strong {
             // If the term is still the same after the timeout, the transfer has failed, and is tried again.
             _ => Vec::new(),
         };
-        let has_room = |node| {
+        let has_space = |node| {
             env.reachable.contains(&node)
                 && !env.full.contains(&node)
                 && !successors.contains(&node)
         };
-        let Some(next) = group.successor(has_room) else { return false };
+        let Some(next) = group.successor(has_space) else { return false };
         successors.push(next.node);
-        self.shards.transferred.insert(shard, Transferred { at: now, term, successors });
+        self.transferred.insert(shard, Transferred { at: now, term, successors });
         transfer_leadership(env, shard, |node| node == next.node)
-    }
-
-    /// Drops the entries and snapshot chunks for which there is no space. The senders repeat them.
-    pub fn drop_entries_without_space<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        messages: &mut Vec<RaftMessage>,
-    ) {
-        self.now = env.now.mono;
-        let mut bytes = 0;
-        messages.retain(|message| {
-            note_replaced_chunks(env, message);
-            let payload_bytes = message.payload_bytes();
-            let Some(shard) = ShardId::of_group(message.group).filter(|_| payload_bytes > 0) else {
-                return true;
-            };
-            bytes += payload_bytes + ENTRY_HEAD;
-            let fits = env.store.ensure_space(bytes, env.disk) != Err(StoreError::Full)
-                || loan_for(env, message, bytes)
-                    .is_some_and(|loan| env.store.borrow_space(bytes, loan, env.disk).is_ok());
-            self.set_refuses_entries(env, shard, fits);
-            if !fits && let RaftBody::Chunk { number, bytes, .. } = &message.body {
-                self.make_room_for_snapshot(env, shard, *number, bytes);
-            }
-            fits
-        });
-    }
-
-    /// Handles a chunk that does not fit. Deletes the state of the shard and its applied entries, if the snapshot that
-    /// replaces them would then fit.
-    ///
-    /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
-    fn make_room_for_snapshot<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        number: u32,
-        chunk: &[u8],
-    ) {
-        let Some(group) = env.groups.get(shard.group()) else { return };
-        let Some((manifest, received)) = group.incoming() else { return };
-        let count = manifest.chunks.len() as u64;
-        // The last chunk says nothing about the size of the others.
-        let usual = if count == 1 { 0 } else { env.settings.limit(CHUNK_BYTES) };
-        // The chunks stay until the state that they contain is in tables, too.
-        let needed = (2 * count - u64::from(received)) * chunk.len().max(usual) as u64;
-        let helps = number == received
-            && group.log().last().index < manifest.last.index
-            && self.replicas.get(&shard).is_some_and(|replica| Index(0) < replica.state.applied())
-            && needed <= Self::bytes_in_tables(shard, env.store) + group.log().bytes()
-            && manifest.chunks.get(number as usize) == Some(&hash::of(chunk));
-        if !helps || !self.clear_state(env, shard) {
-            return;
-        }
-        self.stop_serving(env, shard);
-        // It may get the missing entries before the snapshot, and must then pass on any leadership.
-        self.shards.damaged.insert(shard);
-        env.groups.request_snapshot(shard.group());
-        if let Some(group) = env.groups.touch(shard.group()) {
-            group.compact_to(group.applied());
-        }
-        env.store.note_dead_range();
-        env.out.event(EventKind::ShardOutdated(shard));
-    }
-
-    /// Records whether there was space for the latest entries of a shard. While entries are refused, this
-    /// replica cannot catch up, so its reads are sent to the leader.
-    fn set_refuses_entries<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, fits: bool) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.refuses_entries = !fits;
-        if !fits {
-            let leader = replica.leader;
-            for correlation in replica.take_reads() {
-                self.on_failed_attempt(env, correlation, false, leader);
-            }
-        }
     }
 }
 
+/// Whether a follower has or can borrow the space for a message. Adds its size to `bytes`, that of the earlier ones.
+pub(super) fn has_space_for<D: Disk>(
+    env: &mut Env<'_, D>,
+    message: &RaftMessage,
+    payload_bytes: u64,
+    bytes: &mut u64,
+) -> bool {
+    *bytes += payload_bytes + ENTRY_HEAD;
+    env.store.ensure_space(*bytes, env.disk) != Err(StoreError::Full)
+        || loan_for(env, message, *bytes)
+            .is_some_and(|loan| env.store.borrow_space(*bytes, loan, env.disk).is_ok())
+}
+
+/// Whether the snapshot with this chunk would fit without the state of the shard and its applied entries.
+pub(super) fn fits_without_state<D>(
+    env: &Env<'_, D>,
+    shard: ShardId,
+    number: u32,
+    chunk: &[u8],
+) -> bool {
+    let Some(group) = env.groups.get(shard.group()) else { return false };
+    let Some((manifest, received)) = group.incoming() else { return false };
+    let count = manifest.chunks.len() as u64;
+    // The last chunk says nothing about the size of the others.
+    let usual = if count == 1 { 0 } else { env.settings.limit(CHUNK_BYTES) };
+    // The chunks stay until the state that they contain is in tables, too.
+    let needed = (2 * count - u64::from(received)) * chunk.len().max(usual) as u64;
+    number == received
+        && group.log().last().index < manifest.last.index
+        && needed <= records::bytes_in_tables(shard, env.store) + group.log().bytes()
+        && manifest.chunks.get(number as usize) == Some(&hash::of(chunk))
+}
+
 /// Lets the store reclaim the chunks of an unfinished snapshot if the leader offers another one.
-fn note_replaced_chunks<D>(env: &mut Env<'_, D>, message: &RaftMessage) {
+pub(super) fn note_replaced_chunks<D>(env: &mut Env<'_, D>, message: &RaftMessage) {
     if let RaftBody::Offer(offered) = &message.body
         && let Some((manifest, 1..)) = env.groups.get(message.group).and_then(Group::incoming)
         && manifest.last.index < offered.last.index

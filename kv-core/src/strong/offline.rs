@@ -1,15 +1,17 @@
 //! Brings a shard in the store of a stopped node up to date, in memory, so that a backup can read it.
 //!
-//! The whole Raft log is applied, because any entry may have been acknowledged. As in a [recovery](super::era), the
+//! The whole Raft log is applied, because any entry may have been acknowledged. As in a [recovery](super::placement::era), the
 //! keys of entries that are not known to be committed get new revisions.
 
 use alloc::vec::Vec;
 
+use super::Strong;
 use super::command::{Change, Command};
-use super::placement::{has_state_in_tables, stream_of};
+use super::placement::era;
+use super::shard::commits;
+use super::shard::records::{has_state_in_tables, stream_of};
 use super::state::{NotApplied, State};
 use super::store_key::{self, Expiring};
-use super::{Strong, commits, era};
 use crate::format;
 use crate::format::keys::GROUPS;
 use crate::format::strong::{Chunk, End, Stored, StoredLease};

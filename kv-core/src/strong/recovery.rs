@@ -3,50 +3,35 @@
 //! The leader of the shard sends a snapshot. If the damaged node is itself the leader, it first transfers
 //! its leadership. Until the snapshot is installed, the other replicas serve the shard. If there are none,
 //! this node serves what it can still read.
+//!
+//! A replica that lacks entries, or the [space](super::full_disk) for them, gets its state replaced in the same way.
 
 use alloc::vec::Vec;
 
-use super::leaders::transfer_leadership;
-use super::snapshot::Transfer;
+use super::full_disk::{fits_without_state, has_space_for, note_replaced_chunks};
+use super::shard::leaders::transfer_leadership;
+use super::shard::records;
+use super::shard::replica::ShardReplica;
+use super::state::NotApplied;
 use super::{Env, Strong};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, Index, ShardId};
-use crate::storage::Store;
+use crate::model::message::raft::{RaftBody, RaftMessage};
 use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
 
 impl Strong {
     /// Marks the shards that have some of their current state in a damaged table.
     pub fn mark_damaged_file(&mut self, file: FileId, store: &Store) {
-        self.mark_damaged(|start, end| store.uses_file(file, start, end));
-    }
-
-    /// Marks the shards that may have lost changes because a compaction could not read them.
-    pub fn mark_lost_changes(&mut self, store: &Store) {
-        self.mark_damaged(|start, end| store.has_suspects(start, end));
-    }
-
-    /// Marks the shards whose key range is damaged.
-    fn mark_damaged(&mut self, is_damaged: impl Fn(&[u8], &[u8]) -> bool) {
-        for shard in self.replicas.keys() {
-            let (start, end) = Self::range(*shard);
-            if is_damaged(&start, &end) {
-                self.shards.damaged.insert(*shard);
-            }
-        }
-    }
-
-    /// Marks a shard as damaged if its state is corrupt. If only the disk has failed, it is read again
-    /// later.
-    pub(super) fn mark_if_corrupt(&mut self, shard: ShardId, fault: &ReadFault) {
-        if fault.is_damage() {
-            self.shards.damaged.insert(shard);
-        }
+        self.shards.mark_damaged(|start, end| store.uses_file(file, start, end));
     }
 
     /// Stops the replicas that a check has found wrong or doubtful.
     pub(super) fn follow_checks<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        self.shards.damaged.extend(env.checks.differing().filter_map(ShardId::of_group));
+        for shard in env.checks.differing().filter_map(ShardId::of_group) {
+            self.shards.damage.mark(shard);
+        }
         for shard in env.checks.take_stopped().into_iter().filter_map(ShardId::of_group) {
             if let Some(group) = env.groups.touch(shard.group()) {
                 group.withdraw_snapshot();
@@ -55,47 +40,15 @@ impl Strong {
         }
     }
 
-    /// Serves the checks of the shards that have no entry left to apply.
-    pub(super) fn digest_idle_shards<D>(&self, env: &mut Env<'_, D>) {
-        for shard in env.checks.waiting().filter_map(ShardId::of_group).collect::<Vec<_>>() {
-            if let Some(group) = env.groups.get(shard.group())
-                && env.groups.unapplied(shard.group()) == 0
-            {
-                let applied = group.applied();
-                self.digest_if_wanted(env, shard, applied);
-            }
-        }
-    }
-
-    /// Lets a check hash the state, if it waits for the entry that was applied last.
-    pub(super) fn digest_if_wanted<D>(&self, env: &mut Env<'_, D>, shard: ShardId, applied: Index) {
-        let Some(at) = env.checks.wanted_at(shard.group()).filter(|at| *at <= applied) else {
-            return;
-        };
-        let Some(group) = env.groups.get(shard.group()) else { return };
-        let is_there = self.replicas.get(&shard).is_some_and(|replica| {
-            at == applied && replica.state.applied() <= at && !replica.awaits_snapshot
-        });
-        if is_there && group.to_install().is_none() && !self.shards.damaged.contains(&shard) {
-            let (start, end) = Self::range(shard);
-            env.checks.digest_range(group, (&start, &end), env.store);
-        } else {
-            env.checks.digest_value(group, None);
-        }
-    }
-
     /// Requests a snapshot for each damaged shard, or transfers its leadership if this node leads it.
     pub(super) fn recover_damaged<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        while let Some((shard, fault)) = self.shards.unreadable.pop_first() {
-            self.mark_if_corrupt(shard, &fault);
-        }
-        for shard in self.shards.damaged.clone() {
+        self.shards.damage.mark_noted();
+        for shard in self.shards.damage.shards().clone() {
             let Some(group) = env.groups.get(shard.group()) else {
-                self.shards.damaged.remove(&shard);
+                self.shards.damage.unmark(shard);
                 continue;
             };
-            let is_waiting =
-                self.replicas.get(&shard).is_some_and(|replica| replica.awaits_snapshot);
+            let is_waiting = self.shards.get(shard).is_some_and(ShardReplica::awaits_snapshot);
             if group.is_leader() {
                 let successor = env.checks.successor(group, env.reachable).map(|it| it.node);
                 transfer_leadership(env, shard, |node| Some(node) == successor);
@@ -110,24 +63,161 @@ impl Strong {
     }
 
     /// Stops serving a shard until a snapshot replaces its state.
-    pub(super) fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
-        if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.awaits_snapshot = true;
+    fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        if let Some(replica) = self.shards.get_mut(shard) {
+            replica.await_snapshot();
         }
         self.drop_work(env, shard);
     }
 
     /// Ends the transfers of a shard, and sends the operations that wait here to other replicas.
     fn drop_work<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
-        self.save_watch_positions(shard);
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.transfer.release(env.store);
-        replica.transfer = Transfer::default();
-        let waiting = replica.take_waiting();
-        self.shards.transferring.remove(&shard);
-        self.shards.gathered.remove(&shard);
-        for (correlation, in_doubt) in waiting {
-            self.on_failed_attempt(env, correlation, in_doubt, None);
+        self.operations.save_watch_positions(&self.shards, shard);
+        for (correlation, in_doubt) in self.shards.drop_work(shard, env.store) {
+            self.operations.on_failed_attempt(env, &mut self.shards, correlation, in_doubt, None);
+        }
+    }
+
+    /// Installs the next chunk of a snapshot that was received.
+    pub(super) fn install_snapshot<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let Some(manifest) = group.to_install() else { return };
+        let Some(replica) = self.shards.get(shard) else { return };
+        let (last, count) = (manifest.last.index, manifest.chunks.len() as u32);
+        let (number, is_cleared) = (replica.transfer.installed(), replica.transfer.is_installing());
+        if number < count && (replica.awaits_snapshot() || replica.state().applied() < last) {
+            let chunk = group.received_chunk(number, env.store, &*env.disk);
+            // If a chunk cannot be read or written now, it is tried again with the next input.
+            let Ok(Some(bytes)) = chunk else {
+                self.shards.delay_transfer(shard);
+                if let Err(fault) = chunk {
+                    let fault = ReadFault::from(fault);
+                    self.shards.damage.mark_if_corrupt(shard, &fault);
+                    if fault.is_damage() {
+                        env.groups.request_snapshot(shard.group());
+                        self.stop_serving(env, shard);
+                    }
+                }
+                return;
+            };
+            if !is_cleared && !self.clear_state(env, shard) {
+                return;
+            }
+            let upto = (number + 1 == count).then_some(last);
+            if let Err(error) = self.shards.install_chunk(env, shard, &bytes, upto) {
+                if let NotApplied::Unreadable(fault) = error {
+                    self.shards.damage.report(shard, &fault, env.out);
+                }
+                return self.shards.delay_transfer(shard);
+            }
+            if upto.is_none() {
+                return;
+            }
+            env.checks.on_replaced(env.now.mono, shard.group(), env.out);
+        }
+        self.shards.damage.unmark(shard);
+        self.on_installed(env, shard, last);
+        if let Some(group) = env.groups.touch(shard.group()) {
+            group.installed();
+        }
+    }
+
+    /// Deletes the state of a shard, because a snapshot replaces it. The new state has its own stream, so the store
+    /// does not report it as complete too early. Returns false if the disk refuses even this.
+    fn clear_state<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+        let mut batch = Batch::default();
+        records::remove_state(shard, &mut batch);
+        let stream = records::new_stream(shard, env.rng, &mut batch);
+        if env.store.apply_always(&batch, env.disk).is_err() {
+            return false;
+        }
+        // The snapshot may need the space of the old state.
+        env.store.note_dead(records::bytes_in_tables(shard, env.store));
+        self.operations.save_watch_positions(&self.shards, shard);
+        self.shards.clear(shard, stream);
+        true
+    }
+
+    /// Continues after a snapshot has replaced all entries up to `upto`. The outcome of operations that
+    /// waited for one of these entries is unknown.
+    fn on_installed<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, upto: Index) {
+        let Some(replica) = self.shards.get_mut(shard) else { return };
+        let covered = replica.proposals.take_upto(upto);
+        let to_read = self.shards.skip_to(shard, upto);
+        for correlation in covered {
+            self.operations.on_failed_attempt(env, &mut self.shards, correlation, true, None);
+        }
+        for correlation in to_read {
+            self.operations.read(env, &mut self.shards, correlation);
+        }
+    }
+
+    /// Drops the entries and snapshot chunks for which there is no space. The senders repeat them.
+    pub fn drop_entries_without_space<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        messages: &mut Vec<RaftMessage>,
+    ) {
+        self.shards.set_now(env.now.mono);
+        let mut bytes = 0;
+        messages.retain(|message| {
+            note_replaced_chunks(env, message);
+            let payload_bytes = message.payload_bytes();
+            let Some(shard) = ShardId::of_group(message.group).filter(|_| payload_bytes > 0) else {
+                return true;
+            };
+            let fits = has_space_for(env, message, payload_bytes, &mut bytes);
+            self.set_refuses_entries(env, shard, fits);
+            if !fits && let RaftBody::Chunk { number, bytes, .. } = &message.body {
+                self.make_space_for_snapshot(env, shard, *number, bytes);
+            }
+            fits
+        });
+    }
+
+    /// Handles a chunk that does not fit. Deletes the state of the shard and its applied entries, if the snapshot that
+    /// replaces them would then fit.
+    ///
+    /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
+    fn make_space_for_snapshot<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        number: u32,
+        chunk: &[u8],
+    ) {
+        let helps = self.applied(shard).is_some_and(|applied| Index(0) < applied)
+            && fits_without_state(env, shard, number, chunk);
+        if !helps || !self.clear_state(env, shard) {
+            return;
+        }
+        self.stop_serving(env, shard);
+        // It may get the missing entries before the snapshot, and must then pass on any leadership.
+        self.shards.damage.mark(shard);
+        env.groups.request_snapshot(shard.group());
+        if let Some(group) = env.groups.touch(shard.group()) {
+            group.compact_to(group.applied());
+        }
+        env.store.note_dead_range();
+        env.out.event(EventKind::ShardOutdated(shard));
+    }
+
+    /// Records whether there was space for the latest entries of a shard. While entries are refused, this
+    /// replica cannot catch up, so its reads are sent to the leader.
+    fn set_refuses_entries<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, fits: bool) {
+        let Some(replica) = self.shards.get_mut(shard) else { return };
+        replica.set_refuses_entries(!fits);
+        if !fits {
+            let leader = replica.leader();
+            for correlation in replica.reads.take_all() {
+                self.operations.on_failed_attempt(
+                    env,
+                    &mut self.shards,
+                    correlation,
+                    false,
+                    leader,
+                );
+            }
         }
     }
 }

@@ -1,35 +1,49 @@
-//! A shard of the strong keyspace on this node: its state, the operations that wait for it, and how they
-//! pass through its Raft group.
+//! The shards on this node. They know nothing of clients or attempts: a waiting operation is only an id.
 //!
-//! Writes and reads gather during a turn of the shell. When the turn ends, [`Strong::submit`] appends the
-//! writes to the shard's log and starts one round for all reads. [`Strong::process_results`] applies what
-//! is committed, and answers the operations. The Raft groups of all shards share one write and one sync
-//! ([`Groups`](crate::raft::groups::Groups)).
+//! [`Shards`] holds a [`replica`] of each, and knows which of them need attention, in a turn, for their [`upkeep`]
+//! or because of [`damage`]. These are sets and not flags of each replica, so that a turn costs nothing for idle
+//! shards. A replica consists of its state and of these parts:
+//!
+//! - [`proposals`], [`reads`] and [`watches`] hold the waiting operations, and [`feed`] the latest changes.
+//! - [`ticks`] appends the entries that remove history, and delete what has expired by the [`clock`].
+//! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
+//! - [`compaction`] shortens the log, and [`commits`] notes how much of it is committed.
+//! - [`leaders`] spreads the leaderships over the members.
 
-use alloc::collections::VecDeque;
+mod clock;
+pub(super) mod commits;
+mod compaction;
+mod damage;
+pub(super) mod feed;
+pub(super) mod leaders;
+pub(super) mod proposals;
+mod reads;
+pub(super) mod records;
+pub(super) mod replica;
+pub(super) mod snapshot;
+mod ticks;
+mod upkeep;
+mod watches;
+
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::clock::Clock;
-use super::command::{Change, Command, WriteId};
-use super::feed::Feed;
+use self::damage::Damage;
+use self::replica::{ShardReplica, Woken};
+use super::Env;
+use super::command::{Change, Command};
 use super::full_disk::is_out_of_space;
-use super::operation::{Operation, Phase};
-use super::snapshot::Transfer;
 use super::state::{NotApplied, State};
-use super::watching::Watches;
-use super::{Env, Strong};
-use crate::collections::Map;
-use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::{Invalid, ReadFault, RequestError};
-use crate::model::id::{Index, NodeId, ShardId, Term};
+use crate::collections::{Map, Set};
+use crate::model::error::ReadFault;
+use crate::model::id::{Index, ShardId};
+use crate::model::memory;
 use crate::model::message::CorrelationId;
-use crate::model::message::raft::{Entry, EntryId};
-use crate::model::message::strong::StrongRefusal;
-use crate::model::request::strong::{SessionSeq, StrongReply, StrongRequest};
-use crate::model::time::{LogTime, Mono, Now};
-use crate::raft::{Group, ProposeError, ReadId};
+use crate::model::message::raft::Entry;
+use crate::model::settings::Settings;
+use crate::model::time::Mono;
+use crate::raft::{Group, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
@@ -37,251 +51,160 @@ use crate::timers::earliest;
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;
 
-/// The maximum number of read rounds in progress. Reads that arrive meanwhile share the next round.
-const ROUNDS_MAX: usize = 4;
-
-/// One replica of a shard.
-#[derive(Clone, Debug)]
-pub(super) struct ShardReplica {
-    pub(super) state: State,
-    /// The clock of the log, which also runs between entries.
-    pub(super) clock: Clock,
-    pub(super) feed: Feed,
-    pub(super) transfer: Transfer,
-    /// Whether a snapshot must replace the state, because part of it is missing or unreadable. Other
-    /// replicas serve the shard until then.
-    pub(super) awaits_snapshot: bool,
-    /// Whether the latest entries were refused because the disk is full.
-    pub(super) refuses_entries: bool,
-    /// The leader, as far as this node knows.
-    pub(super) leader: Option<NodeId>,
-    /// The operations that wait to be proposed.
-    pub(super) to_propose: VecDeque<CorrelationId>,
-    /// The operations in the log, by index, with the term in which they were proposed.
-    pub(super) proposed: Map<Index, (Term, CorrelationId)>,
-    /// The reads that wait for the next round.
-    pub(super) to_read: Vec<CorrelationId>,
-    /// The rounds in progress.
-    pub(super) rounds: Map<u64, Vec<CorrelationId>>,
-    /// The confirmed rounds, each with the entry that must be applied first.
-    pub(super) confirmed: VecDeque<(Index, Vec<CorrelationId>)>,
-    /// The watches that wait for changes.
-    pub(super) watches: Watches,
-    /// The last entry in tables when a flush was last requested.
-    pub(super) flush_requested_at: Option<Index>,
-    /// The last commit index that was written to the store.
-    pub(super) noted_commit: Index,
-    /// Why the next committed entry cannot be applied, if that is because of the disk.
-    pub(super) blocked_by: Option<ReadFault>,
-    /// The index of a tick that is in the log and not applied yet.
-    pub(super) tick_in_log: Option<Index>,
-    /// Whether this replica leads, and a tick should remove history.
-    pub(super) has_excess_history: bool,
-    /// How many keys clients have changed since the last tick, while the next one was due.
-    pub(super) changes_while_due: u32,
-    /// The bytes that deletes and compacted history have freed since the log was last emptied. It may still hold their values.
-    pub(super) freed: u64,
-    /// Once the state up to this entry is in tables, the log is emptied.
-    pub(super) empty_log_at: Option<Index>,
-    /// When the leader last changed, or this node last offered the leadership to another.
-    pub(super) leader_since: Mono,
+#[derive(Clone, Debug, Default)]
+pub(super) struct Shards {
+    replicas: Map<ShardId, ShardReplica>,
+    /// The shards for which reads or writes have gathered in this turn.
+    gathered: Set<ShardId>,
+    /// The shards that need ticks, because something expires or history should go.
+    ticking: Set<ShardId>,
+    /// The shards whose snapshot is being made or installed, chunk by chunk.
+    transferring: Set<ShardId>,
+    pub(super) damage: Damage,
+    last_round: u64,
+    /// When the next tick is due.
+    tick_at: Option<Mono>,
+    /// The time of the last input.
+    now: Mono,
+    /// Whether something that has gathered can proceed when this turn ends.
+    awaits_turn_end: bool,
 }
 
-impl ShardReplica {
-    pub(super) fn open(
+/// A command for the log of a shard, with the operation that it belongs to.
+pub(super) struct Proposal {
+    pub(super) shard: ShardId,
+    pub(super) correlation: CorrelationId,
+    pub(super) command: Bytes,
+}
+
+impl Shards {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { now, ..Self::default() }
+    }
+
+    pub(super) fn now(&self) -> Mono {
+        self.now
+    }
+
+    pub(super) fn set_now(&mut self, now: Mono) {
+        self.now = now;
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = ShardId> + '_ {
+        self.replicas.keys().copied()
+    }
+
+    pub(super) fn get(&self, shard: ShardId) -> Option<&ShardReplica> {
+        self.replicas.get(&shard)
+    }
+
+    pub(super) fn get_mut(&mut self, shard: ShardId) -> Option<&mut ShardReplica> {
+        self.replicas.get_mut(&shard)
+    }
+
+    /// Adds a shard whose state is in the store. `stream` identifies the shard's log in
+    /// [`Store::apply_unlogged`].
+    pub(super) fn add(
+        &mut self,
         shard: ShardId,
         stream: u64,
         store: &Store,
         disk: &impl Disk,
-        now: Mono,
-    ) -> Result<Self, ReadFault> {
-        Ok(Self::new(State::open(shard, stream, store, disk)?, now))
-    }
-
-    /// A shard whose state will arrive as a snapshot.
-    pub(super) fn without_state(shard: ShardId, stream: u64, now: Mono) -> Self {
-        Self { awaits_snapshot: true, ..Self::new(State::empty(shard, stream), now) }
-    }
-
-    fn new(state: State, now: Mono) -> Self {
-        Self {
-            clock: Clock::new(state.clock(), now),
-            feed: Feed::starting_after(state.revision()),
-            state,
-            transfer: Transfer::default(),
-            awaits_snapshot: false,
-            refuses_entries: false,
-            leader: None,
-            to_propose: VecDeque::new(),
-            proposed: Map::new(),
-            to_read: Vec::new(),
-            rounds: Map::new(),
-            confirmed: VecDeque::new(),
-            watches: Watches::default(),
-            flush_requested_at: None,
-            noted_commit: Index(0),
-            blocked_by: None,
-            tick_in_log: None,
-            has_excess_history: false,
-            changes_while_due: 0,
-            freed: 0,
-            empty_log_at: None,
-            leader_since: now,
+    ) -> Result<(), ReadFault> {
+        let replica = ShardReplica::new(State::open(shard, stream, store, disk)?, self.now);
+        if replica.state().next_expiry().is_some() {
+            self.ticking.insert(shard);
         }
+        self.replicas.insert(shard, replica);
+        Ok(())
     }
 
-    /// Starts the clock when this replica becomes leader. It continues from the time that the log shows.
-    pub(super) fn on_elected(&mut self, now: Mono) {
-        self.clock = Clock::new(self.state.clock(), now);
+    pub(super) fn add_without_state(&mut self, shard: ShardId, stream: u64) {
+        self.replicas.insert(shard, ShardReplica::without_state(shard, stream, self.now));
     }
 
-    /// The timestamp for a new entry.
-    pub(super) fn stamp(&self, now: Now) -> LogTime {
-        if is_injected(Bug::WallClockInLog) {
-            return LogTime(now.wall.0).max(self.state.clock());
-        }
-        self.clock.at(now.mono)
-    }
-
-    /// Returns the reads for a new round, if one may start.
-    pub(super) fn next_round(&mut self) -> Option<Vec<CorrelationId>> {
-        let may_start = !self.to_read.is_empty() && self.rounds.len() < ROUNDS_MAX;
-        may_start.then(|| core::mem::take(&mut self.to_read))
-    }
-
-    /// Returns the reads that can be answered from the applied entries.
-    pub(super) fn take_answerable(&mut self) -> Vec<CorrelationId> {
-        let applied = self.state.applied();
-        let mut correlations = Vec::new();
-        while let Some((_, round)) = self.confirmed.pop_front_if(|(index, _)| *index <= applied) {
-            correlations.extend(round);
-        }
-        correlations
-    }
-
-    /// Removes and returns all waiting reads.
-    pub(super) fn take_reads(&mut self) -> Vec<CorrelationId> {
-        let rounds = core::mem::take(&mut self.rounds).into_values();
-        let confirmed = core::mem::take(&mut self.confirmed).into_iter().map(|(_, round)| round);
-        rounds.chain(confirmed).flatten().chain(self.to_read.drain(..)).collect()
-    }
-
-    /// Removes and returns all waiting operations, each with whether it may still take effect.
-    pub(super) fn take_waiting(&mut self) -> Vec<(CorrelationId, bool)> {
-        let mut idle = self.take_reads();
-        idle.extend(self.to_propose.drain(..));
-        idle.extend(self.watches.take_all());
-        let idle = idle.into_iter().map(|correlation| (correlation, false));
-        let proposed = core::mem::take(&mut self.proposed).into_values();
-        idle.chain(proposed.map(|(_, correlation)| (correlation, true))).collect()
-    }
-}
-
-/// A command for the log of a shard, with the operation that it belongs to.
-struct Proposal {
-    shard: ShardId,
-    correlation: CorrelationId,
-    command: Bytes,
-}
-
-/// Why a command was not appended to a log. Nothing changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NotProposed {
-    /// This node is not the leader. Contains the leader, if it is known.
-    NotLeader(Option<NodeId>),
-    /// The command is too long for a log.
-    TooLarge,
-    /// The disks are full.
-    Full,
-    /// The log cannot accept it now.
-    Busy,
-}
-
-impl Strong {
-    /// Passes the writes and reads that have gathered to the Raft groups of their shards. They are written
-    /// and sent when the groups settle.
-    pub fn submit<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        self.now = env.now.mono;
-        let mut bytes = 0;
-        for Proposal { shard, correlation, command } in self.next_proposals(env) {
-            let result = self.propose(env, shard, command, &mut bytes);
-            self.on_proposed(env, correlation, result);
-        }
-        if self.tick_at.take_if(|at| *at <= env.now.mono).is_some() {
-            self.propose_ticks(env);
-        }
-        self.start_rounds(env);
-    }
-
-    /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
-    pub fn process_results<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        self.now = env.now.mono;
-        self.follow_checks(env);
-        let mut active = self.shards.transferring.clone();
-        active.extend(env.groups.take_active().into_iter().filter_map(ShardId::of_group));
-        for shard in active {
-            let leader = env.groups.get(shard.group()).and_then(Group::leader);
-            self.set_leader(env, shard, leader.map(|leader| leader.node));
-            self.install_snapshot(env, shard);
-            self.compact_log(env, shard);
-            self.send_snapshot(env, shard);
-        }
-        self.apply_committed(env);
-        self.digest_idle_shards(env);
-        while let Some((group, ReadId(round), result)) = env.groups.next_read() {
-            if let Some(shard) = ShardId::of_group(group) {
-                self.on_round(env, shard, round, result.ok());
-            }
-        }
-        self.recover_damaged(env);
-        if core::mem::take(&mut self.turn_ended) {
-            self.send_messages(env.out);
-        }
-        // The deadline never moves back. Otherwise, other inputs could postpone it forever.
-        self.tick_at = self.next_tick(env.now).and_then(|at| earliest(self.tick_at, Some(at)));
-    }
-
-    /// Appends a command to the log of a shard that this node leads. `pending` is the size of the commands
-    /// of this turn so far.
-    fn propose<D: Disk>(
+    /// Ends the transfers of a shard. Returns its waiting operations, each with whether it may still take effect.
+    pub(super) fn drop_work(
         &mut self,
-        env: &mut Env<'_, D>,
         shard: ShardId,
-        command: Bytes,
-        pending: &mut u64,
-    ) -> Result<EntryId, NotProposed> {
-        let space = self.check_space(env, shard, &command, pending);
-        let group = env.groups.touch(shard.group()).ok_or(NotProposed::Busy)?;
-        space?;
-        // A leader that has lost its vote steps down next, and would never learn the outcome.
-        if !group.membership().is_voter(group.me()) {
-            return Err(NotProposed::Busy);
-        }
-        group.propose(env.now.mono, command).map_err(|error| match error {
-            ProposeError::NotLeader(leader) => {
-                NotProposed::NotLeader(leader.map(|leader| leader.node))
-            }
-            ProposeError::TooLarge => NotProposed::TooLarge,
-            ProposeError::Busy | ProposeError::Stuck => NotProposed::Busy,
-        })
+        store: &mut Store,
+    ) -> Vec<(CorrelationId, bool)> {
+        self.transferring.remove(&shard);
+        self.gathered.remove(&shard);
+        self.get_mut(shard).map(|replica| replica.drop_work(store)).unwrap_or_default()
     }
 
-    /// Returns the commands to append to the logs in this turn.
-    fn next_proposals<D>(&mut self, env: &Env<'_, D>) -> Vec<Proposal> {
-        let mut proposals = Vec::new();
-        if !self.turn_ended {
-            return proposals;
+    /// Forgets a shard that leaves this node, after [`Self::drop_work`].
+    pub(super) fn remove(&mut self, shard: ShardId) {
+        self.ticking.remove(&shard);
+        self.damage.forget(shard);
+        self.replicas.remove(&shard);
+    }
+
+    /// Marks the shards whose key range is damaged.
+    pub(super) fn mark_damaged(&mut self, is_damaged: impl Fn(&[u8], &[u8]) -> bool) {
+        for shard in self.replicas.keys() {
+            let (start, end) = records::range(*shard);
+            if is_damaged(&start, &end) {
+                self.damage.mark(*shard);
+            }
         }
+    }
+
+    /// Adopts the leader that the group of a shard knows. Returns whether there is a new one.
+    pub(super) fn follow_leader<D>(&mut self, env: &Env<'_, D>, shard: ShardId) -> bool {
+        let leader = env.groups.get(shard.group()).and_then(Group::leader).map(|it| it.node);
+        let Some(replica) = self.replicas.get_mut(&shard) else { return false };
+        replica.set_leader(leader, env.me.node, env.now.mono) && leader.is_some()
+    }
+
+    pub(super) fn queue_write(&mut self, shard: ShardId, correlation: CorrelationId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.proposals.push(correlation);
+        self.gather(shard);
+    }
+
+    pub(super) fn queue_read(&mut self, shard: ShardId, correlation: CorrelationId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.reads.push(correlation);
+        self.gather(shard);
+    }
+
+    fn gather(&mut self, shard: ShardId) {
+        self.gathered.insert(shard);
+        self.awaits_turn_end = true;
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        earliest(self.next_step(), self.tick_at)
+    }
+
+    pub(super) fn awaits_turn_end(&self) -> bool {
+        self.awaits_turn_end
+    }
+
+    /// Returns whether something has waited for that.
+    pub(super) fn end_turn(&mut self) -> bool {
+        core::mem::take(&mut self.awaits_turn_end)
+    }
+
+    /// Returns the commands to append to the logs in this turn. `change_of` gives the change that an operation
+    /// makes, and its size.
+    pub(super) fn next_proposals<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        change_of: impl Fn(CorrelationId) -> Option<(Change, u64)>,
+    ) -> Vec<Proposal> {
+        let mut proposals = Vec::new();
         let mut bytes = 0;
-        for shard in &self.shards.gathered {
+        for shard in &self.gathered {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let (stamp, keeps_history) = (replica.stamp(env.now), !is_out_of_space(env, *shard));
             while bytes < TURN_BYTES
-                && let Some(correlation) = replica.to_propose.pop_front()
+                && let Some(correlation) = replica.proposals.pop()
             {
-                let Some(operation) = self.operations.get(&correlation) else { continue };
-                bytes += operation.bytes;
-                let Some(change) = change_of(operation) else { continue };
+                let Some((change, size)) = change_of(correlation) else { continue };
+                bytes += size;
                 let command = Command { stamp, keeps_history, change }.encode();
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
@@ -289,216 +212,81 @@ impl Strong {
         proposals
     }
 
-    /// Handles the result of appending a command to the log of its shard.
-    fn on_proposed<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        correlation: CorrelationId,
-        result: Result<EntryId, NotProposed>,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let shard = operation.shard;
-        match result {
-            Ok(entry) => {
-                operation.phase = Phase::InLog;
-                if let Some(replica) = self.replicas.get_mut(&shard) {
-                    replica.proposed.insert(entry.index, (entry.term, correlation));
-                }
-            }
-            Err(NotProposed::TooLarge) => {
-                let error = Invalid::EntrySize.into();
-                self.finish(env, correlation, Err(StrongRefusal::Error(error)));
-            }
-            Err(NotProposed::Full) => {
-                self.finish(env, correlation, Err(StrongRefusal::Error(RequestError::Full)));
-            }
-            Err(NotProposed::NotLeader(leader)) => {
-                self.on_failed_attempt(env, correlation, false, leader)
-            }
-            Err(NotProposed::Busy) => self.on_failed_attempt(env, correlation, false, None),
-        }
-    }
-
     /// Starts a read round for each shard with waiting reads.
-    fn start_rounds<D>(&mut self, env: &mut Env<'_, D>) {
-        if !self.turn_ended {
-            return;
-        }
-        for shard in core::mem::take(&mut self.shards.gathered) {
+    pub(super) fn start_rounds<D>(&mut self, env: &mut Env<'_, D>) {
+        for shard in core::mem::take(&mut self.gathered) {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
-            if let Some(correlations) = replica.next_round() {
+            if replica.reads.start_round(self.last_round + 1) {
                 self.last_round += 1;
-                replica.rounds.insert(self.last_round, correlations);
                 if let Some(group) = env.groups.touch(shard.group()) {
                     group.read(env.now.mono, ReadId(self.last_round));
                 }
             }
             // The next turn takes the writes that did not fit into this one.
-            self.has_turn_timer |= !replica.to_propose.is_empty();
-            if !replica.to_read.is_empty() || !replica.to_propose.is_empty() {
-                self.shards.gathered.insert(shard);
+            self.awaits_turn_end |= replica.proposals.has_queued();
+            if replica.reads.has_queued() || replica.proposals.has_queued() {
+                self.gathered.insert(shard);
             }
         }
     }
 
-    /// Handles the result of a round: the entry that must be applied first, or `None` if the leader did not
-    /// confirm it.
-    fn on_round<D: Disk>(
+    /// [Ends a round](reads::Reads::end_round), which makes way for the next one.
+    pub(super) fn end_round(
         &mut self,
-        env: &mut Env<'_, D>,
         shard: ShardId,
         round: u64,
-        result: Option<Index>,
-    ) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        let Some(correlations) = replica.rounds.remove(&round) else { return };
-        if !replica.to_read.is_empty() {
-            self.shards.gathered.insert(shard);
-            self.has_turn_timer = true;
+        needed: Option<Index>,
+    ) -> Option<Vec<CorrelationId>> {
+        let replica = self.replicas.get_mut(&shard)?;
+        let reads = replica.reads.end_round(round, needed, replica.state().applied())?;
+        if replica.reads.has_queued() {
+            self.gather(shard);
         }
-        match result {
-            Some(index) => {
-                replica.confirmed.push_back((index, correlations));
-                for correlation in replica.take_answerable() {
-                    self.read(env, correlation);
-                }
-            }
-            None => {
-                let leader = replica.leader;
-                for correlation in correlations {
-                    self.on_failed_attempt(env, correlation, false, leader);
-                }
-            }
-        }
+        Some(reads)
     }
 
-    /// Applies the committed entries of all shards.
-    fn apply_committed<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let waiting = env.groups.with_committed().filter_map(ShardId::of_group);
-        for shard in waiting.collect::<Vec<_>>() {
-            while let Some(entry) = env.groups.next_committed(shard.group()) {
-                self.digest_if_wanted(env, shard, entry.id.index.previous());
-                let Err(error) = self.apply(env, shard, &entry) else { continue };
-                env.groups.put_back(env.now.mono, shard.group(), entry);
-                if let NotApplied::Unreadable(fault) = error {
-                    if !self.shards.damaged.contains(&shard) {
-                        env.out.event((&fault).into());
-                    }
-                    self.mark_if_corrupt(shard, &fault);
-                    if let Some(replica) = self.replicas.get_mut(&shard) {
-                        replica.blocked_by = Some(fault);
-                    }
-                }
-                break;
-            }
-        }
-    }
-
-    /// Applies the next committed entry of a shard, and answers the client that asked for it. After an
-    /// error nothing has changed, and the same entry must be applied again.
-    fn apply<D: Disk>(
+    /// Applies the next committed entry of a shard. After an error nothing has changed, and the same entry must be
+    /// applied again.
+    pub(super) fn apply<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         shard: ShardId,
         entry: &Entry,
-    ) -> Result<(), NotApplied> {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
-        if entry.id.index <= replica.state.applied() {
-            return Ok(()); // A snapshot already covers it.
+    ) -> Result<Option<Woken>, NotApplied> {
+        let share = (env.settings.share(memory::STRONG_FEEDS) / self.replicas.len().max(1)) as u64;
+        let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(None) };
+        if entry.id.index <= replica.state().applied() {
+            return Ok(None); // A snapshot already covers it.
         }
-        let (before, resumed_at) = (replica.state.revision(), replica.state.resumed_at());
-        let applied = replica.state.apply(entry, env.store, &*env.disk)?;
-        let is_leader = replica.leader == Some(self.me);
-        replica.clock.follow(replica.state.clock(), env.now.mono, is_leader);
-        let watches = replica.watches.take(&applied.changes);
-        replica.tick_in_log.take_if(|index| *index <= entry.id.index);
-        replica.freed += applied.freed;
-        replica.count_changes(&applied);
-        replica.blocked_by = None;
-        let proposal = replica.proposed.remove(&entry.id.index);
-        let mut answerable = replica.take_answerable();
-        if replica.state.resumed_at() != resumed_at {
-            // Watches may have seen changes that are lost, so none may continue.
-            replica.feed = Feed::starting_after(replica.state.revision());
-            answerable.extend(replica.watches.take_all());
+        let woken = replica.apply(env, entry, share)?;
+        if share < replica.feed.bytes() {
+            self.trim_other_feeds(shard, share, env.settings);
         }
         self.review_ticks(env, shard);
-        self.add_to_feed(shard, applied.changes, env.settings);
-        if let Some((term, correlation)) = proposal {
-            self.answer_proposer(env, correlation, term == entry.id.term, applied.answer);
-        }
-        for correlation in answerable {
-            self.read(env, correlation);
-        }
-        self.answer_watches(env, watches, before);
-        Ok(())
+        Ok(Some(woken))
     }
 
-    /// Answers the operation that proposed an entry. If another entry took its index, the operation is
-    /// tried again.
-    fn answer_proposer<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        correlation: CorrelationId,
-        is_same: bool,
-        answer: Option<Result<StrongReply, RequestError>>,
-    ) {
-        match answer.filter(|_| is_same || is_injected(Bug::IndexReuseAcknowledged)) {
-            Some(answer) => self.finish(env, correlation, answer.map_err(StrongRefusal::Error)),
-            // Another entry is committed at this index, so this one never can be.
-            None => self.on_failed_attempt(env, correlation, false, None),
-        }
-    }
-
-    /// Sets the leader of a shard, as far as this node knows. Operations that wait for a leader are tried
-    /// again.
-    fn set_leader<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        leader: Option<NodeId>,
-    ) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if replica.leader == leader {
-            return;
-        }
-        replica.leader = leader;
-        replica.leader_since = env.now.mono;
-        replica.tick_in_log = None;
-        if leader == Some(self.me) {
-            replica.on_elected(env.now.mono);
-        }
-        if leader.is_some() {
-            self.retry_waiting(env, shard);
+    /// If the last revisions of all shards are too large together, those of the other shards go.
+    fn trim_other_feeds(&mut self, shard: ShardId, share: u64, settings: &Settings) {
+        let total: u64 = self.replicas.values().map(|replica| replica.feed.bytes()).sum();
+        if total > settings.share(memory::STRONG_FEEDS_WITH_LARGE) as u64 {
+            let others = self.replicas.iter_mut().filter(|(other, _)| **other != shard);
+            others.for_each(|(_, replica)| replica.feed.trim(share, None));
         }
     }
 }
 
-/// The change that an operation makes to its shard. `None` if it only reads.
-fn change_of(Operation { request, shard, room, .. }: &Operation) -> Option<Change> {
-    let id_of = |id: &SessionSeq| WriteId {
-        session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
-        seq: id.seq,
-        acknowledged: id.acknowledged,
-    };
-    Some(match request.clone() {
-        StrongRequest::Write { operations, session } => {
-            Change::Write { operations, id: session.as_ref().map(id_of) }
-        }
-        StrongRequest::Transact { transaction, scope, session, .. } => {
-            Change::Transact { transaction, scope, room: *room, id: session.as_ref().map(id_of) }
-        }
-        StrongRequest::OpenSession { .. } => Change::OpenSession,
-        StrongRequest::Lease { id, action, scope } => Change::Lease { id, action, scope },
-        StrongRequest::Compact { revision, .. } => Change::Compact(revision),
-        StrongRequest::Advance { revision, .. } => Change::Advance(revision),
-        StrongRequest::Get { .. }
-        | StrongRequest::Scan { .. }
-        | StrongRequest::Range { .. }
-        | StrongRequest::Watch { .. }
-        | StrongRequest::Leases { .. }
-        | StrongRequest::Leader { .. }
-        | StrongRequest::Pin { .. }
-        | StrongRequest::MoveLeader { .. } => return None,
-    })
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_asks_once_for_the_end_of_the_turn() {
+        let mut shards = Shards::new(Mono(0));
+        shards.add_without_state(ShardId(0), 1);
+        assert!(!shards.awaits_turn_end());
+        shards.queue_write(ShardId(0), 7);
+        assert!(shards.end_turn());
+        assert!(!shards.awaits_turn_end());
+    }
 }

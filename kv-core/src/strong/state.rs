@@ -1,30 +1,30 @@
 //! The state machine of a shard. It applies the entries of the shard's log in order.
 //!
 //! The state depends only on the entries, so replicas that have applied the same entries are equal byte for
-//! byte. Time is the clock of the log ([`super::clock`]).
+//! byte. Time is the clock of the log (`shard/clock.rs`).
 //!
 //! A command reads the store through a [`View`], and collects its changes in a [`Draft`]: [`transaction`] for keys,
-//! [`leases`], and, for ticks, [`expiry`] and [`history`]. A command that is refused leaves its draft unused.
+//! [`leases`], and, for ticks, [`key_and_lease_expiry`] and [`history`]. A command that is refused leaves its draft unused.
 //!
 //! The state is written to the node's store in batches that are not logged ([`Store::apply_unlogged`]),
 //! because the shard's own log already contains the changes. After a crash the store reports how far it
 //! got, and the later entries are applied again.
 
 mod draft;
-mod expiry;
 mod history;
+mod key_and_lease_expiry;
 mod leases;
+mod read_at_revision;
 mod replaced;
 #[cfg(test)]
 mod tests;
 mod transaction;
-mod view;
 
 use alloc::vec::Vec;
 
 use self::draft::Draft;
 
-pub(super) use self::view::View;
+pub(super) use self::read_at_revision::View;
 use super::command::{Change, Command, Retention, WriteId};
 use super::sessions::{SessionCheck, Sessions};
 use super::store_key;
@@ -45,7 +45,7 @@ const SESSION_REPLY_BYTES: u64 = 8 << 10;
 
 /// The part of a shard's state that is kept in memory. Records are in the store only.
 #[derive(Clone, Debug)]
-pub(super) struct State {
+pub(crate) struct State {
     shard: ShardId,
     /// Identifies the shard's log in [`Store::apply_unlogged`].
     stream: u64,
@@ -57,7 +57,7 @@ pub(super) struct State {
 
 /// Why an entry was not applied. It must be applied again before any later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum NotApplied {
+pub(crate) enum NotApplied {
     /// The store refuses writes for now.
     Refused(StoreError),
     /// The entry, or existing data that it depends on, cannot be read.
@@ -119,8 +119,13 @@ impl State {
             };
             state.sessions.restore(Index(u64::from_be_bytes(id)), session);
         }
-        state.next_expiry = expiry::first(shard, state.info.expiries_from, store, disk)?;
+        state.next_expiry =
+            key_and_lease_expiry::first(shard, state.info.expiries_from, store, disk)?;
         Ok(state)
+    }
+
+    pub(super) fn shard(&self) -> ShardId {
+        self.shard
     }
 
     /// The last applied entry.

@@ -130,12 +130,12 @@ impl<D: Disk> View<'_, D> {
     }
 
     /// The changes of some keys after a revision, and the revision up to which they are complete. Stops after about
-    /// `limit` changes, `bytes_max` bytes or `patience` events, but never within a revision.
+    /// `limit` changes, `bytes_max` bytes or `scan_budget` events, but never within a revision.
     pub(in crate::strong) fn changes(
         &mut self,
         keys: &KeyRange,
         after: Revision,
-        (limit, bytes_max, mut patience): (u32, u64, usize),
+        (limit, bytes_max, mut scan_budget): (u32, u64, usize),
     ) -> Result<(Vec<KeyChange>, Revision), Failure> {
         self.check_watch(after)?;
         let (mut found, mut upto, mut last) = (Vec::new(), self.info.revision, None);
@@ -144,12 +144,12 @@ impl<D: Disk> View<'_, D> {
             let (revision, event) = Event::of(&item)?;
             if let Some(last) = last.replace(revision)
                 && last < revision
-                && (limit as usize <= found.len() || patience == 0)
+                && (limit as usize <= found.len() || scan_budget == 0)
             {
                 upto = last;
                 break;
             }
-            patience = patience.saturating_sub(1);
+            scan_budget = scan_budget.saturating_sub(1);
             found.extend(keys.contains(&event.key).then_some((revision, event)));
         }
         let (mut changes, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);

@@ -56,7 +56,7 @@ impl<'a, D: Disk> Replaced<'a, D> {
     pub(super) fn take(
         &mut self,
         key: &[u8],
-        patience: &mut usize,
+        scan_budget: &mut usize,
     ) -> Result<Option<Vec<u8>>, ReadFault> {
         let (mut found, mut steps) = (None, 0);
         while let Some(old) = self.ahead.take_if(|old| old.key == key) {
@@ -68,7 +68,7 @@ impl<'a, D: Disk> Replaced<'a, D> {
             }
             self.advance()?;
         }
-        *patience = patience.saturating_sub(steps);
+        *scan_budget = scan_budget.saturating_sub(steps);
         Ok(found)
     }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::draft::Draft;
-use super::view::list;
+use super::read_at_revision::list;
 use super::{Failure, View};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
@@ -82,14 +82,14 @@ impl<D: Disk> View<'_, D> {
         &mut self,
         transaction: &Transaction,
     ) -> Result<(), Conflict> {
-        let (mut patience, current) = (PASSED_MAX, self.info.revision);
+        let (mut scan_budget, current) = (PASSED_MAX, self.info.revision);
         let mut pass = |keys: &KeyRange, revision: Option<Revision>| {
-            if keys.only_key().is_some() || patience == 0 {
+            if keys.only_key().is_some() || scan_budget == 0 {
                 return;
             }
             let (at, mut found) = (revision.unwrap_or(current), 0);
             // Other faults show when the transaction is carried out, if it takes this branch.
-            let _ = self.walk(keys, at, &mut patience, &mut |_, _| {
+            let _ = self.walk(keys, at, &mut scan_budget, &mut |_, _| {
                 found += 1;
                 Ok(found <= REVISION_KEYS_MAX)
             });
@@ -102,7 +102,7 @@ impl<D: Disk> View<'_, D> {
                 Step::Put { .. } => {}
             }
         }
-        if patience == 0 { Err(Conflict::TooMuchData) } else { Ok(()) }
+        if scan_budget == 0 { Err(Conflict::TooMuchData) } else { Ok(()) }
     }
 }
 

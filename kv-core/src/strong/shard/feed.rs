@@ -3,19 +3,16 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::Strong;
 use crate::model::auth::KeyRange;
-use crate::model::id::{Revision, ShardId};
-use crate::model::memory;
+use crate::model::id::Revision;
 use crate::model::request::strong::KeyChange;
-use crate::model::settings::Settings;
 
 /// The approximate memory of a change without its key and value.
 const CHANGE_BYTES: u64 = 144;
 
 /// The latest changes, oldest first.
 #[derive(Clone, Debug)]
-pub(super) struct Feed {
+pub(crate) struct Feed {
     /// Changes up to this revision are no longer kept.
     floor: Revision,
     changes: VecDeque<KeyChange>,
@@ -26,6 +23,10 @@ impl Feed {
     /// An empty feed that begins after a revision.
     pub(super) fn starting_after(floor: Revision) -> Self {
         Self { floor, changes: VecDeque::new(), bytes: 0 }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Adds the changes of one entry. Removes the oldest revisions if they take more than `bytes_max`
@@ -40,7 +41,7 @@ impl Feed {
     }
 
     /// Removes the oldest revisions until at most `bytes_max` bytes are left, or only the revision `keep`.
-    fn trim(&mut self, bytes_max: u64, keep: Option<Revision>) {
+    pub(super) fn trim(&mut self, bytes_max: u64, keep: Option<Revision>) {
         while bytes_max < self.bytes
             && let Some(oldest) = self.changes.front().map(|change| change.revision)
             && Some(oldest) != keep
@@ -55,7 +56,7 @@ impl Feed {
     /// Returns the changes of some keys after a revision and, if more may follow, the revision up to which they are
     /// complete. Stops after about `limit` changes or `bytes_max` bytes, but never splits a revision. `None` if the
     /// feed begins later.
-    pub(super) fn since(
+    pub(crate) fn since(
         &self,
         after: Revision,
         keys: &KeyRange,
@@ -77,29 +78,6 @@ impl Feed {
             }
         }
         Some((found, None))
-    }
-}
-
-impl Strong {
-    /// Adds the changes of one entry to the feed of a shard. If the last revisions of all shards are too large
-    /// together, those of the other shards go.
-    pub(super) fn add_to_feed(
-        &mut self,
-        shard: ShardId,
-        changes: Vec<KeyChange>,
-        settings: &Settings,
-    ) {
-        let share = (settings.share(memory::STRONG_FEEDS) / self.replicas.len().max(1)) as u64;
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.feed.push(changes, share);
-        if replica.feed.bytes <= share {
-            return;
-        }
-        let total: u64 = self.replicas.values().map(|replica| replica.feed.bytes).sum();
-        if total > settings.share(memory::STRONG_FEEDS_WITH_LARGE) as u64 {
-            let others = self.replicas.iter_mut().filter(|(other, _)| **other != shard);
-            others.for_each(|(_, replica)| replica.feed.trim(share, None));
-        }
     }
 }
 

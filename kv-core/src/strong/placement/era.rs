@@ -10,8 +10,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::command::{Change, Command};
-use super::{Env, Strong};
+use super::Placement;
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
@@ -28,31 +27,18 @@ use crate::model::time::{LogTime, Wall};
 use crate::raft::Group;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
+use crate::strong::Env;
+use crate::strong::command::{Change, Command};
+use crate::strong::requests::Operations;
+use crate::strong::shard::Shards;
 
-impl Strong {
-    /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
-    pub fn report_replicas<D>(&self, env: &Env<'_, D>) -> Vec<ReplicaReport> {
-        let report = |shard: ShardId| {
-            let group = env.groups.get(shard.group())?;
-            Some(ReplicaReport {
-                shard,
-                era: group.era(),
-                last: group.log().last(),
-                membership: match group.has_conflict() {
-                    true => Membership::default(),
-                    false => group.membership().clone(),
-                },
-                has_state: self.has_state(shard, group),
-                is_damaged: self.shards.damaged.contains(&shard) || group.has_conflict(),
-            })
-        };
-        self.shards().filter_map(report).collect()
-    }
-
+impl Placement {
     /// Drops the messages of past eras. One of the current era replaces an outdated replica.
-    pub fn sort_out_eras<D: Disk>(
+    pub(crate) fn sort_out_eras<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        operations: &mut Operations,
         messages: &mut Vec<RaftMessage>,
     ) {
         messages.retain(|message| {
@@ -64,31 +50,38 @@ impl Strong {
                 && is_member
                 && !is_survivor(env, shard)
             {
-                self.discard(env, shard);
+                self.discard(env, shards, operations, shard);
             }
             era <= message.era
         });
     }
 
     /// Begins the era of the layout if this node is the survivor. Deletes an outdated replica once the era has settled.
-    pub(super) fn follow_era<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    pub(super) fn follow_era<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        operations: &mut Operations,
+        shard: ShardId,
+    ) {
         let Some(placement) = env.layout.shards.get(shard.0 as usize) else { return };
         let (era, group) = (placement.era, env.groups.get(shard.group()));
         if placement.survivor.is_none() && is_outdated(env, shard) && placement.settled {
-            return self.discard(env, shard);
+            return self.discard(env, shards, operations, shard);
         }
         let has_left = self.promises.get(&shard).is_some_and(|promises| era <= promises.era);
         if !is_survivor(env, shard) || has_left || group.is_some_and(|group| era <= group.era()) {
             return;
         }
-        let intact = group.filter(|group| self.has_state(shard, group));
+        let intact = group.filter(|group| has_state(shards, shard, group));
         let (is_empty, commands) = (intact.is_none(), first_commands(intact, env.now.wall));
         let now = env.now.mono;
         let take_over = |group: &mut Group| group.take_over(now, era, commands);
         if is_empty {
-            self.discard(env, shard);
+            self.discard(env, shards, operations, shard);
             if !self.create_copy(
                 env,
+                shards,
                 shard,
                 EntryId { term: Term(1), index: FOUNDED_AT },
                 take_over,
@@ -98,27 +91,52 @@ impl Strong {
         } else if let Some(group) = env.groups.touch(shard.group()) {
             take_over(group);
         }
-        self.shards.dismissed.remove(&shard);
+        self.dismissed.remove(&shard);
         env.out.event(EventKind::ShardRecovered { shard, is_empty });
     }
 
-    /// Whether a replica could serve its shard without getting a snapshot first.
-    fn has_state(&self, shard: ShardId, group: &Group) -> bool {
-        let is_intact = self.replicas.get(&shard).is_some_and(|replica| !replica.awaits_snapshot);
-        Index(0) < group.log().last().index && (is_intact || group.to_install().is_some())
-    }
-
     /// Deletes a replica. If a crash or a full disk undoes that, it is found to be outdated again.
-    fn discard<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    fn discard<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        operations: &mut Operations,
+        shard: ShardId,
+    ) {
         let mut batch = Batch::default();
-        self.forget_shard(env, shard, &mut batch);
+        self.forget_shard(env, shards, operations, shard, &mut batch);
         let _ = env.store.apply_always(&batch, env.disk);
     }
 }
 
+/// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
+pub(crate) fn report_replicas<D>(env: &Env<'_, D>, shards: &Shards) -> Vec<ReplicaReport> {
+    let report = |shard: ShardId| {
+        let group = env.groups.get(shard.group())?;
+        Some(ReplicaReport {
+            shard,
+            era: group.era(),
+            last: group.log().last(),
+            membership: match group.has_conflict() {
+                true => Membership::default(),
+                false => group.membership().clone(),
+            },
+            has_state: has_state(shards, shard, group),
+            is_damaged: shards.damage.contains(shard) || group.has_conflict(),
+        })
+    };
+    shards.ids().filter_map(report).collect()
+}
+
+/// Whether a replica could serve its shard without getting a snapshot first.
+fn has_state(shards: &Shards, shard: ShardId, group: &Group) -> bool {
+    let is_intact = shards.get(shard).is_some_and(|replica| !replica.awaits_snapshot());
+    Index(0) < group.log().last().index && (is_intact || group.to_install().is_some())
+}
+
 /// The commands that begin an era. Each key that an uncommitted entry writes gets a new revision, because the lost
 /// majority may have given that entry's revision to another value.
-pub(super) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
+pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
     let doubtful =
         survivor.into_iter().flat_map(Group::uncommitted).flat_map(|it| Command::decode(it));
     let keys: Set<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();
@@ -144,7 +162,7 @@ fn rewrite(key: Bytes) -> Change {
 }
 
 /// Whether this node has a replica of a shard from before its last recovery.
-pub(super) fn is_outdated<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+pub(crate) fn is_outdated<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
     let era = env.layout.era_of(shard);
     era.0 > 0
         && env.groups.get(shard.group()).is_some_and(|group| group.era() < era)

@@ -44,19 +44,19 @@ impl<D: Disk> View<'_, D> {
         found.map(|(record, _)| record).transpose()
     }
 
-    /// Reads the beginning of a range: about `bytes_max` bytes, from at most `patience` keys. If more may follow, also
+    /// Reads the beginning of a range: about `bytes_max` bytes, from at most `scan_budget` keys. If more may follow, also
     /// returns the last key that was examined.
     pub(in crate::strong) fn part(
         &mut self,
         range: &Range,
         bytes_max: u64,
-        mut patience: usize,
+        mut scan_budget: usize,
     ) -> Result<(Listing, Option<Bytes>), Failure> {
         let (mut listing, mut bytes, now) = (Listing::default(), 0, self.now);
         let next = self.walk(
             &range.keys,
             self.readable(range.revision)?,
-            &mut patience,
+            &mut scan_budget,
             &mut |key, encoded| {
                 bytes += list(&mut listing, range, key, encoded, now)?;
                 Ok(bytes < bytes_max && !listing.is_complete(range))
@@ -96,13 +96,13 @@ impl<D: Disk> View<'_, D> {
         }
     }
 
-    /// Visits the records of a range at a revision, in the order of their keys. If the visitor or the patience ends
-    /// that early, returns the last key that was examined. Replicas spend their patience differently.
+    /// Visits the records of a range at a revision, in the order of their keys. If the visitor or the budget ends
+    /// that early, returns the last key that was examined. Replicas spend their budget differently.
     pub(super) fn walk(
         &mut self,
         keys: &KeyRange,
         at: Revision,
-        patience: &mut usize,
+        scan_budget: &mut usize,
         visit: &mut Visitor<'_>,
     ) -> Result<Option<Bytes>, Failure> {
         if let Some(key) = keys.only_key() {
@@ -120,7 +120,7 @@ impl<D: Disk> View<'_, D> {
             Replaced::new(self.shard, self.store, self.disk, is_past.then_some(keys), at)?;
         let (mut last, mut goes_on) = (Vec::new(), true);
         loop {
-            let (next, mut current) = match scan.step(self.disk, patience)? {
+            let (next, mut current) = match scan.step(self.disk, scan_budget)? {
                 Some(Step::Found(item)) => (item.key.get(6..), Some(item.value)),
                 Some(Step::Passed(key)) => (key.get(6..), None),
                 None => (None, None),
@@ -137,11 +137,11 @@ impl<D: Disk> View<'_, D> {
                 last.clear();
                 last.extend_from_slice(key);
                 has_reached_next = next == Some(key);
-                let old = replaced.take(&last, patience)?;
+                let old = replaced.take(&last, scan_budget)?;
                 let encoded = old.as_deref().or_else(|| current.take_if(|_| has_reached_next));
-                *patience =
-                    patience.saturating_sub(1 + encoded.map_or(0, <[u8]>::len) / BYTES_PER_KEY);
-                goes_on = 0 < *patience;
+                *scan_budget =
+                    scan_budget.saturating_sub(1 + encoded.map_or(0, <[u8]>::len) / BYTES_PER_KEY);
+                goes_on = 0 < *scan_budget;
                 if let Some(encoded) = encoded
                     && (!is_past || existed(encoded, at)?)
                 {

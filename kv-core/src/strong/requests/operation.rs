@@ -3,22 +3,23 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::Env;
+use super::validation;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::auth::KeyRange;
-use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
-use crate::model::id::{LeaseId, NodeId, ShardId};
+use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
+use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::request::KEY_BYTES;
 use crate::model::request::Room;
 use crate::model::request::strong::{
-    Action, Freshness, LEASE_TTL_MAX, LeaseAction, Lifetime, OPERATIONS_MAX, PAGE_MAX, SessionSeq,
-    Step, StrongRequest, TTL_MAX, Transaction, WriteOperation,
+    Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
 };
-use crate::model::ring::tag;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::requests::{OpenRequest, Origin};
+use crate::strong::Env;
+use crate::strong::command::{Change, WriteId};
+
+/// The maximum timeout that a client may request.
+const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -91,8 +92,8 @@ impl Operation {
         timeout: Option<Micros>,
         room: Room,
     ) -> Result<Self, RequestError> {
-        check(env, &request)?;
-        let shard = shard_of(env, &request)?;
+        validation::check(env, &request)?;
+        let shard = validation::shard_of(env, &request)?;
         let bytes = bytes_of(&request);
         let default = env.settings.span(Setting::RequestTimeoutMs);
         let timeout = timeout.unwrap_or(default).min(TIMEOUT_MAX);
@@ -122,6 +123,7 @@ impl Operation {
             | StrongRequest::Pin { freshness: Freshness::Stale, .. }
             | StrongRequest::Watch { .. } => Need::Replica,
             StrongRequest::Leader { .. } => Need::Follower,
+            _ if is_injected(Bug::ReadUnconfirmed) => Need::Replica,
             _ => Need::Fresh,
         }
     }
@@ -207,160 +209,31 @@ pub(super) fn unknown_outcome() -> RequestError {
     Unknown::ShardTimeout.into()
 }
 
-/// The maximum timeout that a client may request.
-const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
-
-/// The least revision that cannot be skipped to. Clients of etcd count with signed numbers.
-const REVISION_END: u64 = 1 << 62;
-
-fn shard_of<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<ShardId, RequestError> {
-    let count = env.layout.shards.len() as u64;
-    let of_lease = |LeaseId(id)| id.checked_rem(count).map(|shard| ShardId(shard as u32));
-    let shard = match request {
-        StrongRequest::Get { key, .. } => env.layout.shard_of(key),
-        StrongRequest::Write { operations, .. } => {
-            common(operations.iter().map(|one| env.layout.shard_of(&one.key)))?
-        }
-        StrongRequest::Transact { .. } if count == 1 => Some(ShardId(0)),
-        StrongRequest::Transact { transaction, .. } => {
-            let of_range = |keys: KeyRange| {
-                let prefix = keys.prefix();
-                env.layout
-                    .shard_of(&prefix)
-                    .filter(|_| keys.only_key().is_some() || tag(&prefix).is_some())
-            };
-            let shards = transaction.ranges().map(|(keys, ..)| of_range(keys));
-            Some(
-                common(shards.chain(transaction.leases().map(of_lease)))?
-                    .ok_or(Invalid::SeveralShards)?,
-            )
-        }
-        StrongRequest::Lease { id, .. } => of_lease(*id),
-        StrongRequest::Scan { shard, .. }
-        | StrongRequest::Range { shard, .. }
-        | StrongRequest::Watch { shard, .. }
-        | StrongRequest::OpenSession { shard }
-        | StrongRequest::Leases { shard, .. }
-        | StrongRequest::Compact { shard, .. }
-        | StrongRequest::Advance { shard, .. }
-        | StrongRequest::MoveLeader { shard, .. }
-        | StrongRequest::Pin { shard, .. }
-        | StrongRequest::Leader { shard } => Some(*shard),
+/// The change that an operation makes to its shard. `None` if it only reads.
+pub(super) fn change_of(Operation { request, shard, room, .. }: &Operation) -> Option<Change> {
+    let id_of = |id: &SessionSeq| WriteId {
+        session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
+        seq: id.seq,
+        acknowledged: id.acknowledged,
     };
-    shard
-        .filter(|shard| u64::from(shard.0) < count)
-        .ok_or_else(|| Invalid::UnknownShard { shards: count }.into())
-}
-
-/// The shard that all parts of a request have in common. A request without parts goes to the first one.
-fn common(mut shards: impl Iterator<Item = Option<ShardId>>) -> Result<Option<ShardId>, Invalid> {
-    let first = shards.next().unwrap_or(Some(ShardId(0)));
-    if shards.all(|shard| shard == first) { Ok(first) } else { Err(Invalid::SeveralShards) }
-}
-
-/// Rejects a request that is invalid whatever the shard contains.
-fn check<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<(), RequestError> {
-    match request {
-        StrongRequest::Get { key, .. } => check_key(key),
+    Some(match request.clone() {
         StrongRequest::Write { operations, session } => {
-            if !(1..=OPERATIONS_MAX).contains(&operations.len()) {
-                return Err(Invalid::BatchLength {
-                    operations: operations.len() as u64,
-                    max: OPERATIONS_MAX as u64,
-                }
-                .into());
-            }
-            check_session(env, session.as_ref())?;
-            check_operations(env, operations)
+            Change::Write { operations, id: session.as_ref().map(id_of) }
         }
-        StrongRequest::Transact { transaction, session, .. } => {
-            check_session(env, session.as_ref())?;
-            check_transaction(env, transaction)
+        StrongRequest::Transact { transaction, scope, session, .. } => {
+            Change::Transact { transaction, scope, room: *room, id: session.as_ref().map(id_of) }
         }
-        StrongRequest::Lease { id, action: LeaseAction::Grant(ttl), .. }
-            if id.0 == 0 || ttl.0 == 0 || LEASE_TTL_MAX < *ttl =>
-        {
-            Err(Invalid::Lease.into())
-        }
-        StrongRequest::Advance { revision, .. } if REVISION_END <= revision.0 => {
-            Err(Invalid::Revision.into())
-        }
-        StrongRequest::Scan { limit, .. } if (1..=PAGE_MAX).contains(limit) => Ok(()),
-        StrongRequest::Watch { limit, .. } if *limit <= PAGE_MAX => Ok(()),
-        StrongRequest::Scan { limit, .. } | StrongRequest::Watch { limit, .. } => {
-            Err(Invalid::PageLimit { limit: *limit, max: PAGE_MAX }.into())
-        }
-        _ => Ok(()),
-    }
-}
-
-fn check_session<D>(env: &Env<'_, D>, session: Option<&SessionSeq>) -> Result<(), RequestError> {
-    match session {
-        Some(name) if name.session.0.len() != env.layout.shards.len() => {
-            Err(Conflict::ForeignSession.into())
-        }
-        _ => Ok(()),
-    }
-}
-
-fn check_transaction<D>(env: &Env<'_, D>, transaction: &Transaction) -> Result<(), RequestError> {
-    transaction.check_shape()?;
-    for step in &transaction.0 {
-        if let Step::Put { key, value, lifetime, .. } = step {
-            let ttl = if let Lifetime::Ttl(ttl) = lifetime { Some(*ttl) } else { None };
-            check_key(key)?;
-            check_value(env, value.as_deref().unwrap_or_default(), ttl)?;
-        }
-    }
-    check_total(env, transaction.bytes())
-}
-
-fn check_value<D>(env: &Env<'_, D>, value: &[u8], ttl: Option<Micros>) -> Result<(), RequestError> {
-    let max = env.settings.get(Setting::ValueBytesMax);
-    if ttl.is_some_and(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
-        return Err(Invalid::Ttl.into());
-    }
-    if max < value.len() as u64 {
-        return Err(Invalid::ValueSize { bytes: value.len() as u64, max }.into());
-    }
-    Ok(())
-}
-
-fn check_total<D>(env: &Env<'_, D>, bytes: u64) -> Result<(), RequestError> {
-    let max = env.settings.get(Setting::ValueBytesMax) + BATCH_EXTRA;
-    if max < bytes { Err(Invalid::BatchSize { bytes, max }.into()) } else { Ok(()) }
-}
-
-fn check_operations<D>(
-    env: &Env<'_, D>,
-    operations: &[WriteOperation],
-) -> Result<(), RequestError> {
-    let mut bytes = 0_u64;
-    for operation in operations {
-        check_key(&operation.key)?;
-        bytes += operation.key.len() as u64;
-        let Action::Put { value, ttl } = &operation.action else { continue };
-        bytes += value.len() as u64;
-        check_value(env, value, *ttl)?;
-    }
-    check_total(env, bytes)?;
-    let mut keys: Vec<_> = operations.iter().map(|operation| &operation.key).collect();
-    crate::collections::sort(&mut keys);
-    if let Some([key, _]) =
-        keys.windows(2).find(|pair| matches!(pair, [one, other] if one == other))
-    {
-        let last = operations.iter().rposition(|operation| operation.key == *key);
-        return Err(Invalid::RepeatedKey { operation: last.unwrap_or_default() as u64 }.into());
-    }
-    Ok(())
-}
-
-/// How many bytes a batch may have beyond one value of the maximum size, mainly for its keys.
-const BATCH_EXTRA: u64 = 64 << 10;
-
-fn check_key(key: &[u8]) -> Result<(), RequestError> {
-    if KEY_BYTES.contains(&key.len()) {
-        return Ok(());
-    }
-    Err(Invalid::KeySize { bytes: key.len() as u64, max: *KEY_BYTES.end() as u64 }.into())
+        StrongRequest::OpenSession { .. } => Change::OpenSession,
+        StrongRequest::Lease { id, action, scope } => Change::Lease { id, action, scope },
+        StrongRequest::Compact { revision, .. } => Change::Compact(revision),
+        StrongRequest::Advance { revision, .. } => Change::Advance(revision),
+        StrongRequest::Get { .. }
+        | StrongRequest::Scan { .. }
+        | StrongRequest::Range { .. }
+        | StrongRequest::Watch { .. }
+        | StrongRequest::Leases { .. }
+        | StrongRequest::Leader { .. }
+        | StrongRequest::Pin { .. }
+        | StrongRequest::MoveLeader { .. } => return None,
+    })
 }

@@ -8,37 +8,34 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Env, Strong};
 use crate::collections::Set;
-use crate::model::id::{Revision, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::request::strong::{KeyChange, StrongReply, StrongRequest};
-use crate::storage::disk::Disk;
+use crate::model::request::strong::KeyChange;
 
 /// The waiting watches of one shard, sorted by prefix.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Watches(Set<(Bytes, CorrelationId)>);
+pub(crate) struct Watches(Set<(Bytes, CorrelationId)>);
 
 impl Watches {
-    pub(super) fn insert(&mut self, prefix: &Bytes, correlation: CorrelationId) {
+    pub(crate) fn insert(&mut self, prefix: &Bytes, correlation: CorrelationId) {
         self.0.insert((prefix.clone(), correlation));
     }
 
-    pub(super) fn remove(&mut self, prefix: &Bytes, correlation: CorrelationId) {
+    pub(crate) fn remove(&mut self, prefix: &Bytes, correlation: CorrelationId) {
         self.0.remove(&(prefix.clone(), correlation));
     }
 
-    pub(super) fn correlations(&self) -> impl Iterator<Item = CorrelationId> + '_ {
+    pub(crate) fn correlations(&self) -> impl Iterator<Item = CorrelationId> + '_ {
         self.0.iter().map(|(_, correlation)| *correlation)
     }
 
     /// Removes and returns all watches.
-    pub(super) fn take_all(&mut self) -> impl Iterator<Item = CorrelationId> + use<> {
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = CorrelationId> + use<> {
         core::mem::take(&mut self.0).into_iter().map(|(_, correlation)| correlation)
     }
 
     /// Removes and returns the watches that match any of these changes.
-    pub(super) fn take(&mut self, changes: &[KeyChange]) -> Set<CorrelationId> {
+    pub(crate) fn take(&mut self, changes: &[KeyChange]) -> Set<CorrelationId> {
         let mut matching = Set::new();
         if self.0.is_empty() {
             return matching;
@@ -75,54 +72,10 @@ impl Watches {
     }
 }
 
-impl Strong {
-    /// Answers the watches that an entry may concern. No change up to the revision `before` did.
-    pub(super) fn answer_watches<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        watches: Set<CorrelationId>,
-        before: Revision,
-    ) {
-        for correlation in watches {
-            self.set_watch_position(correlation, before);
-            self.read(env, correlation);
-        }
-    }
-
-    /// Records that all waiting watches have seen everything up to the last applied entry, before the state
-    /// of their shard is dropped. They continue from there.
-    pub(super) fn save_watch_positions(&mut self, shard: ShardId) {
-        let Some(replica) = self.replicas.get(&shard) else { return };
-        let revision = replica.state.revision();
-        for correlation in replica.watches.correlations().collect::<Vec<_>>() {
-            self.set_watch_position(correlation, revision);
-        }
-    }
-
-    /// Records that a watch has seen everything up to `upto`.
-    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Revision) {
-        let operation = self.operations.get_mut(&correlation);
-        if let Some(StrongRequest::Watch { after: Some(after), .. }) =
-            operation.map(|operation| &mut operation.request)
-        {
-            *after = upto.max(*after);
-        }
-    }
-
-    /// Ends a watch that has timed out without a change.
-    pub(super) fn end_watch<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        let StrongRequest::Watch { keys, after, .. } = &operation.request else { return };
-        let Some(replica) = self.replicas.get_mut(&operation.shard) else { return };
-        replica.watches.remove(&keys.prefix(), correlation);
-        let upto = replica.state.revision().max(after.unwrap_or_default());
-        self.finish(env, correlation, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::id::Revision;
 
     fn watches(prefixes: &[&'static str]) -> Watches {
         let mut watches = Watches::default();

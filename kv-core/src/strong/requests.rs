@@ -1,0 +1,282 @@
+//! The open requests of this node, from their arrival to their answer.
+//!
+//! A request passes [`validation`], and becomes an [`operation`]. [`Operations`] owns it until it is answered or
+//! times out. It borrows the [`Shards`] to carry it out here ([`local`], [`reader`]), or asks another node
+//! ([`forward`], [`outgoing`]).
+
+mod forward;
+mod local;
+mod operation;
+mod outgoing;
+mod reader;
+mod validation;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use self::operation::{Operation, Phase, unknown_outcome};
+use self::outgoing::Outgoing;
+use super::Env;
+use super::shard::Shards;
+use crate::collections::{Map, Set};
+use crate::model::error::{ReadFault, RequestError, Unavailable};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
+use crate::model::message::CorrelationId;
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::model::request::{Reply, Room};
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
+use crate::requests::{Origin, Requests};
+use crate::storage::disk::Disk;
+use crate::timers::earliest;
+
+/// The maximum number of open operations on a node, not counting watches.
+pub const OPERATIONS_MAX: usize = 20_000;
+
+/// The maximum number of open watches on a node.
+pub const WATCHES_MAX: usize = 1 << 17;
+
+#[derive(Clone, Debug)]
+pub(super) struct Operations {
+    me: NodeId,
+    open: Requests<Box<Operation>>,
+    /// How many of the operations are watches.
+    watches: usize,
+    /// When each waiting operation is tried again.
+    retries: Set<(Mono, CorrelationId)>,
+    /// The requests sent to other nodes, each with the operation that it is for.
+    attempts: Map<CorrelationId, CorrelationId>,
+    pub(super) outgoing: Outgoing,
+}
+
+impl Operations {
+    pub(super) fn new(me: NodeId, incarnation: Incarnation, boot: BootCount) -> Self {
+        Self {
+            me,
+            open: Requests::new(incarnation, boot),
+            watches: 0,
+            retries: Set::new(),
+            attempts: Map::new(),
+            outgoing: Outgoing::default(),
+        }
+    }
+
+    pub(super) fn clients(&self) -> usize {
+        self.open.clients()
+    }
+
+    pub(super) fn watches(&self) -> usize {
+        self.watches
+    }
+
+    pub(super) fn without_watches(&self) -> usize {
+        self.open.len() - self.watches
+    }
+
+    pub(super) fn start<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        origin: Origin,
+        request: StrongRequest,
+        timeout: Option<Micros>,
+        room: Room,
+    ) {
+        let operation = match Operation::new(env, origin, request, timeout, room) {
+            Ok(operation) if self.has_capacity(&operation, env.settings) => operation,
+            Ok(_) => {
+                self.answer(env, origin, Err(StrongRefusal::Error(RequestError::Busy)));
+                return;
+            }
+            Err(error) => {
+                self.answer(env, origin, Err(StrongRefusal::Error(error)));
+                return;
+            }
+        };
+        let correlation = self.open.new_correlation();
+        self.watches += usize::from(operation.is_watch());
+        self.open.insert(correlation, Box::new(operation));
+        self.route(env, shards, correlation);
+    }
+
+    /// Whether another operation may be opened. Watches have their own limit, and the last eighth of it is
+    /// reserved for those that continue. A new watch begins with a `limit` of 0.
+    fn has_capacity(&self, operation: &Operation, settings: &Settings) -> bool {
+        if let StrongRequest::Watch { limit, .. } = operation.request {
+            let reserved = if limit == 0 { WATCHES_MAX / 8 } else { 0 };
+            return self.watches < WATCHES_MAX - reserved;
+        }
+        self.without_watches() < OPERATIONS_MAX && self.open.fits(operation.bytes, settings)
+    }
+
+    /// Handles requests and answers from another member.
+    pub(super) fn on_messages<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        from: NodeId,
+        messages: Vec<StrongMessage>,
+    ) {
+        for message in messages {
+            match message {
+                StrongMessage::Forward { correlation, request, timeout, room } => {
+                    if let Some(origin) = self.open.accept_forwarded(env.layout, from, correlation)
+                    {
+                        self.start(env, shards, origin, *request, Some(timeout), room);
+                    }
+                }
+                StrongMessage::Answer { correlation, result } => {
+                    self.on_answer(env, shards, from, correlation, result.map(|reply| *reply));
+                }
+            }
+        }
+    }
+
+    /// Handles a client that no longer waits. A write that has begun continues.
+    pub(super) fn cancel(&mut self, shards: &mut Shards, id: RequestId) {
+        let Some(correlation) = self.open.detach(id) else { return };
+        let Some(operation) = self.open.get(&correlation) else { return };
+        if let StrongRequest::Watch { shard, keys, .. } = &operation.request {
+            if let Some(replica) = shards.get_mut(*shard) {
+                replica.watches.remove(&keys.prefix(), correlation);
+            }
+            self.forget(correlation);
+        }
+    }
+
+    /// Ends all operations, because this node is no longer a member.
+    pub(super) fn leave(&mut self, out: &mut Outbox) {
+        for operation in self.open.take_all() {
+            if let Origin::Client(id) = operation.origin {
+                out.reply(id, LogPosition::START, Err(operation.removal_error()));
+            }
+        }
+        self.watches = 0;
+        self.retries.clear();
+        self.attempts.clear();
+        self.outgoing.clear();
+    }
+
+    /// Refuses the requests of clients that wait for another attempt, and cannot have taken effect.
+    pub(super) fn recall<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let waiting = self.open.select(|operation| {
+            matches!((operation.origin, operation.phase), (Origin::Client(_), Phase::Waiting(_)))
+                && !operation.in_doubt
+        });
+        for correlation in waiting {
+            let refusal = StrongRefusal::Error(Unavailable::UsersOutdated.into());
+            self.finish(env, correlation, Err(refusal));
+        }
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        earliest(self.open.next_deadline(), self.retries.first().map(|(at, _)| *at))
+    }
+
+    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, shards: &mut Shards) {
+        let now = env.now.mono;
+        while let Some(&(at, correlation)) = self.retries.first()
+            && at <= now
+        {
+            self.retries.pop_first();
+            self.try_again(env, shards, correlation);
+        }
+        while let Some(correlation) = self.open.pop_expired(now) {
+            self.expire(env, shards, correlation);
+        }
+    }
+
+    fn expire<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.open.get(&correlation) else { return };
+        if operation.is_watch() && operation.phase == Phase::Here {
+            self.end_watch(env, shards, correlation);
+            return;
+        }
+        let blocked_by = shards.get(operation.shard).and_then(|it| it.blocked_by().cloned());
+        let error = match (operation.timeout_error(), blocked_by) {
+            (RequestError::Unavailable(_), Some(ReadFault::Unreadable(fault)))
+                if env.layout.holders(operation.shard).count() == 1 =>
+            {
+                Unavailable::OnlyCopyUnreadable(fault.into()).into()
+            }
+            (error, _) => error,
+        };
+        self.fail(env, correlation, error);
+    }
+
+    /// Answers an operation and removes it.
+    fn finish<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        result: Result<StrongReply, StrongRefusal>,
+    ) {
+        let Some(operation) = self.open.get(&correlation) else { return };
+        let in_doubt = operation.in_doubt && operation.has_effect();
+        // An error of the last attempt says nothing about earlier ones that may have taken effect.
+        let result = result.map_err(|refusal| match refusal {
+            StrongRefusal::Error(error) if in_doubt && !operation.is_final(&error) => {
+                StrongRefusal::Error(unknown_outcome())
+            }
+            refusal => refusal,
+        });
+        let origin = operation.origin;
+        self.forget(correlation);
+        self.answer(env, origin, result);
+    }
+
+    fn fail<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        error: RequestError,
+    ) {
+        self.finish(env, correlation, Err(StrongRefusal::Error(error)));
+    }
+
+    fn forget(&mut self, correlation: CorrelationId) {
+        let Some(operation) = self.open.remove(&correlation) else { return };
+        self.watches -= usize::from(operation.is_watch());
+        for attempt in &operation.overdue {
+            self.attempts.remove(attempt);
+        }
+        if let Phase::Forwarded(_, attempt, _) = operation.phase {
+            self.attempts.remove(&attempt);
+        }
+        if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
+            self.retries.remove(&(at, correlation));
+        }
+    }
+
+    fn answer<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        origin: Origin,
+        result: Result<StrongReply, StrongRefusal>,
+    ) {
+        match origin {
+            Origin::Batch { .. } | Origin::Nobody => {}
+            Origin::Client(id) => {
+                let result = result.map(Reply::Strong).map_err(|refusal| match refusal {
+                    StrongRefusal::Error(error) => error,
+                    StrongRefusal::NotHere(_) => RequestError::Busy,
+                });
+                // Applied entries are already durable, so the answer need not wait for a sync.
+                env.out.reply(id, LogPosition::START, result);
+            }
+            Origin::Peer(node, correlation) => {
+                self.outgoing.push(
+                    node,
+                    StrongMessage::Answer { correlation, result: result.map(Box::new) },
+                );
+            }
+        }
+    }
+}

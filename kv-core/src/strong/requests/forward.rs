@@ -1,0 +1,273 @@
+//! Asking another node to carry out a request, and trying again.
+//!
+//! A node carries out a request itself if it can. Otherwise it asks one that can. A node that was asked
+//! never forwards the request: it refuses, and names the leader if it knows it. The node with the client
+//! then tries again while there is time, and only if the request cannot take effect twice.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::Operations;
+use super::operation::{Phase, unknown_outcome};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::RequestError;
+use crate::model::id::{NodeId, ShardId};
+use crate::model::message::CorrelationId;
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::request::strong::StrongReply;
+use crate::model::time::Micros;
+use crate::requests::Origin;
+use crate::storage::disk::Disk;
+use crate::strong::Env;
+use crate::strong::shard::Shards;
+
+/// The first pause between two attempts. It doubles after each failed attempt, up to four times.
+const RETRY_PAUSE: Micros = Micros::from_millis(10);
+
+/// How long to wait for another node's answer before a request is repeated. The wait doubles with each overdue
+/// answer, but is limited to a quarter of the remaining time.
+const ANSWER_WAIT: Micros = Micros::from_millis(500);
+
+/// How long another node waits for changes. It does not learn when the client disconnects.
+const WATCH_WAIT: Micros = Micros::from_millis(10_000);
+
+/// After how many failed attempts a watch is given up: about ten seconds.
+const WATCH_TRIES: u32 = 64;
+
+impl Operations {
+    pub(super) fn forward_to_another<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        leader: Option<NodeId>,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        if let Origin::Peer(..) = operation.origin {
+            let refusal = StrongRefusal::NotHere(leader);
+            self.finish(env, correlation, Err(refusal));
+            return;
+        }
+        let is_available = |node: &NodeId| *node != self.me && env.reachable.contains(node);
+        // A replica that was removed is never told of the next leader, and a leader that is removed steps down.
+        // In these cases, every other attempt goes to another replica.
+        let stays = |node| env.layout.holders(operation.shard).any(|holder| holder == node);
+        let leader = leader
+            .filter(|leader| operation.tries.is_multiple_of(2) || stays(self.me) && stays(*leader));
+        let preferred = operation.hint.take().or(leader);
+        let mut holders: Vec<NodeId> =
+            env.layout.holders(operation.shard).filter(is_available).collect();
+        if !holders.iter().all(|node| env.layout.is_newcomer(*node)) {
+            holders.retain(|node| !env.layout.is_newcomer(*node));
+        }
+        let other = holders.get(operation.tries as usize % holders.len().max(1)).copied();
+        // Try other replicas only if no leader is known.
+        let other = other.filter(|_| leader.is_none());
+        let Some(to) = preferred.filter(is_available).or(other) else {
+            self.retry_later(env, correlation);
+            return;
+        };
+        self.forward(env, correlation, to);
+    }
+
+    fn forward<D>(&mut self, env: &Env<'_, D>, correlation: CorrelationId, to: NodeId) {
+        // Each attempt has its own id, because the receiver drops a request whose id it has seen before.
+        let attempt = self.open.new_correlation();
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let left = operation.deadline - env.now.mono;
+        let wait = Micros((ANSWER_WAIT.0 << operation.overdue.len().min(8)).min(left.0 / 4));
+        let may_retry = operation.is_repeatable() && !operation.is_watch();
+        let retry_at = may_retry.then_some(env.now.mono + wait);
+        operation.phase = Phase::Forwarded(to, attempt, retry_at);
+        self.attempts.insert(attempt, correlation);
+        if let Some(at) = retry_at {
+            self.retries.insert((at, correlation));
+        }
+        let (request, room) = (Box::new(operation.request.clone()), operation.room);
+        // Leave time for the answer that nothing has changed, even on a slow link.
+        let watch_timeout = Micros(left.0 / 2).min(WATCH_WAIT);
+        let timeout = if operation.is_watch() { watch_timeout } else { left };
+        self.outgoing
+            .push(to, StrongMessage::Forward { correlation: attempt, request, timeout, room });
+    }
+
+    /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can
+    /// choose another node.
+    fn retry_later<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        if operation.is_watch() && WATCH_TRIES <= operation.tries {
+            let error = operation.timeout_error();
+            self.fail(env, correlation, error);
+            return;
+        }
+        let at = env.now.mono + Micros(RETRY_PAUSE.0 << operation.tries.min(4));
+        operation.tries = operation.tries.saturating_add(1);
+        operation.phase = Phase::Waiting(at);
+        self.retries.insert((at, correlation));
+    }
+
+    /// Continues after a pause, or after another node has not answered in time.
+    pub(super) fn try_again<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let now = env.now.mono;
+        match self.open.get(&correlation).map(|operation| operation.phase) {
+            Some(Phase::Waiting(at)) if at <= now => self.route(env, shards, correlation),
+            Some(Phase::Forwarded(_, attempt, Some(at))) if at <= now => {
+                self.on_failed_attempt(env, shards, correlation, true, None);
+                if let Some(operation) = self.open.get_mut(&correlation)
+                    && accepts_late_answers()
+                {
+                    operation.overdue.push(attempt);
+                    self.attempts.insert(attempt, correlation);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Retries the operations that wait for a leader of this shard.
+    pub(crate) fn retry_waiting<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        shard: ShardId,
+    ) {
+        let waiting = self.open.select(|operation| {
+            operation.shard == shard && matches!(operation.phase, Phase::Waiting(_))
+        });
+        for correlation in waiting {
+            self.route(env, shards, correlation);
+        }
+    }
+
+    /// Handles a failed attempt. If `is_unknown` is set, it may still take effect. `hint` is the node to
+    /// ask next.
+    pub(crate) fn on_failed_attempt<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+        is_unknown: bool,
+        hint: Option<NodeId>,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        operation.hint = hint.filter(|node| *node != self.me);
+        operation.in_doubt |= is_unknown;
+        if let Phase::Forwarded(_, attempt, _) = operation.phase {
+            self.attempts.remove(&attempt);
+        }
+        operation.phase = Phase::Here;
+        let is_repeatable = operation.is_repeatable();
+        match operation.origin {
+            _ if is_unknown && !is_repeatable => {
+                self.fail(env, correlation, unknown_outcome());
+            }
+            Origin::Peer(..) => {
+                let refusal = match is_unknown {
+                    true if operation.may_take_effect() => StrongRefusal::Error(unknown_outcome()),
+                    _ => StrongRefusal::NotHere(hint),
+                };
+                self.finish(env, correlation, Err(refusal));
+            }
+            // Ask a newly named leader at once, but only after every other failure. Wrong hints could
+            // otherwise cause a busy loop.
+            _ if hint.is_some() && operation.tries.is_multiple_of(2) => {
+                operation.tries += 1;
+                self.route(env, shards, correlation);
+            }
+            _ => self.retry_later(env, correlation),
+        }
+    }
+
+    pub(super) fn on_answer<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        from: NodeId,
+        correlation: CorrelationId,
+        result: Result<StrongReply, StrongRefusal>,
+    ) {
+        let attempt = correlation;
+        let Some(&correlation) = self.attempts.get(&attempt) else { return };
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        if operation.overdue.contains(&attempt) {
+            return self.on_late_answer(env, correlation, result);
+        }
+        if !matches!(operation.phase, Phase::Forwarded(to, ..) if to == from) {
+            return;
+        }
+        match result {
+            Err(StrongRefusal::NotHere(hint)) => {
+                self.on_failed_attempt(env, shards, correlation, false, hint)
+            }
+            Err(StrongRefusal::Error(RequestError::Unknown(_))) => {
+                self.on_failed_attempt(env, shards, correlation, true, None);
+            }
+            result => self.finish(env, correlation, result),
+        }
+    }
+
+    /// Handles the answer to an attempt that has been repeated since. On slow links, every answer is late.
+    fn on_late_answer<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        correlation: CorrelationId,
+        result: Result<StrongReply, StrongRefusal>,
+    ) {
+        match (result, self.open.get_mut(&correlation)) {
+            (Ok(reply), _) => self.finish(env, correlation, Ok(reply)),
+            (Err(StrongRefusal::Error(error)), Some(operation)) if operation.is_final(&error) => {
+                self.fail(env, correlation, error);
+            }
+            (Err(StrongRefusal::NotHere(Some(leader))), Some(operation)) if leader != self.me => {
+                operation.hint = Some(leader);
+            }
+            (Err(_), _) => {}
+        }
+    }
+
+    /// Whether a read or write waits for the answer of a node.
+    pub(crate) fn awaits(&self, node: NodeId) -> bool {
+        self.open.iter().any(|(_, operation)| {
+            !operation.is_watch()
+                && matches!(operation.phase, Phase::Forwarded(to, ..) if to == node)
+        })
+    }
+
+    /// Tries again with the requests in a message that never left.
+    pub(crate) fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        peer: NodeId,
+        messages: &[StrongMessage],
+    ) {
+        for message in messages {
+            if let StrongMessage::Forward { correlation, .. } = message {
+                self.on_answer(env, shards, peer, *correlation, Err(StrongRefusal::NotHere(None)));
+            }
+        }
+    }
+
+    /// Fails all requests to the lost nodes, with an unknown outcome.
+    pub(crate) fn fail_attempts<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        is_lost: impl Fn(NodeId) -> bool,
+    ) {
+        let attempts = self
+            .open
+            .select(|operation| matches!(operation.phase, Phase::Forwarded(to, ..) if is_lost(to)));
+        for correlation in attempts {
+            self.on_failed_attempt(env, shards, correlation, true, None);
+        }
+    }
+}
+
+fn accepts_late_answers() -> bool {
+    !is_injected(Bug::LateAnswerIgnored)
+}

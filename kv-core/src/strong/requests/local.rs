@@ -1,0 +1,279 @@
+//! Carrying out a request on this node: whether its replica can, and what happens when the wait there ends.
+
+use alloc::vec::Vec;
+
+use super::Operations;
+use super::operation::{Need, Phase, change_of};
+use super::reader::Reader;
+use crate::model::error::{Conflict, Invalid, ReadFault, RequestError, Unavailable};
+use crate::model::id::{Index, LogPosition, NodeId, Revision, ShardId};
+use crate::model::message::CorrelationId;
+use crate::model::message::raft::EntryId;
+use crate::model::message::strong::StrongRefusal;
+use crate::model::request::strong::{StrongReply, StrongRequest};
+use crate::model::status::Agreement;
+use crate::raft::Group;
+use crate::storage::disk::Disk;
+use crate::strong::command::Change;
+use crate::strong::placement::era::is_outdated;
+use crate::strong::shard::Shards;
+use crate::strong::shard::leaders::transfer_leadership;
+use crate::strong::shard::proposals::NotProposed;
+use crate::strong::shard::replica::{ShardReplica, Woken};
+use crate::strong::state::{Failure, fitting};
+use crate::strong::{Env, store_key};
+
+impl Operations {
+    /// Carries out an operation here, asks another node, or waits.
+    pub(super) fn route<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let serves = match may_serve(env, operation.shard) {
+            Ok(serves) => serves,
+            Err(error) => return self.fail(env, correlation, error),
+        };
+        let replica = shards.get(operation.shard).filter(|_| serves);
+        let need = operation.need();
+        // A follower that is behind, or has just failed to read, leaves a read to the leader.
+        let keeps_up = need == Need::Fresh
+            && !env.stalled
+            && operation.hint.is_none()
+            && env.groups.unapplied(operation.shard.group()) == 0
+            && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
+        match (need, replica) {
+            (Need::Leader, Some(replica))
+                if replica.leader() == Some(self.me)
+                    && let StrongRequest::MoveLeader { shard, to } = operation.request =>
+            {
+                let result =
+                    match to == self.me || transfer_leadership(env, shard, |node| node == to) {
+                        true => Ok(StrongReply::Leader(self.me)),
+                        false => Err(StrongRefusal::Error(Conflict::NotVoter.into())),
+                    };
+                self.finish(env, correlation, result);
+            }
+            (Need::Leader, Some(replica))
+                if replica.leader() == Some(self.me) && must_wait(env, operation.shard) =>
+            {
+                self.fail(env, correlation, RequestError::Busy);
+            }
+            (Need::Leader, Some(replica))
+                if replica.leader() == Some(self.me) && !replica.awaits_snapshot() =>
+            {
+                self.queue_proposal(env, shards, correlation);
+            }
+            (Need::Fresh, Some(replica))
+                if replica.leader().is_some_and(|leader| {
+                    leader == self.me || (keeps_up && !replica.refuses_entries())
+                }) && !replica.awaits_snapshot() =>
+            {
+                operation.phase = Phase::Here;
+                shards.queue_read(operation.shard, correlation);
+            }
+            (Need::Follower, Some(replica)) if let Some(leader) = replica.leader() => {
+                self.finish(env, correlation, Ok(StrongReply::Leader(leader)));
+            }
+            // A new replica has applied nothing yet, and one without a leader receives no changes.
+            (Need::Replica, Some(replica))
+                if !replica.awaits_snapshot()
+                    && (replica.leader().is_some() || !operation.is_watch())
+                    && replica.transfer.installed() == 0
+                    && Index(0) < replica.state().applied() =>
+            {
+                operation.phase = Phase::Here;
+                self.read(env, shards, correlation);
+            }
+            (_, replica) => {
+                let leader = replica.and_then(ShardReplica::leader);
+                self.forward_to_another(env, correlation, leader);
+            }
+        }
+    }
+
+    /// Lets a write wait for the end of the turn, on the leader of its shard.
+    fn queue_proposal<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(replica) = shards.get(operation.shard) else { return };
+        if let StrongRequest::Transact { transaction, .. } = &operation.request
+            && let mut view = replica.state().view(replica.state().clock(), env.store, &*env.disk)
+            && let Err(error) = view.check_effort(transaction)
+        {
+            return self.fail(env, correlation, error.into());
+        }
+        operation.phase = Phase::Here;
+        shards.queue_write(operation.shard, correlation);
+    }
+
+    /// The change that an open write makes to its shard, and its size.
+    pub(crate) fn change(&self, correlation: CorrelationId) -> Option<(Change, u64)> {
+        let operation = self.open.get(&correlation)?;
+        Some((change_of(operation)?, operation.bytes))
+    }
+
+    /// Handles the result of appending a command to the log of its shard.
+    pub(crate) fn on_proposed<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+        result: Result<EntryId, NotProposed>,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let shard = operation.shard;
+        match result {
+            Ok(entry) => {
+                operation.phase = Phase::InLog;
+                if let Some(replica) = shards.get_mut(shard) {
+                    replica.proposals.on_appended(entry, correlation);
+                }
+            }
+            Err(NotProposed::TooLarge) => self.fail(env, correlation, Invalid::EntrySize.into()),
+            Err(NotProposed::Full) => {
+                self.fail(env, correlation, RequestError::Full);
+            }
+            Err(NotProposed::NotLeader(leader)) => {
+                self.on_failed_attempt(env, shards, correlation, false, leader)
+            }
+            Err(NotProposed::Busy) => self.on_failed_attempt(env, shards, correlation, false, None),
+        }
+    }
+
+    /// Answers the operations that have waited for an entry.
+    pub(crate) fn on_applied<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        woken: Woken,
+    ) {
+        match woken.write {
+            Some((write, Some(answer))) => {
+                self.finish(env, write, answer.map_err(StrongRefusal::Error))
+            }
+            // Another entry is committed at this index, so this one never can be.
+            Some((write, None)) => self.on_failed_attempt(env, shards, write, false, None),
+            None => {}
+        }
+        for read in woken.reads {
+            self.read(env, shards, read);
+        }
+        for watch in woken.watches {
+            self.set_watch_position(watch, woken.before);
+            self.read(env, shards, watch);
+        }
+    }
+
+    /// Answers an operation from the applied entries. A watch without changes continues to wait.
+    pub(crate) fn read<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let now = shards.now();
+        let Some(replica) = shards.get_mut(operation.shard) else { return };
+        if let StrongRequest::Pin { shard, .. } = operation.request {
+            // Applied entries are already durable.
+            let cursor = env.pins.pin(now, store_key::saved(shard), LogPosition::START, env.store);
+            return self.finish(env, correlation, Ok(StrongReply::Pinned(cursor)));
+        }
+        let reply = Reader::new(env, replica, now).answer(&operation.request);
+        if let (
+            StrongRequest::Watch { keys, after: Some(after), limit: 1.., waits: true, .. },
+            Ok(StrongReply::Changes { changes, upto }),
+        ) = (&mut operation.request, &reply)
+            && changes.is_empty()
+            && replica.state().revision() <= *upto
+        {
+            *after = *upto;
+            replica.watches.insert(&keys.prefix(), correlation);
+            return;
+        }
+        let shard = operation.shard;
+        let reply = match reply.and_then(|reply| fitting(reply, operation.room)) {
+            Ok(reply) => Ok(reply),
+            Err(Failure::Refused(error)) => Err(error),
+            Err(Failure::Unreadable(fault)) => {
+                env.out.event((&fault).into());
+                if env.layout.holders(shard).count() > 1 {
+                    // Another replica answers, and this one will get a snapshot.
+                    shards.damage.note(shard, fault);
+                    self.on_failed_attempt(env, shards, correlation, false, None);
+                    return;
+                }
+                Err(match fault {
+                    ReadFault::Unreadable(fault) => {
+                        Unavailable::OnlyCopyUnreadable(fault.into()).into()
+                    }
+                    ReadFault::Undecodable(_) => fault.into(),
+                })
+            }
+        };
+        self.finish(env, correlation, reply.map_err(StrongRefusal::Error));
+    }
+
+    /// Records that all waiting watches have seen everything up to the last applied entry, before the state
+    /// of their shard is dropped. They continue from there.
+    pub(crate) fn save_watch_positions(&mut self, shards: &Shards, shard: ShardId) {
+        let Some(replica) = shards.get(shard) else { return };
+        let revision = replica.state().revision();
+        for correlation in replica.watches.correlations() {
+            self.set_watch_position(correlation, revision);
+        }
+    }
+
+    /// Records that a watch has seen everything up to `upto`.
+    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Revision) {
+        let operation = self.open.get_mut(&correlation);
+        if let Some(StrongRequest::Watch { after: Some(after), .. }) =
+            operation.map(|operation| &mut operation.request)
+        {
+            *after = upto.max(*after);
+        }
+    }
+
+    /// Ends a watch that has timed out without a change.
+    pub(super) fn end_watch<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shards: &mut Shards,
+        correlation: CorrelationId,
+    ) {
+        let Some(operation) = self.open.get(&correlation) else { return };
+        let StrongRequest::Watch { keys, after, .. } = &operation.request else { return };
+        let Some(replica) = shards.get_mut(operation.shard) else { return };
+        replica.watches.remove(&keys.prefix(), correlation);
+        let upto = replica.state().revision().max(after.unwrap_or_default());
+        self.finish(env, correlation, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
+    }
+}
+
+/// Whether a replica on this node may serve a shard. An error means that no other replica may either.
+fn may_serve<D>(env: &Env<'_, D>, shard: ShardId) -> Result<bool, RequestError> {
+    let group = shard.group();
+    match env.checks.agreement(group) {
+        _ if is_outdated(env, shard) => Ok(false),
+        Agreement::Disputed => Err(Unavailable::Disputed { group }.into()),
+        agreement => Ok(!agreement.is_wrong()),
+    }
+}
+
+/// Whether the leader must refuse a new write, because it or every majority is behind with the earlier ones. If it
+/// accepted the write, that might time out with an unknown outcome.
+fn must_wait<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+    let holders = || env.layout.holders(shard);
+    let is_ready = |node: &NodeId| env.reachable.contains(node) && !env.slow.contains(node);
+    let needs_slow = !env.slow.is_empty()
+        && holders().any(|node| env.slow.contains(&node))
+        && 2 * holders().filter(is_ready).count() <= holders().count();
+    (env.store.is_behind() || needs_slow) && !env.stalled
+}

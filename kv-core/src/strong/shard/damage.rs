@@ -1,0 +1,64 @@
+//! Which shards of this node are damaged, and wait for their [recovery](crate::strong::recovery).
+
+use crate::collections::{Map, Set};
+use crate::model::error::ReadFault;
+use crate::model::id::ShardId;
+use crate::outbox::Outbox;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Damage {
+    /// The shards with data that could not be read in this turn.
+    unreadable: Map<ShardId, ReadFault>,
+    /// The shards whose state is damaged or missing, until a snapshot replaces it.
+    damaged: Set<ShardId>,
+}
+
+impl Damage {
+    pub(crate) fn shards(&self) -> &Set<ShardId> {
+        &self.damaged
+    }
+
+    pub(crate) fn contains(&self, shard: ShardId) -> bool {
+        self.damaged.contains(&shard)
+    }
+
+    pub(crate) fn mark(&mut self, shard: ShardId) {
+        self.damaged.insert(shard);
+    }
+
+    pub(crate) fn unmark(&mut self, shard: ShardId) {
+        self.damaged.remove(&shard);
+    }
+
+    /// Marks a shard as damaged if its state is corrupt. If only the disk has failed, it is read again
+    /// later.
+    pub(crate) fn mark_if_corrupt(&mut self, shard: ShardId, fault: &ReadFault) {
+        if fault.is_damage() {
+            self.mark(shard);
+        }
+    }
+
+    /// Like [`Self::mark_if_corrupt`], with an event unless the damage is known.
+    pub(crate) fn report(&mut self, shard: ShardId, fault: &ReadFault, out: &mut Outbox) {
+        if !self.contains(shard) {
+            out.event(fault.into());
+        }
+        self.mark_if_corrupt(shard, fault);
+    }
+
+    /// Keeps a fault until [`Self::mark_noted`].
+    pub(crate) fn note(&mut self, shard: ShardId, fault: ReadFault) {
+        self.unreadable.insert(shard, fault);
+    }
+
+    pub(crate) fn mark_noted(&mut self) {
+        while let Some((shard, fault)) = self.unreadable.pop_first() {
+            self.mark_if_corrupt(shard, &fault);
+        }
+    }
+
+    pub(super) fn forget(&mut self, shard: ShardId) {
+        self.unreadable.remove(&shard);
+        self.unmark(shard);
+    }
+}

@@ -1,0 +1,68 @@
+//! Spreads the leaderships of shards over the members.
+//!
+//! The layout determines a preferred leader for each shard. Any other leader hands over to it once it is healthy
+//! and has caught up. A single shard stays with whoever was elected, because moving it would balance nothing.
+
+use crate::model::id::{NodeId, ShardId};
+use crate::model::time::{Micros, Mono};
+use crate::strong::Env;
+
+/// How long a leader leads before it hands over, and between two attempts. Each attempt pauses writes briefly.
+const TERM_MIN: Micros = Micros::from_millis(10_000);
+
+/// Who leads one shard, as far as this node knows.
+#[derive(Clone, Debug)]
+pub(super) struct Leadership {
+    leader: Option<NodeId>,
+    /// When the leader last changed, or this node last offered the leadership to another.
+    since: Mono,
+}
+
+impl Leadership {
+    pub(super) fn new(leader: Option<NodeId>, since: Mono) -> Self {
+        Self { leader, since }
+    }
+
+    pub(super) fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+
+    pub(super) fn may_offer(&self, me: NodeId, now: Mono) -> bool {
+        self.leader == Some(me) && TERM_MIN <= now - self.since
+    }
+
+    /// Hands over to the preferred leader, if that is ready.
+    pub(super) fn offer<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        preferred: Option<NodeId>,
+    ) {
+        self.since = env.now.mono;
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let successor = group.successor(|node| {
+            preferred == Some(node) && env.reachable.contains(&node) && !env.full.contains(&node)
+        });
+        if let Some(successor) = successor.filter(|successor| group.could_take_over(*successor))
+            && let Some(group) = env.groups.touch(shard.group())
+        {
+            // If the voters are changing, the next attempt will do.
+            let _ = group.transfer(env.now.mono, successor);
+        }
+    }
+}
+
+/// Transfers the leadership of a shard to the suitable voter that has most of the log, because one that lacks the
+/// state might wait for it forever. If the transfer fails, or another one is in progress, the next turn tries
+/// again. Returns whether there is such a voter.
+pub(crate) fn transfer_leadership<D>(
+    env: &mut Env<'_, D>,
+    shard: ShardId,
+    is_suitable: impl Fn(NodeId) -> bool,
+) -> bool {
+    let next = env.groups.get(shard.group()).and_then(|group| group.successor(is_suitable));
+    if let Some((next, group)) = next.zip(env.groups.touch(shard.group())) {
+        let _ = group.transfer(env.now.mono, next);
+    }
+    next.is_some()
+}

@@ -1,0 +1,81 @@
+//! The writes that wait on the leader of a shard: first for the end of the turn, then for the commit of their entries.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use crate::collections::Map;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::{Index, NodeId, Term};
+use crate::model::message::CorrelationId;
+use crate::model::message::raft::EntryId;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Proposals {
+    queued: VecDeque<CorrelationId>,
+    /// Each with the term in which it was proposed.
+    in_log: Map<Index, (Term, CorrelationId)>,
+}
+
+/// Why a command was not appended to a log. Nothing changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NotProposed {
+    /// This node is not the leader. Contains the leader, if it is known.
+    NotLeader(Option<NodeId>),
+    /// The command is too long for a log.
+    TooLarge,
+    /// The disks are full.
+    Full,
+    /// The log cannot accept it now.
+    Busy,
+}
+
+impl Proposals {
+    pub(super) fn push(&mut self, correlation: CorrelationId) {
+        self.queued.push_back(correlation);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<CorrelationId> {
+        self.queued.pop_front()
+    }
+
+    pub(super) fn has_queued(&self) -> bool {
+        !self.queued.is_empty()
+    }
+
+    pub(crate) fn on_appended(&mut self, entry: EntryId, correlation: CorrelationId) {
+        self.in_log.insert(entry.index, (entry.term, correlation));
+    }
+
+    /// Removes the write that was appended at the index of a committed entry, and says whether it is that entry.
+    pub(super) fn take_at(&mut self, entry: EntryId) -> Option<(CorrelationId, bool)> {
+        let (term, correlation) = self.in_log.remove(&entry.index)?;
+        Some((correlation, term == entry.term || is_injected(Bug::IndexReuseAcknowledged)))
+    }
+
+    /// Removes the writes in the log up to an index.
+    pub(crate) fn take_upto(&mut self, upto: Index) -> impl Iterator<Item = CorrelationId> + use<> {
+        let later = self.in_log.split_off(&upto.next());
+        core::mem::replace(&mut self.in_log, later).into_values().map(|(_, write)| write)
+    }
+
+    /// Removes all writes: those that are queued, and those in the log.
+    pub(super) fn take_all(&mut self) -> (VecDeque<CorrelationId>, Vec<CorrelationId>) {
+        let Self { queued, in_log } = core::mem::take(self);
+        (queued, in_log.into_values().map(|(_, write)| write).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_is_committed_only_if_the_entry_at_its_index_has_its_term() {
+        let entry = |term, index| EntryId { term: Term(term), index: Index(index) };
+        let mut proposals = Proposals::default();
+        (1..=3).for_each(|index| proposals.on_appended(entry(1, index), 10 + index));
+        assert!(proposals.take_upto(Index(1)).eq([11]));
+        assert_eq!(proposals.take_at(entry(1, 2)), Some((12, true)));
+        assert_eq!(proposals.take_at(entry(2, 3)), Some((13, false)));
+    }
+}

@@ -1,0 +1,65 @@
+//! Where the state of a shard is in the store, and how much of it is in tables.
+//!
+//! The store records how much of a shard's state is in tables, under a *stream*: a random number that is
+//! drawn for each new copy of the shard. A record about an earlier copy therefore never counts for this
+//! one.
+
+use alloc::vec::Vec;
+
+use crate::format;
+use crate::format::keys::STREAMS;
+use crate::format::strong::Stream;
+use crate::model::id::ShardId;
+use crate::model::ring::layout::FOUNDED_AT;
+use crate::raft::Opened;
+use crate::rng::Rng;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store, Unreadable};
+use crate::strong::store_key;
+
+/// The range of store keys that contains the state of a shard. The end is exclusive.
+pub(crate) fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {
+    (store_key::prefix(shard), store_key::end(shard))
+}
+
+/// Adds the removal of a shard's state from the store to a batch.
+pub(crate) fn remove_state(shard: ShardId, batch: &mut Batch) {
+    let (start, end) = range(shard);
+    batch.remove_range(start, end);
+}
+
+/// About how many bytes the state of a shard takes in tables.
+pub(crate) fn bytes_in_tables(shard: ShardId, store: &Store) -> u64 {
+    let (start, end) = range(shard);
+    store.table_bytes_in(&start, &end)
+}
+
+/// Draws the stream for a new copy of a shard, and adds its record to a batch.
+pub(crate) fn new_stream(shard: ShardId, rng: &mut Rng, batch: &mut Batch) -> u64 {
+    let stream = rng.any();
+    batch.put_record(stream_key(shard), &Stream(stream));
+    stream
+}
+
+/// The key that contains the stream of a shard.
+pub(crate) fn stream_key(shard: ShardId) -> Vec<u8> {
+    [STREAMS, &shard.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn stream_of(
+    shard: ShardId,
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<Option<u64>, Unreadable> {
+    let found = store.peek(&stream_key(shard), disk)?;
+    Ok(found.and_then(|bytes| format::decode(&bytes).ok()).map(|Stream(stream)| stream))
+}
+
+/// Whether the tables contain the state from which the log of a replica continues.
+pub(crate) fn has_state_in_tables(opened: &Opened, stream: u64, store: &Store) -> bool {
+    let base = opened.log().base().index;
+    let needed = opened.installed().map_or(base, |manifest| manifest.last.index);
+    let in_tables = store.flushed_position(stream).unwrap_or_default();
+    // The founder has applied nothing, and its log begins behind an entry that never existed.
+    needed.0 <= in_tables || (needed <= FOUNDED_AT && base == needed)
+}

@@ -1,0 +1,237 @@
+//! One replica of a shard: its state, and the parts that follow each change of that state.
+//!
+//! Only this file changes the state. It knows operations by their ids alone, and returns those that can go on.
+
+use alloc::vec::Vec;
+
+use super::clock::Clock;
+use super::commits::CommitNote;
+use super::compaction::Compaction;
+use super::feed::Feed;
+use super::leaders::Leadership;
+use super::proposals::Proposals;
+use super::reads::Reads;
+use super::snapshot::Transfer;
+use super::ticks::Ticks;
+use super::watches::Watches;
+use crate::collections::Set;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::{ReadFault, RequestError};
+use crate::model::id::{Index, NodeId, Revision, ShardId};
+use crate::model::message::CorrelationId;
+use crate::model::message::raft::Entry;
+use crate::model::request::strong::StrongReply;
+use crate::model::time::{LogTime, Micros, Mono, Now};
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::strong::Env;
+use crate::strong::state::{NotApplied, State};
+
+#[derive(Clone, Debug)]
+pub(crate) struct ShardReplica {
+    state: State,
+    /// The clock of the log, which also runs between entries.
+    clock: Clock,
+    /// Whether a snapshot must replace the state, because part of it is missing or unreadable. Other
+    /// replicas serve the shard until then.
+    awaits_snapshot: bool,
+    /// Whether the latest entries were refused because the disk is full.
+    refuses_entries: bool,
+    /// Why the next committed entry cannot be applied, if that is because of the disk.
+    blocked_by: Option<ReadFault>,
+    ticks: Ticks,
+    compaction: Compaction,
+    pub(super) commit_note: CommitNote,
+    pub(super) leadership: Leadership,
+    pub(crate) proposals: Proposals,
+    pub(crate) reads: Reads,
+    pub(crate) watches: Watches,
+    pub(crate) feed: Feed,
+    pub(crate) transfer: Transfer,
+}
+
+/// The operations that have waited for an entry.
+pub(crate) struct Woken {
+    /// The write that was appended at its index. It has no answer if another entry took that index.
+    pub(crate) write: Option<(CorrelationId, Option<Result<StrongReply, RequestError>>)>,
+    pub(crate) reads: Vec<CorrelationId>,
+    /// The watches that it may concern. No change up to the revision `before` did.
+    pub(crate) watches: Set<CorrelationId>,
+    pub(crate) before: Revision,
+}
+
+impl ShardReplica {
+    pub(super) fn new(state: State, now: Mono) -> Self {
+        Self {
+            clock: Clock::new(state.clock(), now),
+            feed: Feed::starting_after(state.revision()),
+            state,
+            transfer: Transfer::default(),
+            awaits_snapshot: false,
+            refuses_entries: false,
+            blocked_by: None,
+            ticks: Ticks::default(),
+            compaction: Compaction::default(),
+            commit_note: CommitNote::default(),
+            leadership: Leadership::new(None, now),
+            proposals: Proposals::default(),
+            reads: Reads::default(),
+            watches: Watches::default(),
+        }
+    }
+
+    /// A shard whose state will arrive as a snapshot.
+    pub(super) fn without_state(shard: ShardId, stream: u64, now: Mono) -> Self {
+        Self { awaits_snapshot: true, ..Self::new(State::empty(shard, stream), now) }
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.leadership.leader()
+    }
+
+    pub(crate) fn awaits_snapshot(&self) -> bool {
+        self.awaits_snapshot
+    }
+
+    pub(crate) fn refuses_entries(&self) -> bool {
+        self.refuses_entries
+    }
+
+    pub(crate) fn set_refuses_entries(&mut self, refuses: bool) {
+        self.refuses_entries = refuses;
+    }
+
+    pub(crate) fn blocked_by(&self) -> Option<&ReadFault> {
+        self.blocked_by.as_ref()
+    }
+
+    pub(crate) fn log_time(&self, now: Mono) -> LogTime {
+        self.clock.at(now)
+    }
+
+    /// The timestamp for a new entry.
+    pub(super) fn stamp(&self, now: Now) -> LogTime {
+        if is_injected(Bug::WallClockInLog) {
+            return LogTime(now.wall.0).max(self.state.clock());
+        }
+        self.clock.at(now.mono)
+    }
+
+    /// Returns whether the leader has changed. The clock of a new leader continues from the time that the log shows.
+    pub(super) fn set_leader(&mut self, leader: Option<NodeId>, me: NodeId, now: Mono) -> bool {
+        if self.leader() == leader {
+            return false;
+        }
+        self.leadership = Leadership::new(leader, now);
+        self.ticks.on_new_leader();
+        if leader == Some(me) {
+            self.clock = Clock::new(self.state.clock(), now);
+        }
+        true
+    }
+
+    /// Applies the next committed entry. The feed may keep `feed_bytes` of changes.
+    pub(super) fn apply<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        entry: &Entry,
+        feed_bytes: u64,
+    ) -> Result<Woken, NotApplied> {
+        let (before, resumed_at) = (self.state.revision(), self.state.resumed_at());
+        let applied = self.state.apply(entry, env.store, &*env.disk).inspect_err(|error| {
+            if let NotApplied::Unreadable(fault) = error {
+                self.blocked_by = Some(fault.clone());
+            }
+        })?;
+        self.blocked_by = None;
+        self.clock.follow(self.state.clock(), env.now.mono, self.leader() == Some(env.me.node));
+        self.ticks.on_applied(entry.id.index, &applied, &self.state);
+        self.compaction.note_freed(applied.freed);
+        let write = self.proposals.take_at(entry.id);
+        let write = write.map(|(write, is_same)| (write, applied.answer.filter(|_| is_same)));
+        let watches = self.watches.take(&applied.changes);
+        let mut reads = self.reads.take_answerable(self.state.applied());
+        if self.state.resumed_at() != resumed_at {
+            // Watches may have seen changes that are lost, so none may continue.
+            self.feed = Feed::starting_after(self.state.revision());
+            reads.extend(self.watches.take_all());
+        }
+        self.feed.push(applied.changes, feed_bytes);
+        Ok(Woken { write, reads, watches, before })
+    }
+
+    /// Returns whether the shard needs ticks.
+    pub(super) fn review_ticks<D>(&mut self, env: &Env<'_, D>) -> bool {
+        let stamp = (self.leader() == Some(env.me.node)).then(|| self.stamp(env.now));
+        self.ticks.review(env, &self.state, stamp)
+    }
+
+    pub(super) fn time_to_tick(&self, now: Now) -> Option<Micros> {
+        Some(self.ticks.next(&self.state)? - self.stamp(now))
+    }
+
+    pub(super) fn tick_if_due<D>(&mut self, env: &mut Env<'_, D>) {
+        self.ticks.propose_if_due(env, &self.state, self.stamp(env.now));
+    }
+
+    pub(super) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shards: u64) {
+        self.compaction.run(env, &self.state, shards);
+    }
+
+    pub(crate) fn await_snapshot(&mut self) {
+        self.awaits_snapshot = true;
+    }
+
+    /// Continues with an empty state, which a snapshot will fill.
+    pub(super) fn clear(&mut self, stream: u64) {
+        self.transfer.on_cleared();
+        self.state = State::empty(self.state.shard(), stream);
+        self.awaits_snapshot = true;
+    }
+
+    pub(super) fn install_chunk<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        bytes: &[u8],
+        last: Option<Index>,
+    ) -> Result<(), NotApplied> {
+        self.transfer.install_chunk(&self.state, bytes, last, env.store, env.disk)
+    }
+
+    /// Loads the state that a snapshot has installed.
+    pub(super) fn load_installed(
+        &mut self,
+
+        last: Index,
+        store: &Store,
+        disk: &impl Disk,
+        now: Mono,
+    ) -> Result<(), ReadFault> {
+        self.state = State::open(self.state.shard(), self.state.stream(), store, disk)?;
+        self.clock = Clock::new(self.state.clock(), now);
+        self.state.skip_to(last);
+        self.awaits_snapshot = false;
+        self.feed = Feed::starting_after(self.state.revision());
+        Ok(())
+    }
+
+    /// Skips the entries that a snapshot covers. Returns the reads and watches that can go on.
+    pub(super) fn skip_to(&mut self, upto: Index) -> Vec<CorrelationId> {
+        self.state.skip_to(upto);
+        let mut reads = self.reads.take_answerable(self.state.applied());
+        reads.extend(self.watches.take_all());
+        reads
+    }
+
+    /// Ends the transfers, and removes all waiting operations. Returns each with whether it may still take effect.
+    pub(super) fn drop_work(&mut self, store: &mut Store) -> Vec<(CorrelationId, bool)> {
+        core::mem::take(&mut self.transfer).release(store);
+        let (queued, in_log) = self.proposals.take_all();
+        let idle = self.reads.take_all().into_iter().chain(queued).chain(self.watches.take_all());
+        idle.map(|it| (it, false)).chain(in_log.into_iter().map(|it| (it, true))).collect()
+    }
+}

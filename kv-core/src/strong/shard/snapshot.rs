@@ -1,0 +1,285 @@
+//! Snapshots of a shard: making them for replicas that lack entries, and installing received ones.
+//!
+//! A snapshot contains the shard's key range in the store, in order, cut into chunks. Replicas that have
+//! applied the same entries make the same chunks. The sender does not keep the chunks. It keeps a snapshot
+//! of its store and the first key of each chunk. It reads each chunk once to hash it, and again when a
+//! replica needs it. The receiver stores all chunks before it installs the first.
+//!
+//! Both sides handle one chunk at a time, so that a large shard does not delay other work.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::collections::Set;
+use crate::format::Entry;
+use crate::format::strong::Chunk;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
+use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::limit::Limit;
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+use crate::raft::Group;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Direction, Snapshot, Store, Unreadable};
+use crate::strong::state::{NotApplied, State};
+use crate::strong::{Env, store_key};
+use crate::{format, hash};
+
+/// The approximate size of the keys and values in a chunk.
+pub(crate) const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };
+
+/// How long to wait before retrying a failed step.
+const PAUSE: Micros = Micros::from_millis(100);
+
+/// How long a leader waits before it makes another snapshot for full replicas that have refused the last one.
+const PAUSE_IF_FULL: Micros = Micros::from_millis(20_000);
+
+/// That pause is this much longer for each chunk, so that hashing a large shard takes only a small part of the time.
+const PAUSE_PER_CHUNK: Micros = Micros::from_millis(20);
+
+/// The snapshots of one shard that are being made, offered or installed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Transfer {
+    source: Option<Source>,
+    installation: Installation,
+    /// When full replicas that are stuck may get another snapshot.
+    paused_until: Mono,
+    /// When the next step may begin.
+    next_step_at: Mono,
+}
+
+/// A snapshot that this replica makes for others.
+#[derive(Clone, Debug)]
+struct Source {
+    stage: Stage,
+    snapshot: Snapshot,
+    /// The last entry that it covers.
+    last: Index,
+    /// The first key of each chunk.
+    first_keys: Vec<Vec<u8>>,
+    hashes: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Hashing,
+    Hashed,
+    /// Replicas can request it by this id of its manifest.
+    Offered(u64),
+}
+
+/// How far a received snapshot is installed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Installation {
+    #[default]
+    NotBegun,
+    /// The old state is deleted, and no chunk is installed yet.
+    Cleared,
+    Chunks(u32),
+}
+
+impl Transfer {
+    /// As the leader, offers a snapshot to replicas that lack entries, and sends its chunks. Returns whether one was
+    /// requested that [`Self::hash_chunk`] must make first.
+    pub(super) fn send<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        applied: Index,
+    ) -> bool {
+        let is_needed = env.groups.get(shard.group()).is_some_and(Group::has_snapshot_requests);
+        // A copy of a doubtful state would count as a second opinion.
+        if !is_needed && self.source.is_none() || env.checks.is_stopped(shard.group()) {
+            return false;
+        }
+        let Some(group) = env.groups.touch(shard.group()) else { return false };
+        let is_paused = self.pause_for_full_replicas(env.now.mono, group, env.full, env.store);
+        let is_requested = group.take_snapshot_request() && !is_paused;
+        // The group may be ahead, because its latest entries still wait to be applied.
+        let begins = is_requested && group.applied() == applied;
+        if begins {
+            self.begin(shard, applied, env.store);
+        } else if is_requested {
+            group.repeat_snapshot_request();
+        }
+        if let Some(source) = self.source_in(Stage::Hashed) {
+            match group.offer_snapshot(source.last, source.hashes.clone()) {
+                Some(manifest) => source.stage = Stage::Offered(manifest.id()),
+                // No replica needs it any more.
+                None => self.release(env.store),
+            }
+        }
+        while let Some((to, id, number)) = group.next_chunk() {
+            if let Some(source) = self.source_in(Stage::Offered(id))
+                && let Some(first_key) = source.first_keys.get(number as usize)
+                && let Ok((bytes, _)) = read_chunk(
+                    shard,
+                    &source.snapshot,
+                    first_key,
+                    env.settings,
+                    env.store,
+                    &*env.disk,
+                )
+            {
+                group.send_chunk(to, id, number, bytes);
+            }
+        }
+        if group.drop_idle_snapshot() && self.source_in(Stage::Hashing).is_none() {
+            self.release(env.store);
+        }
+        begins
+    }
+
+    /// Hashes one more chunk of the snapshot that is being made, if that is due. Returns whether it was the last.
+    pub(super) fn hash_chunk<D: Disk>(
+        &mut self,
+        env: &Env<'_, D>,
+        shard: ShardId,
+    ) -> Result<bool, Unreadable> {
+        if env.now.mono < self.next_step_at {
+            return Ok(false);
+        }
+        let Some(source) = self.source_in(Stage::Hashing) else { return Ok(false) };
+        let Some(first_key) = source.first_keys.last() else { return Ok(false) };
+        let (bytes, next) =
+            read_chunk(shard, &source.snapshot, first_key, env.settings, env.store, &*env.disk)?;
+        source.hashes.push(hash::of(&bytes));
+        match next {
+            Some(next) => source.first_keys.push(next),
+            None => source.stage = Stage::Hashed,
+        }
+        Ok(source.stage == Stage::Hashed)
+    }
+
+    fn source_in(&mut self, stage: Stage) -> Option<&mut Source> {
+        self.source.as_mut().filter(|source| source.stage == stage)
+    }
+
+    /// Starts to make a snapshot that covers the entries up to `last`, unless one is already being made.
+    fn begin(&mut self, shard: ShardId, last: Index, store: &mut Store) {
+        if self.source_in(Stage::Hashing).is_none() {
+            self.release(store);
+            let first_keys = Vec::from([store_key::prefix(shard).to_vec()]);
+            let (stage, snapshot) = (Stage::Hashing, store.snapshot());
+            self.source = Some(Source { stage, snapshot, last, first_keys, hashes: Vec::new() });
+        }
+    }
+
+    /// Withdraws a snapshot that only full replicas wait for in vain. As long as it is kept, this node cannot reclaim
+    /// the space of anything that is deleted. Returns whether it is too early to make another one.
+    fn pause_for_full_replicas(
+        &mut self,
+        now: Mono,
+        group: &mut Group,
+        full: &Set<NodeId>,
+        store: &mut Store,
+    ) -> bool {
+        if !group.only_stuck_replicas_wait(full) {
+            return false;
+        }
+        if let Some(Source { stage: Stage::Offered(_), hashes, .. }) = &self.source {
+            self.paused_until =
+                now + PAUSE_IF_FULL + Micros(PAUSE_PER_CHUNK.0 * hashes.len() as u64);
+            group.withdraw_snapshot();
+            self.release(store);
+        }
+        now < self.paused_until
+    }
+
+    pub(super) fn release(&mut self, store: &mut Store) {
+        if let Some(source) = self.source.take() {
+            store.release(source.snapshot);
+        }
+    }
+
+    /// Whether the old state has made way for a received snapshot.
+    pub(crate) fn is_installing(&self) -> bool {
+        self.installation != Installation::NotBegun
+    }
+
+    /// How many chunks of a received snapshot are installed. 0 again after the last one.
+    pub(crate) fn installed(&self) -> u32 {
+        if let Installation::Chunks(count) = self.installation { count } else { 0 }
+    }
+
+    pub(super) fn on_cleared(&mut self) {
+        self.installation = Installation::Cleared;
+    }
+
+    /// Installs the next chunk of a received snapshot. The last chunk comes with `last`, the last entry
+    /// that the snapshot covers. After a crash, the installation starts again from the first chunk.
+    pub(super) fn install_chunk(
+        &mut self,
+        state: &State,
+        bytes: &[u8],
+        last: Option<Index>,
+        store: &mut Store,
+        disk: &mut impl Disk,
+    ) -> Result<(), NotApplied> {
+        let mut batch = Batch::default();
+        let Chunk(entries) = format::decode_borrowed(bytes)
+            .map_err(|_| ReadFault::Undecodable("a snapshot of a shard"))?;
+        for Entry { key, value } in entries {
+            if is_left_out(key) {
+                continue;
+            }
+            let mut store_key = store_key::prefix(state.shard()).to_vec();
+            store_key.extend_from_slice(key);
+            batch.put(store_key, value);
+        }
+        let upto = last.unwrap_or_else(|| state.applied());
+        // The chunk is kept until then, so the installation can wait for free space.
+        store
+            .ensure_space(0, disk)
+            .and_then(|()| store.apply_unlogged(&batch, state.stream(), upto.0))
+            .map_err(NotApplied::Refused)?;
+        self.installation = match last {
+            Some(_) => Installation::NotBegun,
+            None => Installation::Chunks(self.installed() + 1),
+        };
+        Ok(())
+    }
+
+    /// Delays the next step after a failure, so that the node does not retry in a busy loop.
+    pub(crate) fn delay(&mut self, now: Mono) {
+        self.next_step_at = now + PAUSE;
+    }
+
+    pub(super) fn next_step_at(&self) -> Mono {
+        self.next_step_at
+    }
+}
+
+fn is_left_out(key: &[u8]) -> bool {
+    is_injected(Bug::SessionsNotInSnapshot) && key.first() == Some(&store_key::SESSIONS)
+}
+
+/// Reads the chunk that begins at a key, and returns it with the first key of the next one.
+fn read_chunk(
+    shard: ShardId,
+    snapshot: &Snapshot,
+    first_key: &[u8],
+    settings: &Settings,
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<(Bytes, Option<Vec<u8>>), Unreadable> {
+    let end = store_key::end(shard);
+    let prefix = store_key::prefix(shard).len();
+    let mut scan = store.scan_at(snapshot, first_key, Some(&end), Direction::Forward);
+    let mut entries: Vec<(Bytes, Bytes)> = Vec::new();
+    let mut bytes = 0;
+    let mut next = None;
+    while let Some(item) = scan.next(disk)? {
+        if settings.limit(CHUNK_BYTES) <= bytes {
+            next = Some(item.key.to_vec());
+            break;
+        }
+        bytes += item.key.len() + item.value.len();
+        let key = item.key.get(prefix..).unwrap_or_default();
+        entries.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(item.value)));
+    }
+    let chunk = Chunk(entries.iter().map(|(key, value)| Entry { key, value }).collect());
+    Ok((Bytes::from(format::encode(&chunk)), next))
+}

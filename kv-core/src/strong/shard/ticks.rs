@@ -1,0 +1,118 @@
+//! Ticks: the entries that a leader appends by itself, to delete what has expired and to remove history.
+
+use super::clock::LAG_MAX;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::{Index, ShardId};
+use crate::model::limit::Limit;
+use crate::model::settings::Setting;
+use crate::model::time::{LogTime, Micros};
+use crate::strong::Env;
+use crate::strong::command::{Change, Command, Retention};
+use crate::strong::full_disk::is_out_of_space;
+use crate::strong::state::{Applied, State};
+
+/// How many keys one tick deletes, and how many events it removes.
+const WORK_PER_TICK: Limit = Limit { usual: 2_000, lowest: 8 };
+
+/// A tick also makes up for what was written since the last one, but does at most this many times its usual work.
+const CATCH_UP_MAX: u32 = 32;
+
+/// For how long history is kept while a minority of the replicas is full. Paged reads still need some.
+const AGE_IF_FULL: Micros = Micros::from_millis(5_000);
+
+/// Decides when one shard needs a tick, and how much that does.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ticks {
+    /// The index of a tick that is in the log and not applied yet.
+    in_log: Option<Index>,
+    /// Whether this replica leads, and a tick should remove history.
+    has_excess_history: bool,
+    /// How many keys clients have changed since the last tick, while the next one was due.
+    changes_while_due: u32,
+}
+
+impl Ticks {
+    /// Notes the work that an entry adds for later ticks. Otherwise, large batches would outpace them.
+    pub(super) fn on_applied(&mut self, index: Index, applied: &Applied, state: &State) {
+        self.in_log.take_if(|tick| *tick <= index);
+        if self.due_at(state).is_none_or(|at| state.clock() < at) {
+            self.changes_while_due = 0;
+        } else if applied.answer.is_some() {
+            self.changes_while_due =
+                self.changes_while_due.saturating_add(applied.changes.len() as u32);
+        }
+    }
+
+    pub(super) fn on_new_leader(&mut self) {
+        self.in_log = None;
+    }
+
+    /// Looks at the history, and returns whether the shard needs ticks. Only its leader has a `stamp`.
+    pub(super) fn review<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        state: &State,
+        stamp: Option<LogTime>,
+    ) -> bool {
+        self.has_excess_history =
+            stamp.is_some_and(|now| state.has_excess_history(retention(env, state.shard()), now));
+        self.due_at(state).is_some()
+    }
+
+    /// When the leader must propose a tick. It proposes none before the last one is applied.
+    pub(super) fn next(&self, state: &State) -> Option<LogTime> {
+        self.due_at(state).filter(|_| self.in_log.is_none())
+    }
+
+    pub(super) fn propose_if_due<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        state: &State,
+        stamp: LogTime,
+    ) {
+        if self.next(state).is_none_or(|at| stamp < at) {
+            return;
+        }
+        let shard = state.shard();
+        let usual = env.settings.limit(WORK_PER_TICK) as u32;
+        let most = usual.saturating_add(core::mem::take(&mut self.changes_while_due));
+        let change =
+            Change::Tick { retention: retention(env, shard), most: most.min(CATCH_UP_MAX * usual) };
+        let command =
+            Command { stamp, keeps_history: !is_out_of_space(env, shard), change }.encode();
+        // If the group refuses it, the next turn tries again.
+        let proposed = env
+            .groups
+            .touch(shard.group())
+            .and_then(|group| group.propose(env.now.mono, command).ok());
+        self.in_log = proposed.map(|entry| entry.index);
+    }
+
+    /// When a tick is due. While something expires, the clock must not fall far behind.
+    fn due_at(&self, state: &State) -> Option<LogTime> {
+        let clock = state.clock();
+        if self.has_excess_history {
+            Some(clock)
+        } else {
+            state.next_expiry().map(|at| at.min(clock + lag_max()))
+        }
+    }
+}
+
+fn lag_max() -> Micros {
+    if is_injected(Bug::LogClockLags) { Micros::from_millis(10_000) } else { LAG_MAX }
+}
+
+/// How much history a shard should keep now.
+fn retention<D>(env: &Env<'_, D>, shard: ShardId) -> Retention {
+    let mut age = env.settings.span(Setting::HistoryMs);
+    if is_out_of_space(env, shard) {
+        age = Micros(0);
+    } else if env.layout.holders(shard).any(|node| env.full.contains(&node)) {
+        age = age.min(AGE_IF_FULL);
+    }
+    Retention {
+        age,
+        bytes: env.settings.get(Setting::HistoryBytes) / env.layout.shards.len().max(1) as u64,
+    }
+}

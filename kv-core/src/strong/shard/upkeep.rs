@@ -1,0 +1,202 @@
+//! The work on the shards that no client asks for. This file picks the shards whose turn it is, and the parts of
+//! their replicas do the work.
+
+use alloc::vec::Vec;
+
+use super::{Shards, records};
+use crate::collections::Set;
+use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::message::CorrelationId;
+use crate::model::time::{Micros, Mono, Now};
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+use crate::strong::Env;
+use crate::strong::state::NotApplied;
+use crate::timers::earliest;
+
+/// The minimum time between two ticks.
+const INTERVAL_MIN: Micros = Micros::from_millis(10);
+
+impl Shards {
+    /// Does what depends on time alone. Call this about once a second.
+    pub(crate) fn review<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        // A compaction loses the changes that it cannot read.
+        self.mark_damaged(|start, end| env.store.has_suspects(start, end));
+        self.balance_leaders(env);
+        self.note_commits(env);
+        let shards: Vec<_> = self.ids().collect();
+        // History may have become too old, or too much for a full disk.
+        shards.iter().for_each(|shard| self.review_ticks(env, *shard));
+        // A shard may have become idle before its state was in tables.
+        shards.iter().for_each(|shard| self.compact_log(env, *shard));
+    }
+
+    /// Offers the shards that this node leads to their preferred leaders.
+    fn balance_leaders<D>(&mut self, env: &mut Env<'_, D>) {
+        let mut preferred = None;
+        for (shard, replica) in self.replicas.iter_mut() {
+            if 1 < env.layout.shards.len()
+                && replica.leadership.may_offer(env.me.node, env.now.mono)
+            {
+                let all = preferred.get_or_insert_with(|| env.layout.preferred_leaders());
+                replica.leadership.offer(env, *shard, all.get(shard.0 as usize).copied().flatten());
+            }
+        }
+    }
+
+    /// Writes the commit indexes that have grown. If that fails, the earlier ones are still true.
+    fn note_commits<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let mut batch = Batch::default();
+        for (shard, replica) in self.replicas.iter_mut() {
+            if !env.store.is_full() {
+                replica.commit_note.update(*shard, replica.state().applied(), &mut batch);
+            }
+        }
+        if !batch.is_empty() {
+            let _ = env.store.apply(&batch, env.disk);
+        }
+    }
+
+    pub(crate) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let shards = self.replicas.len() as u64;
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.compact_log(env, shards);
+    }
+
+    /// Notes whether a shard needs ticks.
+    pub(super) fn review_ticks<D>(&mut self, env: &Env<'_, D>, shard: ShardId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.review_ticks(env) {
+            self.ticking.insert(shard);
+        } else {
+            self.ticking.remove(&shard);
+        }
+    }
+
+    /// Notes when this node must propose the next tick.
+    pub(crate) fn schedule_ticks(&mut self, me: NodeId, now: Now) {
+        let ticking = self.ticking.iter().filter_map(|shard| self.replicas.get(shard));
+        let led = ticking.filter(|replica| replica.leader() == Some(me));
+        let wait = led.filter_map(|replica| replica.time_to_tick(now)).min();
+        let next = wait.map(|wait| now.mono + wait.max(INTERVAL_MIN));
+        // The deadline never moves back. Otherwise, other inputs could postpone it forever.
+        self.tick_at = next.and_then(|at| earliest(self.tick_at, Some(at)));
+    }
+
+    pub(crate) fn propose_ticks<D>(&mut self, env: &mut Env<'_, D>) {
+        if self.tick_at.take_if(|at| *at <= env.now.mono).is_none() {
+            return;
+        }
+        for &shard in &self.ticking {
+            let Some(replica) = self.replicas.get_mut(&shard) else { continue };
+            if replica.leader() == Some(env.me.node) {
+                replica.tick_if_due(env);
+            }
+        }
+    }
+
+    pub(crate) fn transferring(&self) -> &Set<ShardId> {
+        &self.transferring
+    }
+
+    /// When the next step of any snapshot is due.
+    pub(super) fn next_step(&self) -> Option<Mono> {
+        let replicas = self.transferring.iter().filter_map(|shard| self.replicas.get(shard));
+        replicas.map(|replica| replica.transfer.next_step_at().max(self.now)).min()
+    }
+
+    pub(crate) fn send_snapshot<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.transfer.send(env, shard, replica.state().applied()) {
+            self.transferring.insert(shard);
+        }
+    }
+
+    /// Hashes one more chunk of each snapshot that is being made.
+    pub(crate) fn make_snapshots<D: Disk>(&mut self, env: &Env<'_, D>) {
+        for shard in self.transferring.iter().copied().collect::<Vec<_>>() {
+            let Some(replica) = self.replicas.get_mut(&shard) else { continue };
+            match replica.transfer.hash_chunk(env, shard) {
+                Ok(false) => {}
+                Ok(true) => _ = self.transferring.remove(&shard),
+                Err(fault) => {
+                    // The error may be temporary, so the same chunk is tried again.
+                    replica.transfer.delay(self.now);
+                    self.damage.note(shard, fault.into());
+                }
+            }
+        }
+    }
+
+    /// Empties a shard whose state was deleted from the store.
+    pub(crate) fn clear(&mut self, shard: ShardId, stream: u64) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.clear(stream);
+        self.ticking.remove(&shard);
+    }
+
+    /// Installs the next chunk of a snapshot. The final one comes with the `last` entry that the snapshot covers.
+    pub(crate) fn install_chunk<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        bytes: &[u8],
+        last: Option<Index>,
+    ) -> Result<(), NotApplied> {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
+        replica.install_chunk(env, bytes, last)?;
+        let Some(last) = last else {
+            self.transferring.insert(shard);
+            return Ok(());
+        };
+        self.transferring.remove(&shard);
+        replica.load_installed(last, env.store, &*env.disk, self.now)?;
+        // The received chunks can be removed once the state is in tables.
+        env.store.flush();
+        Ok(())
+    }
+
+    pub(crate) fn delay_transfer(&mut self, shard: ShardId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.transfer.delay(self.now);
+    }
+
+    /// Continues behind an installed snapshot. Returns the reads and watches that can go on.
+    pub(crate) fn skip_to(&mut self, shard: ShardId, upto: Index) -> Vec<CorrelationId> {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return Vec::new() };
+        let reads = replica.skip_to(upto);
+        if replica.state().next_expiry().is_some() {
+            self.ticking.insert(shard);
+        }
+        reads
+    }
+
+    /// Serves the checks of the shards that have no entry left to apply.
+    pub(crate) fn digest_idle_shards<D>(&self, env: &mut Env<'_, D>) {
+        for shard in env.checks.waiting().filter_map(ShardId::of_group).collect::<Vec<_>>() {
+            if let Some(group) = env.groups.get(shard.group())
+                && env.groups.unapplied(shard.group()) == 0
+            {
+                let applied = group.applied();
+                self.digest_if_wanted(env, shard, applied);
+            }
+        }
+    }
+
+    /// Lets a check hash the state, if it waits for the entry that was applied last.
+    pub(crate) fn digest_if_wanted<D>(&self, env: &mut Env<'_, D>, shard: ShardId, applied: Index) {
+        let Some(at) = env.checks.wanted_at(shard.group()).filter(|at| *at <= applied) else {
+            return;
+        };
+        let Some(group) = env.groups.get(shard.group()) else { return };
+        let is_there = self.get(shard).is_some_and(|replica| {
+            at == applied && replica.state().applied() <= at && !replica.awaits_snapshot()
+        });
+        if is_there && group.to_install().is_none() && !self.damage.contains(shard) {
+            let (start, end) = records::range(shard);
+            env.checks.digest_range(group, (&start, &end), env.store);
+        } else {
+            env.checks.digest_value(group, None);
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! How operations pass through the Raft groups of their shards.
+//!
+//! Writes and reads gather during a turn of the shell. When the turn ends, [`Strong::submit`] appends the
+//! writes to the shard's log and starts one round for all reads. [`Strong::process_results`] applies what
+//! is committed, and answers the operations. The Raft groups of all shards share one write and one sync
+//! ([`Groups`](crate::raft::groups::Groups)).
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::shard::Proposal;
+use super::shard::proposals::NotProposed;
+use super::shard::replica::ShardReplica;
+use super::state::NotApplied;
+use super::{Env, Strong};
+use crate::model::id::{Index, ShardId};
+use crate::model::message::raft::EntryId;
+use crate::raft::{ProposeError, ReadId};
+use crate::storage::disk::Disk;
+
+impl Strong {
+    /// Passes the writes and reads that have gathered to the Raft groups of their shards. They are written
+    /// and sent when the groups settle.
+    pub fn submit<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.shards.set_now(env.now.mono);
+        if self.turn_ended {
+            let proposals = self.shards.next_proposals(env, |write| self.operations.change(write));
+            let mut bytes = 0;
+            for Proposal { shard, correlation, command } in proposals {
+                let result = self.propose(env, shard, command, &mut bytes);
+                self.operations.on_proposed(env, &mut self.shards, correlation, result);
+            }
+        }
+        self.shards.propose_ticks(env);
+        if self.turn_ended {
+            self.shards.start_rounds(env);
+        }
+    }
+
+    /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
+    pub fn process_results<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.shards.set_now(env.now.mono);
+        self.follow_checks(env);
+        let mut active = self.shards.transferring().clone();
+        active.extend(env.groups.take_active().into_iter().filter_map(ShardId::of_group));
+        for shard in active {
+            if self.shards.follow_leader(env, shard) {
+                self.operations.retry_waiting(env, &mut self.shards, shard);
+            }
+            self.install_snapshot(env, shard);
+            self.shards.compact_log(env, shard);
+            self.shards.send_snapshot(env, shard);
+        }
+        self.apply_committed(env);
+        self.shards.digest_idle_shards(env);
+        while let Some((group, ReadId(round), result)) = env.groups.next_read() {
+            if let Some(shard) = ShardId::of_group(group) {
+                self.on_round(env, shard, round, result.ok());
+            }
+        }
+        self.recover_damaged(env);
+        if core::mem::take(&mut self.turn_ended) {
+            self.operations.outgoing.send(env.out);
+        }
+        self.shards.schedule_ticks(env.me.node, env.now);
+    }
+
+    /// Appends a command to the log of a shard that this node leads. `pending` is the size of the commands
+    /// of this turn so far.
+    fn propose<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        command: Bytes,
+        pending: &mut u64,
+    ) -> Result<EntryId, NotProposed> {
+        let space = self.space.check(env, shard, &command, pending);
+        let group = env.groups.touch(shard.group()).ok_or(NotProposed::Busy)?;
+        space?;
+        // A leader that has lost its vote steps down next, and would never learn the outcome.
+        if !group.membership().is_voter(group.me()) {
+            return Err(NotProposed::Busy);
+        }
+        group.propose(env.now.mono, command).map_err(|error| match error {
+            ProposeError::NotLeader(leader) => {
+                NotProposed::NotLeader(leader.map(|leader| leader.node))
+            }
+            ProposeError::TooLarge => NotProposed::TooLarge,
+            ProposeError::Busy | ProposeError::Stuck => NotProposed::Busy,
+        })
+    }
+
+    /// Handles the result of a round: the entry that must be applied first, or `None` if the leader did not
+    /// confirm it.
+    fn on_round<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        shard: ShardId,
+        round: u64,
+        result: Option<Index>,
+    ) {
+        let leader = self.shards.get(shard).and_then(ShardReplica::leader);
+        for read in self.shards.end_round(shard, round, result).unwrap_or_default() {
+            match result {
+                Some(_) => self.operations.read(env, &mut self.shards, read),
+                None => {
+                    self.operations.on_failed_attempt(env, &mut self.shards, read, false, leader)
+                }
+            }
+        }
+    }
+
+    /// Applies the committed entries of all shards, and answers the operations that have waited for them.
+    fn apply_committed<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let waiting = env.groups.with_committed().filter_map(ShardId::of_group);
+        for shard in waiting.collect::<Vec<_>>() {
+            while let Some(entry) = env.groups.next_committed(shard.group()) {
+                self.shards.digest_if_wanted(env, shard, entry.id.index.previous());
+                match self.shards.apply(env, shard, &entry) {
+                    Ok(Some(woken)) => self.operations.on_applied(env, &mut self.shards, woken),
+                    Ok(None) => {}
+                    Err(error) => {
+                        env.groups.put_back(env.now.mono, shard.group(), entry);
+                        if let NotApplied::Unreadable(fault) = error {
+                            self.shards.damage.report(shard, &fault, env.out);
+                        }
+                        break;
+                    }
+                }
+            }
+        }
+    }
+}
