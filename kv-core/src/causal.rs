@@ -1,7 +1,7 @@
 //! The causally consistent keyspace: no client sees an effect without its cause.
 //!
 //! One rule gives this guarantee, whatever the shards are and whoever knows them: a replica serves a request
-//! only if it has everything in the request's context that concerns the key's partition ([`serve`]). Until
+//! only if it has everything in the request's context that concerns the key's partition ([`replica`]). Until
 //! then, the request waits ([`forward`]). All else only makes sure that the wait ends:
 //!
 //! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
@@ -14,6 +14,9 @@
 //! Shards change through the metadata group ([`changes`]). Until somebody uses the keyspace, it has no shards,
 //! no timers and no messages.
 //!
+//! [`Causal`] only passes each input on: the [`Router`] has the requests that wait, the [`Replica`] has the data, and
+//! [`Changes`] has the proposals.
+//!
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
 //! Settle for Eventual" (2011).
 
@@ -23,23 +26,23 @@ mod changes;
 mod copy;
 mod forward;
 mod lag;
-mod serve;
+mod replica;
 mod stable;
 mod state;
 pub mod stored;
+mod timers;
 mod tombstones;
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::collections::{Map, Set};
-use crate::format::causal::State;
-use crate::model::causality::{Actor, Span};
-use crate::model::id::{BootCount, Generation, Incarnation, LogPosition, NodeId, RequestId};
+use crate::collections::Set;
+use crate::model::id::{
+    BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, RequestId,
+};
 use crate::model::limit::Limit;
 use crate::model::message::Message;
-use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::message::causal::CausalMessage;
 use crate::model::request::Room;
 use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
@@ -48,29 +51,18 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::pins::Pins;
-use crate::requests::{Origin, Requests};
+use crate::requests::Origin;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::timers::TimerTable;
-use forward::Operation;
+use changes::Changes;
+use forward::Router;
+use replica::Replica;
 
 /// The maximum number of requests that wait on a node.
 pub const OPERATIONS_MAX: usize = 10_000;
 
 /// How many of these are reserved for changes of the sharding.
 const CHANGES_MAX: usize = 100;
-
-/// How often a node repeats its requests and checks deadlines while anything waits.
-const BUSY_TICK: Micros = Micros::from_millis(100);
-
-/// How often a replica otherwise asks another one what it has missed.
-const IDLE_TICK: Micros = Micros::from_millis(500);
-
-/// The slot of the timer for both ticks.
-const TICK_TIMER: usize = 0;
-
-/// The slot of the timer that ends a turn of the shell. The writes of one turn are broadcast together.
-const TURN_TIMER: usize = 1;
 
 /// The size after which a list of writes continues in another message, in bytes.
 const MESSAGE_BYTES: Limit = Limit { usual: 512 << 10, lowest: 2 << 10 };
@@ -106,38 +98,17 @@ pub struct Env<'a, D> {
 /// The machine of the causal keyspace on one node.
 #[derive(Clone, Debug, Default)]
 pub struct Causal {
-    me: NodeId,
-    /// What this node writes as. `None` if it is in no shard, or not ready.
-    actor: Option<Actor>,
-    /// Whether the state has been read, is intact, and belongs to the current generation.
-    ready: bool,
-    state: State,
-    /// The log position of the state. Nothing that depends on it leaves before it is durable.
-    state_at: LogPosition,
-    /// The log position from which on the progress of this replica may be reported.
-    progress_at: LogPosition,
-    operations: Requests<Operation>,
-    changes: Map<RequestId, changes::Pending>,
-    proposals: Vec<ShardingChange>,
-    /// The latest writes of each replica of the shard.
-    backlogs: Map<Actor, broadcast::Backlog>,
-    /// The writes of this turn.
-    unsent: Vec<Arc<Update>>,
-    /// The replica that was last asked what this one has missed.
-    asked: NodeId,
-    /// The members from which this node is copying.
-    copies: Map<NodeId, copy::Copying>,
-    stability: stable::Stability,
-    tombstones: tombstones::Tombstones,
-    lag: lag::Lag,
-    timers: TimerTable<2>,
+    replica: Replica,
+    router: Router,
+    changes: Changes,
 }
 
 impl Causal {
     /// Creates the machine of a node that has just been opened.
     #[must_use]
     pub fn new(me: NodeId, incarnation: Incarnation, boot: BootCount) -> Self {
-        Self { me, operations: Requests::new(incarnation, boot), ..Self::default() }
+        let router = Router::new(incarnation, boot);
+        Self { replica: Replica::new(me), router, changes: Changes::default() }
     }
 
     /// Starts a client's request.
@@ -150,10 +121,20 @@ impl Causal {
         room: Room,
     ) {
         let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
-        match request {
-            CausalRequest::Reshard(count) => self.reshard(env, id, count, timeout),
-            CausalRequest::Change(change) => self.request_change(env, id, change, timeout),
-            request => self.start(env, Origin::Client(id), request, timeout, room),
+        let change = match request {
+            CausalRequest::Reshard(count) => changes::reshard(env, count as usize),
+            CausalRequest::Change(change) => Ok(change),
+            request => {
+                let origin = Origin::Client(id);
+                if self.router.start(env, &mut self.replica, origin, request, timeout, room) {
+                    self.changes.start_keyspace();
+                }
+                return;
+            }
+        };
+        match change.and_then(|change| self.changes.request(env, id, change, timeout)) {
+            Ok(()) => self.replica.timers().tick_soon(env.now.mono),
+            Err(error) => env.out.reply(id, LogPosition::START, Err(error)),
         }
     }
 
@@ -164,48 +145,58 @@ impl Causal {
         from: NodeId,
         message: CausalMessage,
     ) {
-        let current = Some(self.state.generation).filter(|_| self.ready);
+        let Self { replica, router, changes } = self;
+        let claims = replica.claims();
+        let current = Some(claims.state().generation).filter(|_| claims.is_ready());
+        let new_id = &mut || router.new_correlation();
         match message {
             CausalMessage::Forward { correlation, request, timeout, room } => {
-                if let Some(origin) =
-                    self.operations.accept_forwarded(env.layout, from, correlation)
+                if let Some(origin) = router.accept(env.layout, from, correlation)
+                    && router.start(env, replica, origin, *request, timeout, room)
                 {
-                    self.start(env, origin, *request, timeout, room);
+                    changes.start_keyspace();
                 }
             }
             CausalMessage::Answer { correlation, result } => {
-                self.on_answer(env, from, correlation, result)
+                router.on_answer(env, from, correlation, result)
             }
-            CausalMessage::Updates(updates) => self.on_updates(env, updates),
+            CausalMessage::Updates(updates) if claims.actor().is_some() => {
+                replica.on_updates(env, updates);
+                router.resume(env, replica);
+                if replica.held() > 0 {
+                    replica.timers().tick_soon(env.now.mono);
+                }
+            }
             CausalMessage::Have(generation, seen) if Some(generation) == current => {
-                self.stability.note_durable(from, seen.at(self.span().start));
-                self.note_report(env, from, &seen);
-                self.on_have(env, from, *seen);
+                replica.on_have(env, from, *seen);
             }
-            CausalMessage::Behind => self.copy_from(env, from),
+            CausalMessage::Behind => replica.copy_from(env, from, new_id),
             CausalMessage::Copy { correlation, generation, start, seen }
                 if Some(generation) == current =>
             {
-                self.on_copy(env, from, correlation, &start, &seen);
+                replica.on_copy(env, from, correlation, &start, &seen);
             }
             CausalMessage::Page { correlation, updates, next, seen } => {
-                self.on_page(env, (from, correlation), &updates, next, *seen);
+                if replica.on_page(env, (from, correlation), &updates, next, *seen, new_id) {
+                    router.resume(env, replica);
+                }
             }
             CausalMessage::Stable(generation, writes) if Some(generation) == current => {
-                self.stability.note_stable(&writes);
+                replica.on_stable(&writes);
             }
             CausalMessage::AskLatest { correlation, generation }
                 if Some(generation) == current
                     || generation.max(env.layout.causal.generation) == Generation(0) =>
             {
-                let seen = Box::new(self.state.seen.clone());
-                send(env.out, from, self.state_at, CausalMessage::Latest { correlation, seen });
+                let seen = Box::new(claims.state().seen.clone());
+                send(env.out, from, claims.state_at(), CausalMessage::Latest { correlation, seen });
             }
             CausalMessage::Latest { correlation, seen } => {
-                self.on_latest(env, from, correlation, &seen)
+                router.on_latest(env, replica, from, correlation, &seen)
             }
             // The sender tries again, and by then both may be in the same generation.
-            CausalMessage::Have(..)
+            CausalMessage::Updates(_)
+            | CausalMessage::Have(..)
             | CausalMessage::Copy { .. }
             | CausalMessage::Stable(..)
             | CausalMessage::AskLatest { .. } => {}
@@ -215,97 +206,123 @@ impl Causal {
     /// Whether a message shows a write of this node that it no longer has. It would use that dot again.
     #[must_use]
     pub fn proves_loss(&self, message: &CausalMessage) -> bool {
-        let (CausalMessage::Have(generation, seen), Some(me)) = (message, self.actor) else {
+        let claims = self.replica.claims();
+        let (CausalMessage::Have(generation, seen), Some(me)) = (message, claims.actor()) else {
             return false;
         };
         *generation == me.generation
-            && self.state.next(me).counter < seen.at(me.span.start).next(me).counter
+            && claims.state().next(me).counter < seen.at(me.span.start).next(me).counter
     }
 
     /// Continues under a new layout, or one with new reports.
     pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        self.follow_layout(env);
-        self.answer_changes(env);
-        self.resume(env);
+        self.replica.follow_layout(env, &mut || self.router.new_correlation());
+        self.changes.answer(env);
+        self.router.resume(env, &mut self.replica);
         if !env.layout.causal.shards.is_empty() {
-            self.tick_soon(env.now);
+            self.replica.timers().tick_soon(env.now.mono);
         }
     }
 
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        self.replica.next_deadline()
     }
 
     /// Broadcasts the writes of this turn, and repeats what has not succeeded yet.
     pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        if self.timers.take_due(TURN_TIMER, env.now.mono) {
-            self.broadcast(env);
-            self.salvage(env);
+        let (now, sharding) = (env.now.mono, &env.layout.causal);
+        if self.replica.timers().take_turn(now) {
+            self.replica.end_turn(env);
         }
-        if !self.timers.take_due(TICK_TIMER, env.now.mono) {
+        if !self.replica.timers().take_tick(now) {
             return;
         }
-        self.maintain(env);
-        self.continue_copies(env);
-        self.apply_held(env);
-        self.ask_for_missing(env);
-        self.advance_stability(env);
-        let _ = self.remove_tombstones(env);
-        self.expire(env);
-        self.resume(env);
-        self.answer_changes(env);
-        self.repeat_proposals(env);
-        if self.operations() > 0 || self.held() > 0 || !env.layout.causal.is_settled() {
-            self.tick_soon(env.now);
-        } else if !env.layout.causal.shards.is_empty() {
-            self.timers.set_by(TICK_TIMER, env.now.mono + IDLE_TICK);
+        self.replica.tick(env, &mut || self.router.new_correlation());
+        self.router.expire(env, &mut self.replica);
+        self.router.resume(env, &mut self.replica);
+        self.changes.answer(env);
+        self.changes.repeat_proposals(env, self.replica.claims(), self.router.needs_shards());
+        if self.operations() > 0 || self.held() > 0 || !sharding.is_settled() {
+            self.replica.timers().tick_soon(now);
+        } else if !sharding.shards.is_empty() {
+            self.replica.timers().tick_later(now);
+        }
+    }
+
+    /// Chooses another replica for a request if the message that forwarded it never left.
+    pub fn on_unsent<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        peer: NodeId,
+        message: &CausalMessage,
+    ) {
+        if let CausalMessage::Forward { correlation, .. } = message {
+            self.router.on_answer(env, peer, *correlation, None);
+            self.router.resume(env, &mut self.replica);
+        }
+    }
+
+    /// Stops waiting for the answers of a replica, because the link to it was lost.
+    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+        self.router.on_link_down(env, &mut self.replica, peer);
+    }
+
+    /// Handles damage that a check in the background has found in a table.
+    pub fn on_damaged_file<D>(&mut self, env: &mut Env<'_, D>, file: FileId) {
+        let (start, end) = stored::range();
+        if self.replica.claims().is_ready() && env.store.uses_file(file, &start, &end) {
+            self.replica.on_damage(env);
         }
     }
 
     /// Takes the changes that the node should propose to the metadata group. They are repeated if they fail.
     pub fn take_proposals(&mut self) -> Vec<ShardingChange> {
-        core::mem::take(&mut self.proposals)
+        self.changes.take_proposals()
     }
 
     /// Forgets a client that no longer waits.
     pub fn cancel(&mut self, id: RequestId) {
-        self.operations.cancel(id);
-        self.changes.remove(&id);
+        self.router.cancel(id);
+        self.changes.cancel(id);
     }
 
     /// Ends all requests, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
-        for operation in self.operations.take_all() {
-            operation.give_up(out);
-        }
-        for id in core::mem::take(&mut self.changes).into_keys() {
-            out.reply(id, LogPosition::START, Err(changes::unconfirmed()));
-        }
-        self.stop();
-        self.timers = TimerTable::default();
+        self.router.give_up_all(out);
+        self.changes.give_up_all(out);
+        self.replica.leave();
     }
 
     /// The number of requests that wait.
     #[must_use]
     pub fn operations(&self) -> usize {
-        self.operations.len() + self.changes.len()
+        self.router.len() + self.changes.len()
     }
 
-    /// The partitions of this node's shard.
-    fn span(&self) -> Span {
-        self.actor.map(|actor| actor.span).unwrap_or_default()
+    /// Whether a request that this node has forwarded waits for the answer of a member.
+    #[must_use]
+    pub fn awaits(&self, node: NodeId) -> bool {
+        self.router.awaits(node)
     }
 
-    /// The other replicas of a partition that can be reached.
-    fn peers<D>(&self, env: &Env<'_, D>, partition: u16) -> Vec<NodeId> {
-        let replicas = env.layout.causal.replicas(partition);
-        replicas.filter(|node| *node != self.me && env.reachable.contains(node)).collect()
+    /// The number of writes that have arrived before what they depend on.
+    #[must_use]
+    pub fn held(&self) -> usize {
+        self.replica.held()
     }
 
-    fn tick_soon(&mut self, now: Now) {
-        self.timers.set_by(TICK_TIMER, now.mono + BUSY_TICK);
+    /// The number of writes that another replica has reported and this one lacks.
+    #[must_use]
+    pub fn lag(&self) -> u64 {
+        self.replica.lag().writes(self.replica.claims())
+    }
+
+    /// Whether this replica does not keep up with another one that is up.
+    #[must_use]
+    pub fn is_behind(&self, layout: &Layout, is_up: impl Fn(NodeId) -> bool) -> bool {
+        self.replica.lag().is_behind(self.replica.claims(), layout, is_up)
     }
 }
 

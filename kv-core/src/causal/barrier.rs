@@ -4,7 +4,10 @@
 //! reads the page, it asks all others of its shard what they have, and waits until it has that, too. A node that knows
 //! no shards asks all members. They answer only if they know none either.
 
-use super::{BUSY_TICK, Causal, Env, send};
+use super::copy::Copies;
+use super::state::Claims;
+use super::timers::BUSY_TICK;
+use super::{Env, send};
 use crate::collections::Set;
 use crate::model::causality::{Seen, Span};
 use crate::model::error::Unavailable;
@@ -26,6 +29,22 @@ pub(super) struct Barrier {
 }
 
 impl Barrier {
+    pub(super) fn new<D>(env: &Env<'_, D>, me: NodeId, correlation: CorrelationId) -> Self {
+        let (sharding, generation) = (&env.layout.causal, env.layout.causal.generation);
+        let must_answer = |node: &NodeId| {
+            *node != me
+                && (sharding.shards.is_empty() || sharding.shard_of(*node) == sharding.shard_of(me))
+        };
+        let nodes = env.layout.members.keys().chain(sharding.shards.iter().flatten());
+        let silent = nodes.copied().filter(must_answer).collect();
+        Self { correlation, generation, silent, needed: Seen::default(), ask_at: env.now.mono }
+    }
+
+    /// A barrier holds only within this generation.
+    pub(super) fn generation(&self) -> Generation {
+        self.generation
+    }
+
     /// Records what a replica has, if this barrier has asked for it.
     pub(super) fn on_latest(
         &mut self,
@@ -38,43 +57,22 @@ impl Barrier {
             self.needed.merge(seen, span);
         }
     }
-}
 
-impl Causal {
     /// Whether this replica has every write of its shard that was acknowledged before the first call. Fails if it
     /// needs a member that cannot be reached.
     pub(super) fn passes<D>(
         &mut self,
         env: &mut Env<'_, D>,
-        barrier: &mut Option<Barrier>,
+        claims: &Claims,
+        copies: &Copies,
     ) -> Result<bool, Unavailable> {
-        let (sharding, span) = (&env.layout.causal, self.span());
-        let generation = sharding.generation;
-        let must_answer = |node: &NodeId| {
-            *node != self.me
-                && (sharding.shards.is_empty()
-                    || sharding.shard_of(*node) == sharding.shard_of(self.me))
-        };
-        barrier.take_if(|barrier| barrier.generation != generation);
-        let barrier = barrier.get_or_insert_with(|| Barrier {
-            correlation: self.operations.new_correlation(),
-            generation,
-            silent: env
-                .layout
-                .members
-                .keys()
-                .chain(sharding.shards.iter().flatten())
-                .copied()
-                .filter(must_answer)
-                .collect(),
-            needed: Seen::default(),
-            ask_at: env.now.mono,
-        });
+        let (sharding, span, generation) = (&env.layout.causal, claims.span(), self.generation);
         // After a change of the shards, any member may hold writes from before.
-        let has_earlier = sharding.shards.is_empty() || self.state.seen.floor(span) == generation;
-        let sources = self.copies.keys().filter(|_| !has_earlier);
+        let has_earlier =
+            sharding.shards.is_empty() || claims.state().seen.floor(span) == generation;
+        let sources = copies.sources().filter(|_| !has_earlier);
         let is_down = |node: &&NodeId| !env.reachable.contains(node);
-        let down = barrier
+        let down = self
             .silent
             .iter()
             .chain(sources)
@@ -84,16 +82,16 @@ impl Causal {
             return Err(Unavailable::ReplicaMissing { member: member.name.as_str().into() });
         }
         // The writes of a member that was removed are lost for good, unless another replica has them.
-        barrier.silent.retain(|node| env.layout.members.contains_key(node));
-        if barrier.ask_at <= env.now.mono {
-            barrier.ask_at = env.now.mono + BUSY_TICK;
-            let request = CausalMessage::AskLatest { correlation: barrier.correlation, generation };
-            for &node in barrier.silent.iter() {
+        self.silent.retain(|node| env.layout.members.contains_key(node));
+        if self.ask_at <= env.now.mono {
+            self.ask_at = env.now.mono + BUSY_TICK;
+            let request = CausalMessage::AskLatest { correlation: self.correlation, generation };
+            for &node in self.silent.iter() {
                 send(env.out, node, LogPosition::START, request.clone());
             }
         }
         Ok(has_earlier
-            && barrier.silent.is_empty()
-            && self.state.seen.includes(&barrier.needed, span))
+            && self.silent.is_empty()
+            && claims.state().seen.includes(&self.needed, span))
     }
 }

@@ -12,17 +12,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::{Causal, Env, IDLE_TICK, MESSAGE_BYTES, TURN_TIMER, send};
+use super::state::Claims;
+use super::timers::IDLE_TICK;
+use super::{Env, MESSAGE_BYTES, send};
 use crate::collections::Map;
 use crate::format::causal::State;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::causality::{CausalDot, Seen, partition_of};
-use crate::model::error::RequestError;
+use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::memory;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::time::{Micros, Mono, Now};
-use crate::storage::disk::Disk;
+use crate::model::time::{Micros, Mono};
 
 /// A repair is large if its size times this exceeds that of a full message.
 const LARGE_PER_MESSAGE: u64 = 16;
@@ -30,9 +29,20 @@ const LARGE_PER_MESSAGE: u64 = 16;
 /// The longest pause before a large repair is repeated.
 const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
 
+/// The writes that a replica keeps in memory. It says which ones to store, but never uses the store itself.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Broadcast {
+    /// The latest writes of each replica of the shard.
+    backlogs: Map<Actor, Backlog>,
+    /// The writes of this turn.
+    unsent: Vec<Arc<Update>>,
+    /// The replica that was last asked what this one has missed.
+    asked: NodeId,
+}
+
 /// The latest writes of one actor, by counter: those that are held back, and applied ones that others may lack.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Backlog {
+struct Backlog {
     updates: Map<u64, Arc<Update>>,
     bytes: u64,
     /// The first and last counter of consecutive writes that were stored early.
@@ -85,36 +95,38 @@ impl Backlog {
     }
 }
 
-impl Causal {
-    /// The number of writes that have arrived before what they depend on.
-    #[must_use]
-    pub fn held(&self) -> usize {
-        let held = |(actor, backlog): (&_, &Backlog)| {
-            backlog.updates.range(self.state.next(*actor).counter..).count()
-        };
-        self.backlogs.iter().map(held).sum()
+impl Broadcast {
+    /// Forgets all writes, at the end of a generation.
+    pub(super) fn clear(&mut self) {
+        self.backlogs.clear();
+        self.unsent.clear();
     }
 
-    pub(super) fn send_after_turn(&mut self, now: Now, update: Arc<Update>) {
+    /// The writes that have arrived before what they depend on.
+    pub(super) fn held(&self, state: &State) -> impl Iterator<Item = &Arc<Update>> {
+        self.backlogs.iter().flat_map(|(actor, backlog)| {
+            backlog.updates.range(state.next(*actor).counter..).map(|(_, update)| update)
+        })
+    }
+
+    pub(super) fn send_after_turn(&mut self, update: Arc<Update>) {
         self.remember(Arc::clone(&update));
         self.unsent.push(update);
-        self.timers.set_by(TURN_TIMER, now.mono);
     }
 
-    pub(super) fn broadcast<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn end_turn<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
         let unsent = core::mem::take(&mut self.unsent);
         let mut unsent = unsent.iter();
         while unsent.len() > 0 {
             let message = CausalMessage::Updates(next_message(env, &mut unsent));
-            for peer in self.peers(env, self.span().start) {
-                send(env.out, peer, self.state_at, message.clone());
+            for peer in claims.peers(env, claims.span().start) {
+                send(env.out, peer, claims.state_at(), message.clone());
             }
         }
-        self.trim_backlogs(env);
     }
 
-    pub(super) fn on_updates<D: Disk>(&mut self, env: &mut Env<'_, D>, updates: Vec<Arc<Update>>) {
-        let Some(me) = self.actor else { return };
+    /// Holds the writes of the other replicas of the shard.
+    pub(super) fn receive(&mut self, me: Actor, updates: Vec<Arc<Update>>) {
         for update in updates {
             // Writes of other generations arrive with a copy.
             let actor = update.version.dot.actor;
@@ -123,33 +135,11 @@ impl Causal {
                 self.remember(update);
             }
         }
-        self.apply_held(env);
-        self.trim_backlogs(env);
-        self.resume(env);
-        if self.held() > 0 {
-            self.tick_soon(env.now);
-        }
     }
 
-    /// Applies all writes whose dependencies have arrived. If that fails, they are still held, and the next tick tries
-    /// again.
-    pub(super) fn apply_held<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        loop {
-            let (updates, state) = self.deliverable(env.store.memtable_bytes());
-            if state == self.state {
-                return;
-            }
-            match self.merge(env, &updates, state) {
-                Ok(()) => {}
-                Err(RequestError::Full) => return self.store_deletes_early(env),
-                Err(_) => return,
-            }
-        }
-    }
-
-    /// The next writes that can be applied, about `room` bytes at most, and the state after them.
-    fn deliverable(&self, room: u64) -> (Vec<Arc<Update>>, State) {
-        let (mut state, mut updates, mut bytes) = (self.state.clone(), Vec::new(), 0);
+    /// The next writes that can be applied, about `bytes_max` bytes at most, and the state after them.
+    pub(super) fn deliverable(&self, state: &State, bytes_max: u64) -> (Vec<Arc<Update>>, State) {
+        let (mut state, mut updates, mut bytes) = (state.clone(), Vec::new(), 0);
         loop {
             let before = updates.len();
             for (actor, backlog) in &self.backlogs {
@@ -158,7 +148,7 @@ impl Causal {
                 {
                     state.seen.add(CausalDot { actor: *actor, counter: last });
                 }
-                while bytes < room
+                while bytes < bytes_max
                     && let Some(update) = backlog.updates.get(&state.next(*actor).counter)
                     && is_deliverable(update, &state.seen)
                 {
@@ -173,30 +163,28 @@ impl Causal {
         }
     }
 
-    /// Stores the deletes that wait behind writes for which the disk has no room, because they make that room.
-    fn store_deletes_early<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let held = self.backlogs.iter().flat_map(|(actor, backlog)| {
-            backlog.updates.range(self.state.next(*actor).counter..).map(|(_, update)| update)
-        });
-        let deletes: Vec<_> = held.filter(|it| it.version.value.is_none()).cloned().collect();
-        let _ = self.merge(env, &deletes, self.state.clone());
-    }
-
     /// Asks the next replica in turn for what this one lacks.
-    pub(super) fn ask_for_missing<D>(&mut self, env: &mut Env<'_, D>) {
-        let Some(actor) = self.actor else { return };
-        let peers = self.peers(env, actor.span.start);
+    pub(super) fn ask_for_missing<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
+        let Some(actor) = claims.actor() else { return };
+        let peers = claims.peers(env, actor.span.start);
         if let Some(&peer) = peers.iter().find(|peer| **peer > self.asked).or_else(|| peers.first())
         {
             self.asked = peer;
-            let have = CausalMessage::Have(actor.generation, Box::new(self.state.seen.clone()));
-            send(env.out, peer, self.state_at, have);
+            let have = CausalMessage::Have(actor.generation, Box::new(claims.state().seen.clone()));
+            send(env.out, peer, claims.state_at(), have);
         }
     }
 
-    pub(super) fn on_have<D>(&mut self, env: &mut Env<'_, D>, from: NodeId, mut theirs: Seen) {
-        let span = self.span();
-        for last in self.state.seen.at(span.start).latest() {
+    /// Sends a replica what it lacks. If the backlogs do not have all of it, the replica must copy.
+    pub(super) fn on_have<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        claims: &Claims,
+        from: NodeId,
+        mut theirs: Seen,
+    ) {
+        let span = claims.span();
+        for last in claims.state().seen.at(span.start).latest() {
             let first = theirs.at(span.start).next(last.actor).counter;
             if let Some(backlog) = self.backlogs.get_mut(&last.actor)
                 && backlog.updates.contains_key(&first)
@@ -208,12 +196,12 @@ impl Causal {
                 if bytes * LARGE_PER_MESSAGE <= env.settings.limit(MESSAGE_BYTES) as u64
                     || backlog.is_repair_due(from, counters, env.now.mono)
                 {
-                    send(env.out, from, self.state_at, CausalMessage::Updates(updates));
+                    send(env.out, from, claims.state_at(), CausalMessage::Updates(updates));
                 }
                 theirs.add(last);
             }
         }
-        if !theirs.includes(&self.state.seen, span) {
+        if !theirs.includes(&claims.state().seen, span) {
             send(env.out, from, LogPosition::START, CausalMessage::Behind);
         }
     }
@@ -225,26 +213,33 @@ impl Causal {
         backlog.bytes -= backlog.updates.insert(dot.counter, update).map_or(0, |same| same.bytes());
     }
 
-    fn trim_backlogs<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let share = (env.settings.share(memory::BACKLOGS) / self.backlogs.len().max(1)) as u64;
+    /// Drops the oldest writes beyond `bytes_max`. Returns those of them that must be stored early.
+    pub(super) fn trim(&mut self, state: &State, bytes_max: usize) -> Vec<Arc<Update>> {
+        let share = (bytes_max / self.backlogs.len().max(1)) as u64;
         let mut early = Vec::new();
-        for (actor, backlog) in self.backlogs.iter_mut() {
+        for backlog in self.backlogs.values_mut() {
             while backlog.bytes > share
                 && let Some((counter, oldest)) = backlog.updates.pop_first()
             {
                 backlog.bytes -= oldest.bytes();
-                if self.state.next(*actor).counter <= counter
-                    && !is_injected(Bug::HeldWritesDropped)
-                {
+                if must_store_early(oldest.version.dot, state) {
                     backlog.note_early(counter);
                     early.push(oldest);
                 }
             }
         }
-        if !early.is_empty() && self.merge(env, &early, self.state.clone()).is_err() {
-            self.backlogs.values_mut().for_each(|backlog| backlog.early = None);
-        }
+        early
     }
+
+    /// Takes back what [`Self::trim`] has assumed, because its writes could not be stored.
+    pub(super) fn forget_early(&mut self) {
+        self.backlogs.values_mut().for_each(|backlog| backlog.early = None);
+    }
+}
+
+/// Whether a write that leaves its backlog must be stored, because it has not been applied.
+fn must_store_early(dot: CausalDot, state: &State) -> bool {
+    state.next(dot.actor).counter <= dot.counter && !is_injected(Bug::HeldWritesDropped)
 }
 
 /// Whether a replica has everything that the next write of an actor depends on.
@@ -268,4 +263,36 @@ fn next_message<D>(
         taken.push(Arc::clone(update));
     }
     taken
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::causality::{CausalContext, Span, Version};
+    use crate::model::id::Generation;
+
+    const ME: Actor = Actor { generation: Generation::FIRST, span: Span::ALL, replica: 0 };
+
+    fn write(counter: u64) -> Arc<Update> {
+        let dot = CausalDot { actor: Actor { replica: 1, ..ME }, counter };
+        let version = Version { dot, context: CausalContext::default(), value: None };
+        Arc::new(Update { key: "key".into(), version })
+    }
+
+    #[test]
+    fn a_write_is_held_until_the_one_before_it_arrives() {
+        let (mut broadcast, state) = (Broadcast::default(), State::default());
+        broadcast.receive(ME, [write(2)].into());
+        assert_eq!(broadcast.deliverable(&state, u64::MAX).0, []);
+        broadcast.receive(ME, [write(1)].into());
+        assert_eq!(broadcast.deliverable(&state, u64::MAX).0, [write(1), write(2)]);
+    }
+
+    #[test]
+    fn held_writes_that_do_not_fit_are_stored_early() {
+        let (mut broadcast, mut state) = (Broadcast::default(), State::default());
+        broadcast.receive(ME, [write(1), write(3)].into());
+        state.seen.add(write(1).version.dot);
+        assert_eq!(broadcast.trim(&state, 0), [write(3)]);
+    }
 }

@@ -3,80 +3,65 @@
 //! Resharding is a single entry in the log of that group, and all else follows from the layout. So it needs no
 //! coordinator: it happens completely or not at all, and of two at once, the later entry counts.
 
-use super::{CHANGES_MAX, Causal, Env};
-use crate::collections::Set;
+use alloc::vec::Vec;
+
+use super::state::Claims;
+use super::{CHANGES_MAX, Env};
+use crate::collections::{Map, Set};
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
 use crate::model::request::Reply;
-use crate::model::ring::sharding::{Progress, SHARD_NODES_MIN, ShardingChange};
+use crate::model::ring::sharding::{SHARD_NODES_MIN, ShardingChange};
 use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
 
 /// With more temporary actors in a shard, a new generation begins. Each write stores a counter for each of them.
 const TEMPORARY_ACTORS_MAX: Limit = Limit { usual: 16, lowest: 2 };
 
 /// A change that a client waits for.
 #[derive(Clone, Debug)]
-pub(super) struct Pending {
+struct Pending {
     change: ShardingChange,
     /// Whether a layout has contained the change. It is then never proposed again.
     in_force: bool,
     deadline: Mono,
 }
 
-impl Causal {
-    pub(super) fn reshard<D>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        id: RequestId,
-        count: u32,
-        timeout: Micros,
-    ) {
-        let nodes = env.layout.view(env.reachable);
-        let sharding = &env.layout.causal;
-        // The new replicas of its partitions would have nobody to copy from.
-        let is_down = |shard: &Set<NodeId>| {
-            shard.is_disjoint(env.reachable)
-                && shard.iter().any(|node| env.layout.members.contains_key(node))
-        };
-        let failure = if !(1..=nodes.len() / SHARD_NODES_MIN).contains(&(count as usize)) {
-            Invalid::TooFewNodes.into()
-        } else if sharding.shards.iter().any(is_down) {
-            Unavailable::ShardDown.into()
-        } else {
-            let shards = sharding
-                .divide(&nodes, count as usize, |one, other| env.layout.share_zone(one, other));
-            return self.request_change(env, id, ShardingChange::Assign(shards), timeout);
-        };
-        env.out.reply(id, LogPosition::START, Err(failure));
-    }
+/// The changes that clients wait for, and the proposals that the node has not taken yet.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Changes {
+    pending: Map<RequestId, Pending>,
+    proposals: Vec<ShardingChange>,
+}
 
-    pub(super) fn request_change<D>(
+impl Changes {
+    pub(super) fn request<D>(
         &mut self,
         env: &mut Env<'_, D>,
         id: RequestId,
         change: ShardingChange,
         timeout: Micros,
-    ) {
-        if self.changes.len() >= CHANGES_MAX {
-            return env.out.reply(id, LogPosition::START, Err(RequestError::Busy));
+    ) -> Result<(), RequestError> {
+        if self.pending.len() >= CHANGES_MAX {
+            return Err(RequestError::Busy);
         }
         let deadline = env.now.mono + timeout;
-        self.changes.insert(id, Pending { change: change.clone(), in_force: false, deadline });
-        self.answer_changes(env);
-        if self.changes.get(&id).is_some_and(|pending| !pending.in_force) {
+        self.pending.insert(id, Pending { change: change.clone(), in_force: false, deadline });
+        self.answer(env);
+        if self.pending.get(&id).is_some_and(|pending| !pending.in_force) {
             self.proposals.push(change);
         }
-        self.tick_soon(env.now);
+        Ok(())
     }
 
     /// Answers the changes that are done, have become impossible, or took too long.
-    pub(super) fn answer_changes<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn answer<D>(&mut self, env: &mut Env<'_, D>) {
         let sharding = &env.layout.causal;
         let mut running =
             sharding.shards.iter().flatten().filter(|node| env.reachable.contains(node));
         let all_serve = running.all(|node| sharding.progress.contains_key(node));
-        self.changes.retain(|id, pending| {
+        self.pending.retain(|id, pending| {
             let after = env.layout.sharding_after(&pending.change);
             pending.in_force |= after.as_ref() == Ok(sharding);
             let is_done = all_serve || matches!(pending.change, ShardingChange::View { .. });
@@ -85,47 +70,88 @@ impl Causal {
                 (false, Err(error)) => Err(error),
                 _ if env.now.mono < pending.deadline => return true,
                 (true, _) => Ok(Reply::InProgress),
-                (false, _) => Err(unconfirmed()),
+                (false, _) => Err(Unknown::ChangeTimeout.into()),
             };
             env.out.reply(*id, LogPosition::START, result);
             false
         });
     }
 
-    /// Whether the shard has too many temporary actors, and all members are up, so that a new generation can settle.
-    fn is_crowded<D>(&self, env: &Env<'_, D>) -> bool {
-        let actors = self.state.seen.at(self.span().start).latest().map(|dot| dot.actor);
-        let temporary = actors.filter(|actor| self.actor.is_some() && *actor != actor.usual());
-        temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)
-            && env.layout.members.keys().all(|member| env.reachable.contains(member))
-    }
-
     /// Proposes everything that the layout does not contain yet.
-    pub(super) fn repeat_proposals<D>(&mut self, env: &Env<'_, D>) {
+    pub(super) fn repeat_proposals<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        claims: &Claims,
+        needs_shards: bool,
+    ) {
         let sharding = &env.layout.causal;
         let generation = sharding.generation;
-        let open = self.changes.values().find(|pending| !pending.in_force);
+        let open = self.pending.values().find(|pending| !pending.in_force);
         self.proposals.extend(open.map(|pending| pending.change.clone()));
         let must_end = match generation {
-            Generation(0) => self.needs_shards(),
-            _ => generation == self.state.damaged || sharding.is_settled() && self.is_crowded(env),
+            Generation(0) => needs_shards,
+            _ => {
+                generation == claims.state().damaged
+                    || sharding.is_settled() && is_crowded(env, claims)
+            }
         };
         if must_end {
             self.proposals.push(ShardingChange::EndGeneration(generation));
         }
-        let Some(actor) = self.actor.filter(|actor| actor.span == self.state.serving) else {
-            return;
-        };
-        let is_complete = self.state.seen.floor(actor.span) == generation;
-        let progress = if is_complete { Progress::Complete } else { Progress::Serving };
-        if sharding.progress.get(&self.me) < Some(&progress)
-            && self.progress_at <= env.store.durable()
+        if let Some(progress) = claims.progress(generation, env.store.durable())
+            && sharding.progress.get(&claims.me()) < Some(&progress)
         {
-            self.proposals.push(ShardingChange::Report(self.me, generation, progress));
+            self.proposals.push(ShardingChange::Report(claims.me(), generation, progress));
+        }
+    }
+
+    /// Asks for the first shards.
+    pub(super) fn start_keyspace(&mut self) {
+        self.proposals.push(ShardingChange::EndGeneration(Generation(0)));
+    }
+
+    pub(super) fn take_proposals(&mut self) -> Vec<ShardingChange> {
+        core::mem::take(&mut self.proposals)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        self.pending.remove(&id);
+    }
+
+    pub(super) fn give_up_all(&mut self, out: &mut Outbox) {
+        for id in core::mem::take(&mut self.pending).into_keys() {
+            out.reply(id, LogPosition::START, Err(Unknown::ChangeTimeout.into()));
         }
     }
 }
 
-pub(super) fn unconfirmed() -> RequestError {
-    Unknown::ChangeTimeout.into()
+/// The change that divides the nodes into `count` shards.
+pub(super) fn reshard<D>(env: &Env<'_, D>, count: usize) -> Result<ShardingChange, RequestError> {
+    let nodes = env.layout.view(env.reachable);
+    let sharding = &env.layout.causal;
+    // The new replicas of its partitions would have nobody to copy from.
+    let is_down = |shard: &Set<NodeId>| {
+        shard.is_disjoint(env.reachable)
+            && shard.iter().any(|node| env.layout.members.contains_key(node))
+    };
+    if !(1..=nodes.len() / SHARD_NODES_MIN).contains(&count) {
+        return Err(Invalid::TooFewNodes.into());
+    }
+    if sharding.shards.iter().any(is_down) {
+        return Err(Unavailable::ShardDown.into());
+    }
+    let shards = sharding.divide(&nodes, count, |one, other| env.layout.share_zone(one, other));
+    Ok(ShardingChange::Assign(shards))
+}
+
+/// Whether the shard has too many temporary actors, and all members are up, so that a new generation can settle.
+fn is_crowded<D>(env: &Env<'_, D>, claims: &Claims) -> bool {
+    let actors = claims.state().seen.at(claims.span().start).latest().map(|dot| dot.actor);
+    let temporary = actors.filter(|actor| claims.actor().is_some() && *actor != actor.usual());
+    temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)
+        && env.layout.members.keys().all(|member| env.reachable.contains(member))
 }

@@ -9,33 +9,31 @@
 //! A member that is down delays only that. The replica serves once it has copied from those that it can reach.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 
-use super::{BUSY_TICK, Causal, Env, MESSAGE_BYTES, send, stored};
+use super::timers::BUSY_TICK;
+use super::{Env, send};
+use crate::collections::Map;
+use crate::format::causal::State;
 use crate::model::causality::Seen;
-use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
-use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::message::causal::CausalMessage;
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
-use crate::storage::Batch;
-use crate::storage::disk::Disk;
 
 /// The pause before a request is repeated grows by one tick each time, up to this many.
 const PAUSE_TICKS_MAX: u64 = 8;
 
 /// The most ticks by which the pauses grow on a slow link.
-const PATIENCE_MAX: u64 = 100;
+const EXTRA_TICKS_MAX: u64 = 100;
 
-/// How many bytes are read for one page at most. A replica that lacks little needs few round trips.
-pub(super) const EXAMINED_BYTES: Limit = Limit { usual: 8 << 20, lowest: 8 << 10 };
+/// The running copies of a replica, by source: which page each waits for, and when to ask for it again.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Copies(Map<NodeId, Copying>);
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Copying {
+struct Copying {
     /// Names the current page.
     correlation: CorrelationId,
     start: Cursor,
@@ -43,147 +41,87 @@ pub(super) struct Copying {
     theirs: Option<Seen>,
     attempts: u64,
     /// By how many ticks the pauses are longer, because pages have arrived twice.
-    patience: u64,
+    extra_ticks: u64,
     /// When to ask for the current page again.
     due: Mono,
 }
 
-impl Causal {
-    /// Begins to copy this node's partitions from a member, unless it already does.
-    pub(super) fn copy_from<D>(&mut self, env: &mut Env<'_, D>, source: NodeId) {
-        if self.actor.is_some() && !self.copies.contains_key(&source) {
-            self.begin_page(env, source, Cursor::at(self.span().start), None);
-        }
+impl Copies {
+    pub(super) fn sources(&self) -> impl Iterator<Item = &NodeId> {
+        self.0.keys()
     }
 
     /// Whether this node is in the middle of copying several pages from a member.
     pub(super) fn is_far_behind(&self, source: NodeId) -> bool {
-        self.copies.get(&source).is_some_and(|copying| copying.theirs.is_some())
+        self.0.get(&source).is_some_and(|copying| copying.theirs.is_some())
     }
 
-    fn begin_page<D>(
+    /// Begins a copy, or its next page. `theirs` is what the source had at the first page.
+    pub(super) fn begin_page(
         &mut self,
-        env: &mut Env<'_, D>,
         source: NodeId,
+        correlation: CorrelationId,
         start: Cursor,
         theirs: Option<Seen>,
     ) {
-        let correlation = self.operations.new_correlation();
-        let patience = self.copies.get(&source).map_or(0, |copying| copying.patience);
-        self.copies
-            .insert(source, Copying { correlation, start, theirs, patience, ..Copying::default() });
-        self.ask_for_pages(env);
+        let extra_ticks = self.0.get(&source).map_or(0, |copying| copying.extra_ticks);
+        let copying = Copying { correlation, start, theirs, extra_ticks, ..Copying::default() };
+        self.0.insert(source, copying);
     }
 
-    fn ask_for_pages<D>(&mut self, env: &mut Env<'_, D>) {
-        for (source, copying) in self.copies.iter_mut() {
+    pub(super) fn ask_for_pages<D>(&mut self, env: &mut Env<'_, D>, state: &State) {
+        for (source, copying) in self.0.iter_mut() {
             if copying.due <= env.now.mono && env.reachable.contains(source) {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
                 copying.due =
-                    env.now.mono + Micros(BUSY_TICK.0 * (copying.attempts + copying.patience));
+                    env.now.mono + Micros(BUSY_TICK.0 * (copying.attempts + copying.extra_ticks));
                 let request = CausalMessage::Copy {
                     correlation: copying.correlation,
-                    generation: self.state.generation,
+                    generation: state.generation,
                     start: copying.start.clone(),
-                    seen: Box::new(self.state.seen.clone()),
+                    seen: Box::new(state.seen.clone()),
                 };
                 send(env.out, *source, LogPosition::START, request);
             }
         }
     }
 
-    pub(super) fn on_copy<D: Disk>(
+    /// Returns what the source had at the first page, or `None` if this is not the page that the copy waits for.
+    pub(super) fn on_page(
         &mut self,
-        env: &mut Env<'_, D>,
+        now: Mono,
         from: NodeId,
         correlation: CorrelationId,
-        start: &Cursor,
-        theirs: &Seen,
-    ) {
-        let Some(actor) = env.layout.causal.actor(from) else { return };
-        let lacks = |update: &Update| !theirs.covers(&update.key, update.version.dot);
-        let page = self.read(env, |env| page(env, start, actor.span.end, false, &lacks));
-        if let Ok((updates, next)) = page {
-            let seen = Box::new(self.state.seen.clone());
-            send(
-                env.out,
-                from,
-                self.state_at,
-                CausalMessage::Page { correlation, updates, next, seen },
-            );
-        }
-    }
-
-    pub(super) fn on_page<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        (from, correlation): (NodeId, CorrelationId),
-        updates: &[Arc<Update>],
-        next: Cursor,
         seen: Seen,
-    ) {
-        let Some(copying) = self.copies.get_mut(&from) else { return };
+    ) -> Option<Seen> {
+        let copying = self.0.get_mut(&from)?;
         if copying.correlation != correlation {
             // A request was repeated too early. The current page waits behind this one.
-            copying.patience = PATIENCE_MAX.min(copying.patience + 2);
-            copying.due = env.now.mono + Micros(BUSY_TICK.0 * (1 + copying.patience));
-            return;
+            copying.extra_ticks = EXTRA_TICKS_MAX.min(copying.extra_ticks + 2);
+            copying.due = now + Micros(BUSY_TICK.0 * (1 + copying.extra_ticks));
+            return None;
         }
-        let theirs = copying.theirs.clone().unwrap_or(seen);
-        let is_last = !self.span().contains(next.partition);
-        let mut state = self.state.clone();
-        if is_last {
-            state.seen.merge(&theirs, self.span());
-        }
-        if self.merge(env, updates, state).is_err() {
-            return; // The page is asked for again.
-        }
-        if !is_last {
-            return self.begin_page(env, from, next, Some(theirs));
-        }
-        self.copies.remove(&from);
-        self.progress_at = self.state_at;
-        self.continue_copies(env);
-        self.apply_held(env);
-        self.resume(env);
+        Some(copying.theirs.clone().unwrap_or(seen))
     }
 
-    /// Repeats unanswered requests, and draws the conclusions from the copies that have ended.
-    pub(super) fn continue_copies<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let Some(actor) = self.actor else { return };
-        self.ask_for_pages(env);
-        let mut state = self.state.clone();
-        if self.copies.is_empty() {
-            state.seen.raise(actor.generation, actor.span);
-        }
-        // A lower floor means that none of the sources was a replica of some partition.
-        let has_all_partitions = env.layout.causal.settled <= state.seen.floor(actor.span);
-        if has_all_partitions && !self.copies.keys().any(|source| env.reachable.contains(source)) {
-            state.serving = actor.span;
-        }
-        if state != self.state && self.commit(env, Batch::default(), state).is_ok() {
-            self.progress_at = self.state_at;
-        }
+    pub(super) fn end(&mut self, source: NodeId) {
+        self.0.remove(&source);
     }
 }
 
-/// Reads the wanted writes from `start` on, as many as belong in one message. Also returns where to continue.
-pub(super) fn page<D: Disk>(
-    env: &Env<'_, D>,
-    start: &Cursor,
-    end: u16,
-    skips_damage: bool,
-    is_wanted: &dyn Fn(&Update) -> bool,
-) -> Result<(Vec<Arc<Update>>, Cursor), ReadFault> {
-    let (mut updates, mut bytes, mut examined) = (Vec::new(), 0, 0);
-    let next = stored::walk(env, start, end, skips_damage, &mut |update| {
-        examined += update.bytes();
-        if is_wanted(&update) {
-            bytes += update.bytes();
-            updates.push(Arc::new(update));
-        }
-        bytes < env.settings.limit(MESSAGE_BYTES) as u64
-            && examined < env.settings.limit(EXAMINED_BYTES) as u64
-    })?;
-    Ok((updates, next))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::causality::Span;
+    use crate::model::id::Generation;
+
+    #[test]
+    fn a_copy_claims_only_what_its_source_had_at_the_first_page() {
+        let (mut copies, source, now) = (Copies::default(), NodeId::default(), Mono::default());
+        let (first, mut later) = (Seen::default(), Seen::default());
+        later.raise(Generation(2), Span::ALL);
+        copies.begin_page(source, 8, Cursor::at(1), Some(first.clone()));
+        assert_eq!(copies.on_page(now, source, 7, later.clone()), None);
+        assert_eq!(copies.on_page(now, source, 8, later), Some(first));
+    }
 }

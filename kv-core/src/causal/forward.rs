@@ -7,21 +7,24 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::barrier::Barrier;
-use super::{BUSY_TICK, CHANGES_MAX, Causal, Env, OPERATIONS_MAX, send};
+use super::replica::Replica;
+use super::state::Claims;
+use super::timers::BUSY_TICK;
+use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
-use crate::model::id::{Generation, LogPosition, NodeId};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
 use crate::model::request::Room;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
-use crate::model::ring::sharding::ShardingChange;
+use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
-use crate::requests::{OpenRequest, Origin};
+use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::disk::Disk;
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
@@ -29,7 +32,7 @@ const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
 
 /// A request that has not been answered yet.
 #[derive(Clone, Debug)]
-pub(super) struct Operation {
+struct Operation {
     origin: Origin,
     request: CausalRequest,
     partition: u16,
@@ -65,83 +68,118 @@ enum Awaited {
     Answer(NodeId),
 }
 
-impl Causal {
+/// The reads, writes and scans that wait on this node. It borrows the node's own replica, `local`, to serve them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Router {
+    operations: Requests<Operation>,
+}
+
+impl Router {
+    pub(super) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
+        Self { operations: Requests::new(incarnation, boot) }
+    }
+
+    pub(super) fn new_correlation(&mut self) -> CorrelationId {
+        self.operations.new_correlation()
+    }
+
+    /// The origin of a forwarded request, unless it must be dropped.
+    pub(super) fn accept(
+        &mut self,
+        layout: &Layout,
+        from: NodeId,
+        id: CorrelationId,
+    ) -> Option<Origin> {
+        self.operations.accept_forwarded(layout, from, id)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.operations.len()
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        self.operations.cancel(id);
+    }
+
+    pub(super) fn give_up_all(&mut self, out: &mut Outbox) {
+        self.operations.take_all().for_each(|operation| operation.give_up(out));
+    }
+
+    /// Starts a request. Returns whether it is the first one that needs the keyspace to have shards.
     pub(super) fn start<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        local: &mut Replica,
         origin: Origin,
         request: CausalRequest,
         timeout: Micros,
         room: Room,
-    ) {
+    ) -> bool {
         let partition = match &request {
             CausalRequest::Key { key, .. } => {
-                check_sizes(key, value_bytes(&request), env.settings).map(|()| partition_of(key))
+                if let Err(error) = check_sizes(key, value_bytes(&request), env.settings) {
+                    fail(env.out, origin, error);
+                    return false;
+                }
+                partition_of(key)
             }
-            CausalRequest::Scan(scan) => Ok(scan.start.partition),
-            CausalRequest::Pin { partition, .. } => Ok(*partition),
+            CausalRequest::Scan(scan) => scan.start.partition,
+            CausalRequest::Pin { partition, .. } => *partition,
             // No member forwards these.
-            CausalRequest::Reshard(_) | CausalRequest::Change(_) => return,
-        };
-        let partition = match partition {
-            Ok(partition) => partition,
-            Err(error) => return fail(env.out, origin, error),
+            CausalRequest::Reshard(_) | CausalRequest::Change(_) => return false,
         };
         // A backup should not start a keyspace that nobody uses.
-        if env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards() {
-            self.proposals.push(ShardingChange::EndGeneration(Generation(0)));
-        }
-        let deadline = env.now.mono + timeout;
-        self.route(
-            env,
-            Operation {
-                origin,
-                request,
-                partition,
-                deadline,
-                room,
-                awaits: Awaited::Shards,
-                barrier: None,
-            },
-        );
+        let is_first =
+            env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards();
+        let (deadline, awaits) = (env.now.mono + timeout, Awaited::Shards);
+        let operation =
+            Operation { origin, request, partition, deadline, room, awaits, barrier: None };
+        self.route(env, local, operation);
+        is_first
     }
 
     /// Tries again with the operations that wait on this node.
-    pub(super) fn resume<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn resume<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica) {
         let mut is_local =
             |operation: &mut Operation| !matches!(operation.awaits, Awaited::Answer(_));
         for operation in self.operations.extract(&mut is_local) {
-            self.route(env, operation);
+            self.route(env, local, operation);
         }
     }
 
-    fn route<D: Disk>(&mut self, env: &mut Env<'_, D>, mut operation: Operation) {
+    fn route<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        local: &mut Replica,
+        mut operation: Operation,
+    ) {
         let Operation { origin, partition, .. } = operation;
         let correlation = self.operations.new_correlation();
         let sharding = &env.layout.causal;
-        let is_replica = sharding.replicas(partition).any(|node| node == self.me);
+        let is_replica = sharding.replicas(partition).any(|node| node == local.claims().me());
         if sharding.shards.is_empty() && is_scan(&operation.request) {
             // The keyspace may have begun without this node knowing.
-            match self.is_allowed(env, &mut operation) {
+            match self.is_allowed(env, local, &mut operation) {
                 Ok(true) => return operation.skip_to(env.out, PARTITIONS),
                 Ok(false) => {}
                 Err(cause) => return fail(env.out, origin, cause.into()),
             }
         }
-        let replica = if self.ready && self.state.serving.contains(partition) {
-            match self.serve_when_allowed(env, &mut operation) {
+        let replica = if local.serves(partition) {
+            match self.serve_when_allowed(env, local, &mut operation) {
                 Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {
-                    self.peers(env, partition).into_iter().find(|peer| self.is_far_behind(*peer))
+                    let peers = local.claims().peers(env, partition);
+                    peers.into_iter().find(|peer| local.copies().is_far_behind(*peer))
                 }
                 Err(error) => return fail(env.out, origin, error),
             }
         } else {
-            self.choose_replica(env, partition, is_replica)
+            choose_replica(env, local.claims(), partition, is_replica)
         };
         operation.awaits = match (origin, replica) {
-            _ if !self.has_room(&operation, env.settings) => {
+            _ if !self.may_wait(&operation, env.settings) => {
                 return fail(env.out, origin, RequestError::Busy);
             }
             _ if sharding.shards.is_empty() => Awaited::Shards,
@@ -156,17 +194,18 @@ impl Causal {
             }
         };
         self.operations.insert(correlation, operation);
-        self.tick_soon(env.now);
+        local.timers().tick_soon(env.now.mono);
     }
 
-    /// Like [`Self::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a write,
-    /// and what is read must fit its room.
+    /// Like [`Replica::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a
+    /// write, and what is read must fit its room.
     fn serve_when_allowed<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        local: &mut Replica,
         operation: &mut Operation,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        if !self.is_allowed(env, operation)? {
+        if !self.is_allowed(env, local, operation)? {
             return Ok(None);
         }
         let is_slow = |node| env.slow.contains(&node);
@@ -176,7 +215,7 @@ impl Causal {
         {
             return Err(RequestError::Busy);
         }
-        let served = self.serve(env, &operation.request, operation.partition)?;
+        let served = local.serve(env, &operation.request, operation.partition)?;
         if let Some((reply, _)) = served.as_ref().filter(|_| !operation.is_write()) {
             operation.room.check(reply.bytes())?;
         }
@@ -186,10 +225,15 @@ impl Causal {
     fn is_allowed<D>(
         &mut self,
         env: &mut Env<'_, D>,
+        local: &Replica,
         operation: &mut Operation,
     ) -> Result<bool, Unavailable> {
-        Ok(operation.coverage() != Coverage::Complete
-            || self.passes(env, &mut operation.barrier)?)
+        if operation.coverage() != Coverage::Complete {
+            return Ok(true);
+        }
+        operation.barrier.take_if(|barrier| barrier.generation() != env.layout.causal.generation);
+        let new = || Barrier::new(env, local.claims().me(), self.new_correlation());
+        operation.barrier.get_or_insert_with(new).passes(env, local.claims(), local.copies())
     }
 
     /// Whether a request waits that starts the keyspace.
@@ -201,45 +245,30 @@ impl Causal {
     pub(super) fn on_latest<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        local: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         seen: &Seen,
     ) {
-        let span = self.span();
+        let span = local.claims().span();
         for mut operation in self
             .operations
             .extract(&mut |it| it.barrier.is_some() && !matches!(it.awaits, Awaited::Answer(_)))
         {
             operation.barrier.iter_mut().for_each(|it| it.on_latest(from, correlation, seen, span));
-            self.route(env, operation);
+            self.route(env, local, operation);
         }
     }
 
     /// Whether a request that this node has forwarded waits for the answer of a member.
-    #[must_use]
-    pub fn awaits(&self, node: NodeId) -> bool {
+    pub(super) fn awaits(&self, node: NodeId) -> bool {
         self.operations.iter().any(|(_, operation)| operation.awaits == Awaited::Answer(node))
     }
 
-    /// Whether another operation may wait. Those that can be served at once need no room.
-    fn has_room(&self, operation: &Operation, settings: &Settings) -> bool {
+    /// Whether another operation may wait. Those that can be served at once do not count.
+    fn may_wait(&self, operation: &Operation, settings: &Settings) -> bool {
         self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
             && self.operations.fits(operation.bytes(), settings)
-    }
-
-    /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
-    fn choose_replica<D>(
-        &self,
-        env: &Env<'_, D>,
-        partition: u16,
-        is_replica: bool,
-    ) -> Option<NodeId> {
-        let mut peers = self.peers(env, partition);
-        let serves = |node: &NodeId| env.layout.causal.progress.contains_key(node);
-        if is_replica || peers.iter().any(serves) {
-            peers.retain(serves);
-        }
-        peers.get(usize::from(partition).checked_rem(peers.len())?).copied()
     }
 
     pub(super) fn on_answer<D>(
@@ -260,45 +289,37 @@ impl Causal {
         }
     }
 
-    /// Chooses another replica for a request if the message that forwarded it never left.
-    pub fn on_unsent<D: Disk>(
+    /// Stops waiting for the answers of a replica, because the link to it was lost.
+    pub(super) fn on_link_down<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        local: &mut Replica,
         peer: NodeId,
-        message: &CausalMessage,
     ) {
-        if let CausalMessage::Forward { correlation, .. } = message {
-            self.on_answer(env, peer, *correlation, None);
-            self.resume(env);
-        }
-    }
-
-    /// Stops waiting for the answers of a replica, because the link to it was lost.
-    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
         for operation in
             self.operations.extract(&mut |operation| operation.awaits == Awaited::Answer(peer))
         {
-            self.retry(env, operation);
+            self.retry(env, local, operation);
         }
     }
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
-    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica) {
         let is_silent = |node| !env.reachable.contains(&node) && !env.stopping.contains(&node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
                 || matches!(operation.awaits, Awaited::Answer(node) if is_silent(node))
         };
         for operation in self.operations.extract(&mut is_over) {
-            self.retry(env, operation);
+            self.retry(env, local, operation);
         }
     }
 
-    fn retry<D: Disk>(&mut self, env: &mut Env<'_, D>, operation: Operation) {
+    fn retry<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica, operation: Operation) {
         if operation.is_write() || operation.deadline <= env.now.mono {
             operation.give_up(env.out);
         } else {
-            self.route(env, operation);
+            self.route(env, local, operation);
         }
     }
 }
@@ -323,7 +344,7 @@ impl Operation {
         Awaited::Answer(replica)
     }
 
-    pub(super) fn give_up(self, out: &mut Outbox) {
+    fn give_up(self, out: &mut Outbox) {
         let error = match self.awaits {
             Awaited::Shards => Unavailable::NoShards.into(),
             Awaited::Writes => Unavailable::DependenciesMissing.into(),
@@ -363,7 +384,7 @@ impl Operation {
 
     fn coverage(&self) -> Coverage {
         match &self.request {
-            CausalRequest::Scan(scan) if !is_injected(Bug::IncompleteScan) => scan.coverage,
+            CausalRequest::Scan(scan) => scan_coverage(scan.coverage),
             CausalRequest::Pin { coverage, .. } => *coverage,
             _ => Coverage::Usual,
         }
@@ -372,6 +393,21 @@ impl Operation {
     fn is_write(&self) -> bool {
         matches!(&self.request, CausalRequest::Key { access, .. } if *access != Access::Get)
     }
+}
+
+/// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
+fn choose_replica<D>(
+    env: &Env<'_, D>,
+    claims: &Claims,
+    partition: u16,
+    is_replica: bool,
+) -> Option<NodeId> {
+    let mut peers = claims.peers(env, partition);
+    let serves = |node: &NodeId| env.layout.causal.progress.contains_key(node);
+    if is_replica || peers.iter().any(serves) {
+        peers.retain(serves);
+    }
+    peers.get(usize::from(partition).checked_rem(peers.len())?).copied()
 }
 
 fn answer(
@@ -392,6 +428,10 @@ fn answer(
 
 fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {
     answer(out, origin, LogPosition::START, Err(error));
+}
+
+fn scan_coverage(requested: Coverage) -> Coverage {
+    if is_injected(Bug::IncompleteScan) { Coverage::Usual } else { requested }
 }
 
 fn is_scan(request: &CausalRequest) -> bool {

@@ -1,6 +1,8 @@
 //! How far a replica is behind the others of its shard, from what they report when they ask for missing writes.
 
-use super::{Causal, Env, IDLE_TICK};
+use super::Env;
+use super::state::Claims;
+use super::timers::IDLE_TICK;
 use crate::catch_up::CatchUp;
 use crate::collections::Map;
 use crate::model::causality::Seen;
@@ -13,60 +15,69 @@ use crate::model::time::Micros;
 pub(super) struct Lag {
     reports: Map<NodeId, (Seen, CatchUp<Seen>)>,
     /// Whether the node was restarted in this generation. It may then have missed any number of writes.
-    pub(super) was_restarted: bool,
+    was_restarted: bool,
 }
 
-impl Causal {
+impl Lag {
+    pub(super) fn new(was_restarted: bool) -> Self {
+        Self { reports: Map::new(), was_restarted }
+    }
+
     /// The number of writes that another replica has reported and this one lacks.
-    #[must_use]
-    pub fn lag(&self) -> u64 {
-        let partition = self.span().start;
-        let mine = self.state.seen.at(partition);
+    pub(super) fn writes(&self, claims: &Claims) -> u64 {
+        let partition = claims.span().start;
+        let mine = claims.state().seen.at(partition);
         let lacking = |(theirs, _): &(Seen, _)| {
             let latest = theirs.at(partition).latest().filter(|dot| !mine.covers(*dot));
             latest
                 .map(|dot| dot.counter.saturating_sub(mine.next(dot.actor).counter) + 1)
                 .fold(0, u64::saturating_add)
         };
-        self.lag.reports.values().map(lacking).max().unwrap_or_default()
+        self.reports.values().map(lacking).max().unwrap_or_default()
     }
 
     /// Whether this replica does not keep up with another one that is up.
     ///
     /// The copying after a change of the shards does not count, because all nodes may do that at the same time.
-    #[must_use]
-    pub fn is_behind(&self, layout: &Layout, is_up: impl Fn(NodeId) -> bool) -> bool {
+    pub(super) fn is_behind(
+        &self,
+        claims: &Claims,
+        layout: &Layout,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> bool {
         let sharding = &layout.causal;
         let serves = |node: &NodeId| {
-            *node != self.me && is_up(*node) && sharding.progress.contains_key(node)
+            *node != claims.me() && is_up(*node) && sharding.progress.contains_key(node)
         };
-        let is_ahead = |node| match self.lag.reports.get(&node) {
+        let is_ahead = |node| match self.reports.get(&node) {
             Some((_, catch_up)) => !catch_up.is_done(),
-            None => self.lag.was_restarted && self.lag.reports.is_empty(),
+            None => self.was_restarted && self.reports.is_empty(),
         };
-        self.has_copied() && sharding.replicas(self.span().start).filter(serves).any(is_ahead)
+        claims.has_copied() && sharding.replicas(claims.span().start).filter(serves).any(is_ahead)
     }
 
     /// Records what another replica has.
-    pub(super) fn note_report<D>(&mut self, env: &Env<'_, D>, from: NodeId, theirs: &Seen) {
-        if !self.has_copied() {
+    pub(super) fn note_report<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        claims: &Claims,
+        from: NodeId,
+        theirs: &Seen,
+    ) {
+        if !claims.has_copied() {
             return;
         }
-        let span = self.span();
+        let span = claims.span();
         // A replica reports to the others in turn.
-        let patience =
+        let timeout =
             Micros(IDLE_TICK.0 * (env.layout.causal.replicas(span.start).count() as u64 + 1));
-        let has = |position: &Seen| self.state.seen.includes(position, span);
-        let is_first = !self.lag.reports.contains_key(&from);
-        let (latest, catch_up) = self.lag.reports.entry(from).or_default();
+        let has = |position: &Seen| claims.state().seen.includes(position, span);
+        let is_first = !self.reports.contains_key(&from);
+        let (latest, catch_up) = self.reports.entry(from).or_default();
         *latest = theirs.clone();
-        if is_first && !self.lag.was_restarted {
-            catch_up.on_report(env.now.mono, &Seen::default(), patience, has);
+        if is_first && !self.was_restarted {
+            catch_up.on_report(env.now.mono, &Seen::default(), timeout, has);
         }
-        catch_up.on_report(env.now.mono, theirs, patience, has);
-    }
-
-    fn has_copied(&self) -> bool {
-        self.actor.is_some_and(|actor| self.state.seen.floor(actor.span) == actor.generation)
+        catch_up.on_report(env.now.mono, theirs, timeout, has);
     }
 }

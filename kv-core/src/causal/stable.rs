@@ -7,7 +7,8 @@
 //! This keeps it safe after resharding: a node reaches that floor in a partition only by being one of its replicas
 //! in that generation, or by copying from one later. Either way, it has the stable writes.
 
-use super::{Causal, Env, send};
+use super::state::Claims;
+use super::{Env, send};
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, Vector};
@@ -49,34 +50,37 @@ impl Stability {
     pub(super) fn note_stable(&mut self, writes: &Vector) {
         self.writes.merge(writes);
     }
-}
 
-impl Causal {
     /// Works out what has become stable in this shard, and passes on what is stable anywhere.
-    pub(super) fn advance_stability<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn advance<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
         let sharding = &env.layout.causal;
-        let Some(me) = self.actor.filter(|_| sharding.is_settled()) else { return };
-        let (stability, applied) = (&mut self.stability, self.state.seen.at(me.span.start));
-        if stability.unsynced.1 <= env.store.durable() {
-            let next = (applied.clone(), self.state_at);
-            let (synced, _) = core::mem::replace(&mut stability.unsynced, next);
-            stability.note_durable(self.me, &synced);
+        let Some(me) = claims.actor().filter(|_| sharding.is_settled()) else { return };
+        let applied = claims.state().seen.at(me.span.start);
+        if self.unsynced.1 <= env.store.durable() {
+            let next = (applied.clone(), claims.state_at());
+            let (synced, _) = core::mem::replace(&mut self.unsynced, next);
+            self.note_durable(claims.me(), &synced);
         }
-        let counts = |node: &NodeId| {
-            !is_injected(Bug::StableWithoutAllReplicas) || env.reachable.contains(node)
-        };
         for CausalDot { actor, .. } in applied.latest() {
-            let counter_at = |node| Some(stability.durable.get(&node)?.next(actor).counter - 1);
-            let counters = sharding.replicas(me.span.start).filter(counts).map(counter_at);
+            let counter_at = |node| Some(self.durable.get(&node)?.next(actor).counter - 1);
+            let counters = required_replicas(env, me.span.start).map(counter_at);
             if let Some(counter) = counters.min().flatten() {
-                stability.writes.add(CausalDot { actor, counter });
+                self.writes.add(CausalDot { actor, counter });
             }
         }
         let replicas = || sharding.shards.iter().flatten().filter(|it| env.reachable.contains(it));
-        let next = replicas().skip_while(|node| **node != self.me).chain(replicas()).nth(1);
-        if let Some(&next) = next.filter(|next| **next != self.me && sharding.shards.len() > 1) {
-            let message = CausalMessage::Stable(me.generation, stability.writes.clone());
+        let next = replicas().skip_while(|node| **node != claims.me()).chain(replicas()).nth(1);
+        if let Some(&next) = next.filter(|next| **next != claims.me() && sharding.shards.len() > 1)
+        {
+            let message = CausalMessage::Stable(me.generation, self.writes.clone());
             send(env.out, next, LogPosition::START, message);
         }
     }
+}
+
+/// The replicas that must have a write before it is stable: all of them.
+fn required_replicas<D>(env: &Env<'_, D>, partition: u16) -> impl Iterator<Item = NodeId> {
+    let replicas = env.layout.causal.replicas(partition);
+    replicas
+        .filter(|node| !is_injected(Bug::StableWithoutAllReplicas) || env.reachable.contains(node))
 }

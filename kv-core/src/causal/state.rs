@@ -1,31 +1,32 @@
 //! What a node claims to have, and how that stays true: across restarts, generations and damaged tables.
 //!
-//! The state is written in the same batch as the writes that it describes. A node that cannot read a table no
-//! longer knows what it has. It gives up all claims, rewrites what it can still read, and takes no further part
-//! in the generation. In the next one, it copies its partitions like a new replica.
+//! The state is written in the same batch as the writes that it describes, so all of them go through [`Claims`].
+//! Reads do, too, because each may find [`damage`].
 //!
 //! Once a generation has settled, its replicas may remove tombstones. An older copy elsewhere would then bring deleted
 //! values back. So a node removes the partitions that it has lost before it lets anybody copy from it again.
 
+mod damage;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::lag::Lag;
-use super::stable::Stability;
-use super::stored;
-use super::{Causal, Env, State, TURN_TIMER, copy};
+use self::damage::is_transient;
+use super::{Env, stored};
 use crate::collections::Map;
 use crate::format;
+use crate::format::causal::State;
 use crate::format::keys::CAUSAL;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::causality::{Actor, CausalDot, PARTITIONS, Span, Version, partition_of};
-use crate::model::error::{ReadFault, RequestError};
-use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, FileId, Generation, LogPosition};
+use crate::model::causality::{Actor, CausalDot, Span, Version};
+use crate::model::error::RequestError;
+use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId};
 use crate::model::message::causal::Update;
-use crate::model::request::causal::Cursor;
-use crate::storage::disk::{Disk, DiskError};
-use crate::storage::{Batch, StoreError, Unreadable};
+use crate::model::ring::layout::Layout;
+use crate::model::ring::sharding::Progress;
+use crate::model::time::Stamp;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, StoreError};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
@@ -37,54 +38,123 @@ impl State {
     }
 }
 
-impl Causal {
-    /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
-    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let layout = env.layout;
-        let generation = layout.causal.generation;
-        let admission = layout.members.get(&self.me).map(|me| (layout.cluster, me.since));
-        if self.ready && (self.state.admission, self.state.generation) == (admission, generation) {
-            return;
-        }
-        self.stop();
-        if layout.causal.shards.is_empty() || !self.open(env, admission) {
-            return;
-        }
-        if generation <= self.state.damaged || self.state.salvage.is_some() || !self.clean(env) {
-            return;
-        }
-        (self.ready, self.actor) = (true, layout.causal.actor(self.me));
-        let span = self.span();
-        self.lag.was_restarted = self.state.generation == generation;
-        self.state.generation = generation;
-        self.state.serving = self.state.serving.intersection(span);
-        if generation != Generation::FIRST && self.state.seen.floor(span) < generation {
-            for &member in layout.members.keys() {
-                if member != self.me {
-                    self.copy_from(env, member);
-                }
-            }
-        }
-        self.continue_copies(env);
+/// The stored writes of a node, and the state that describes them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Claims {
+    me: NodeId,
+    role: Role,
+    state: State,
+    /// The log position of the state. Nothing that depends on it leaves before it is durable.
+    state_at: LogPosition,
+    /// The log position from which on the progress of this replica may be reported.
+    progress_at: LogPosition,
+}
+
+/// How a node takes part in the current generation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Role {
+    /// Not at all: its state has not been read, is not intact, or belongs to another generation.
+    #[default]
+    Stopped,
+    /// It has just given up its claims, and must [stop](Claims::stop).
+    Damaged,
+    /// It is in no shard, but others may copy from it.
+    Source,
+    /// It is in a shard, and writes as this actor.
+    Replica(Actor),
+}
+
+impl Claims {
+    pub(super) fn new(me: NodeId) -> Self {
+        Self { me, ..Self::default() }
     }
 
-    /// Stops taking part in the current generation.
+    pub(super) fn me(&self) -> NodeId {
+        self.me
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(super) fn state_at(&self) -> LogPosition {
+        self.state_at
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        matches!(self.role, Role::Source | Role::Replica(_))
+    }
+
+    pub(super) fn actor(&self) -> Option<Actor> {
+        if let Role::Replica(actor) = self.role { Some(actor) } else { None }
+    }
+
+    /// The partitions of this node's shard.
+    pub(super) fn span(&self) -> Span {
+        self.actor().map(|actor| actor.span).unwrap_or_default()
+    }
+
+    /// The other replicas of a partition that can be reached.
+    pub(super) fn peers<D>(&self, env: &Env<'_, D>, partition: u16) -> Vec<NodeId> {
+        let replicas = env.layout.causal.replicas(partition);
+        replicas.filter(|node| *node != self.me && env.reachable.contains(node)).collect()
+    }
+
+    /// Whether this replica has the writes of all earlier generations.
+    pub(super) fn has_copied(&self) -> bool {
+        self.actor().is_some_and(|actor| self.state.seen.floor(actor.span) == actor.generation)
+    }
+
+    /// Notes that the latest state has brought this replica further.
+    pub(super) fn note_progress(&mut self) {
+        self.progress_at = self.state_at;
+    }
+
+    /// What this replica may report about a generation, if its log is durable up to the position.
+    pub(super) fn progress(
+        &self,
+        generation: Generation,
+        durable: LogPosition,
+    ) -> Option<Progress> {
+        let actor = self.actor().filter(|actor| actor.span == self.state.serving)?;
+        let is_complete = self.state.seen.floor(actor.span) == generation;
+        let progress = if is_complete { Progress::Complete } else { Progress::Serving };
+        (self.progress_at <= durable).then_some(progress)
+    }
+
+    /// Whether the node takes part in the generation of the layout.
+    pub(super) fn follows(&self, layout: &Layout) -> bool {
+        self.is_ready()
+            && self.state.admission == self.admission(layout)
+            && self.state.generation == layout.causal.generation
+    }
+
+    /// Enters the generation of the layout, if that is possible yet. Returns the one in which the node was last.
+    pub(super) fn enter<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Option<Generation> {
+        let sharding = &env.layout.causal;
+        if sharding.shards.is_empty() || !self.open(env) {
+            return None;
+        }
+        let is_damaged = sharding.generation <= self.state.damaged || self.state.salvage.is_some();
+        if is_damaged || !self.clean(env) {
+            return None;
+        }
+        self.role = sharding.actor(self.me).map_or(Role::Source, Role::Replica);
+        self.state.serving = self.state.serving.intersection(self.span());
+        Some(core::mem::replace(&mut self.state.generation, sharding.generation))
+    }
+
     pub(super) fn stop(&mut self) {
-        (self.ready, self.actor) = (false, None);
-        self.backlogs.clear();
-        self.unsent.clear();
-        self.copies.clear();
-        self.stability = Stability::default();
-        self.tombstones.reports = None;
-        self.lag = Lag::default();
+        self.role = Role::Stopped;
+    }
+
+    fn admission(&self, layout: &Layout) -> Option<(ClusterId, Epoch)> {
+        layout.members.get(&self.me).map(|me| (layout.cluster, me.since))
     }
 
     /// Makes sure that the state has been read, and belongs to this admission. Returns whether it does.
-    fn open<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        admission: Option<(ClusterId, Epoch)>,
-    ) -> bool {
+    fn open<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+        let admission = self.admission(env.layout);
         let empty = State { admission, cleaned: Generation::FIRST, ..State::default() };
         if self.state.admission.is_none() {
             (self.state_at, self.progress_at) = (env.store.end(), env.store.end());
@@ -95,7 +165,7 @@ impl Causal {
                 Err(fault) if is_transient(&fault) => return false,
                 Ok(Some((Err(_), _))) | Err(_) => {
                     self.state = empty.clone();
-                    self.give_up_claims(env);
+                    self.give_up(env);
                 }
             }
         }
@@ -104,22 +174,9 @@ impl Causal {
             || self.commit(env, remove_all_but(Span::default()), empty).is_ok()
     }
 
-    /// Looks after the stored data, once in each tick.
-    pub(super) fn maintain<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let (start, end) = stored::range();
-        if self.ready && env.store.has_suspects(&start, &end) {
-            self.on_damage(env);
-        }
-        self.salvage(env);
-        self.follow_layout(env);
-        if self.ready {
-            self.clean(env);
-        }
-    }
-
     /// Removes the partitions that this node did not have in the latest settled generation. Returns whether they are
     /// gone. If not, the next tick tries again.
-    fn clean<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+    pub(super) fn clean<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
         let settled = env.layout.causal.settled;
         if settled <= self.state.cleaned {
             return true;
@@ -135,13 +192,13 @@ impl Causal {
         is_done
     }
 
-    /// Stores those writes that outrank what their keys hold, together with a new state.
-    pub(super) fn merge<D: Disk>(
+    /// Stores those writes that outrank what their keys hold, together with a new state, and returns them.
+    pub(super) fn merge<'a, D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
-        updates: &[Arc<Update>],
+        updates: &'a [Arc<Update>],
         state: State,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Vec<&'a Arc<Update>>, RequestError> {
         let (mut batch, mut ranks, mut freed) = (Batch::default(), Map::new(), 0);
         let mut stored = Vec::new();
         for update in updates {
@@ -155,7 +212,7 @@ impl Causal {
                 None => self.load(env, &update.key)?.0.as_ref().map(summary),
             };
             let (rank, bytes) = summary(&update.version);
-            if held.map(|(rank, _)| rank) < Some(rank) || is_injected(Bug::ArbitrationByArrival) {
+            if outranks(rank, held.map(|(rank, _)| rank)) {
                 ranks.insert(&update.key, (rank, bytes));
                 freed += held.map_or(0, |(_, before)| before.saturating_sub(bytes));
                 stored::put(update, &mut batch);
@@ -165,8 +222,7 @@ impl Causal {
         let only_deletes = stored.iter().all(|update| update.version.value.is_none());
         self.commit_with_reserve(env, batch, state, only_deletes)?;
         env.store.note_dead(freed);
-        stored.into_iter().for_each(|update| self.tombstones.note(update, env.settings));
-        Ok(())
+        Ok(stored)
     }
 
     /// Writes a batch together with a new state. After an error, nothing has changed.
@@ -219,96 +275,6 @@ impl Causal {
             None => Ok((None, LogPosition::START)),
         })
     }
-
-    /// Reads from the store. Only what fails twice counts as damage.
-    pub(super) fn read<D, T>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        read: impl Fn(&mut Env<'_, D>) -> Result<T, ReadFault>,
-    ) -> Result<T, RequestError> {
-        read(env).or_else(|_| read(env)).map_err(|fault| {
-            env.out.event((&fault).into());
-            if !matches!(&fault, ReadFault::Unreadable(fault) if is_transient(fault)) {
-                self.on_damage(env);
-            }
-            fault.into()
-        })
-    }
-
-    /// Handles damage that a check in the background has found in a table.
-    pub fn on_damaged_file<D>(&mut self, env: &mut Env<'_, D>, file: FileId) {
-        let (start, end) = stored::range();
-        if self.ready && env.store.uses_file(file, &start, &end) {
-            self.on_damage(env);
-        }
-    }
-
-    /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
-    fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
-        if self.actor.is_none_or(|actor| !self.peers(env, actor.span.start).is_empty()) {
-            self.give_up_claims(env);
-        }
-    }
-
-    fn give_up_claims<D>(&mut self, env: &mut Env<'_, D>) {
-        self.stop();
-        self.state = State {
-            admission: self.state.admission,
-            cleaned: env.layout.causal.settled,
-            damaged: env.layout.causal.generation,
-            salvage: Some(Cursor::default()),
-            ..State::default()
-        };
-        env.out.event(EventKind::CausalDamaged);
-        self.tick_soon(env.now);
-    }
-
-    /// After damage, replaces the next page by what can be read of it.
-    pub(super) fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) {
-        let Some(start) = &self.state.salvage else { return };
-        let Ok((updates, next)) = copy::page(env, start, PARTITIONS, true, &|_| true) else {
-            return;
-        };
-        let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));
-        let mut batch = Batch::default();
-        batch.remove_range(&first, &end);
-        for update in &updates {
-            match self.is_worth_saving(env, update) {
-                Ok(true) => stored::put(update, &mut batch),
-                Ok(false) => {}
-                Err(_) => return,
-            }
-        }
-        let salvage = Some(next).filter(|next| next.partition < PARTITIONS);
-        if self.commit(env, batch, State { salvage, ..self.state.clone() }).is_ok() {
-            env.store.mark_repaired(&first, &end);
-            self.timers.set_by(TURN_TIMER, env.now.mono);
-        }
-    }
-
-    /// Whether a readable write stays after damage. It does not if other replicas may have deleted it and removed the
-    /// tombstone. Fails if that cannot be decided for lack of resources.
-    fn is_worth_saving<D: Disk>(
-        &self,
-        env: &Env<'_, D>,
-        update: &Update,
-    ) -> Result<bool, Unreadable> {
-        let sharding = &env.layout.causal;
-        let (partition, generation) =
-            (partition_of(&update.key), update.version.dot.actor.generation);
-        if generation < sharding.settled && !sharding.settled_span(self.me).contains(partition) {
-            return Ok(false);
-        }
-        if sharding.replicas(partition).all(|node| node == self.me) {
-            return Ok(true);
-        }
-        // A lookup fails if a newer write of the key may be in a damaged block.
-        let look_up = || env.store.peek(&stored::version_key(&update.key), &*env.disk);
-        match look_up().or_else(|_| look_up()) {
-            Err(fault) if is_transient(&fault) => Err(fault),
-            found => Ok(matches!(found, Ok(Some(_)))),
-        }
-    }
 }
 
 /// The size of the value of a write, in bytes.
@@ -316,14 +282,13 @@ pub(super) fn value_bytes(version: &Version) -> u64 {
     version.value.as_ref().map_or(0, |value| value.len() as u64)
 }
 
+fn outranks(rank: (Stamp, CausalDot), held: Option<(Stamp, CausalDot)>) -> bool {
+    held < Some(rank) || is_injected(Bug::ArbitrationByArrival)
+}
+
 fn remove_all_but(span: Span) -> Batch {
     let ((start, end), mut batch) = (stored::range(), Batch::default());
     batch.remove_range(start, stored::key_at(span.start, &[]));
     batch.remove_range(stored::key_at(span.end, &[]), end);
     batch
-}
-
-/// Whether a read failed only for lack of resources, such as file descriptors.
-fn is_transient(fault: &Unreadable) -> bool {
-    matches!(fault.error, Some(DiskError::Exhausted(_)))
 }

@@ -1,11 +1,13 @@
 //! The entries of the `causal` keyspace in the store: the winning write of each key, and the node's state.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Env, State};
+use super::{Env, MESSAGE_BYTES};
 use crate::format;
+use crate::format::causal::State;
 use crate::format::keys::{CAUSAL, VERSIONS};
 use crate::model::causality::{PARTITIONS, Seen, Version, partition_of};
 use crate::model::error::ReadFault;
@@ -17,6 +19,9 @@ use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store};
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
+
+/// How many bytes are read for one page at most. A replica that lacks little needs few round trips.
+pub(super) const EXAMINED_BYTES: Limit = Limit { usual: 8 << 20, lowest: 8 << 10 };
 
 /// Roughly the size of a tombstone without its key, in bytes.
 pub(super) const TOMBSTONE_BYTES: u64 = 40;
@@ -88,8 +93,8 @@ pub(super) fn walk<D: Disk>(
         scan = scan.skipping_damage();
     }
     let (mut visited, mut previous) = (0, start.partition);
-    let mut patience = env.settings.limit(PASSED_MAX);
-    while let Some(step) = scan.step(&*env.disk, &mut patience)? {
+    let mut scan_budget = env.settings.limit(PASSED_MAX);
+    while let Some(step) = scan.step(&*env.disk, &mut scan_budget)? {
         let item = match step {
             Step::Found(item) => item,
             Step::Passed(key) => match parse_key(key) {
@@ -111,4 +116,25 @@ pub(super) fn walk<D: Disk>(
         }
     }
     Ok(Cursor::at(end))
+}
+
+/// Reads the wanted writes from `start` on, as many as belong in one message. Also returns where to continue.
+pub(super) fn page<D: Disk>(
+    env: &Env<'_, D>,
+    start: &Cursor,
+    end: u16,
+    skips_damage: bool,
+    is_wanted: &dyn Fn(&Update) -> bool,
+) -> Result<(Vec<Arc<Update>>, Cursor), ReadFault> {
+    let (mut updates, mut bytes, mut examined) = (Vec::new(), 0, 0);
+    let next = walk(env, start, end, skips_damage, &mut |update| {
+        examined += update.bytes();
+        if is_wanted(&update) {
+            bytes += update.bytes();
+            updates.push(Arc::new(update));
+        }
+        bytes < env.settings.limit(MESSAGE_BYTES) as u64
+            && examined < env.settings.limit(EXAMINED_BYTES) as u64
+    })?;
+    Ok((updates, next))
 }

@@ -16,15 +16,20 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::copy::EXAMINED_BYTES;
-use super::{Causal, Env, stored};
+use super::Env;
+use super::stable::Stability;
+use super::state::Claims;
+use super::stored::{self, EXAMINED_BYTES};
+use super::timers::Timers;
 use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::causality::{CausalDot, PARTITIONS, Vector, Version};
+use crate::model::causality::{CausalContext, CausalDot, PARTITIONS, Vector, Version};
 use crate::model::error::RequestError;
+use crate::model::id::NodeId;
 use crate::model::limit::Limit;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
+use crate::model::ring::sharding::Sharding;
 use crate::model::settings::Settings;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
@@ -45,7 +50,7 @@ pub(super) struct Tombstones {
     /// The key at which the next step begins, so that those that must stay do not block the others.
     next: Bytes,
     /// A report of each replica, until this one has all writes in them.
-    pub(super) reports: Option<Vec<Vector>>,
+    reports: Option<Vec<Vector>>,
 }
 
 impl Tombstones {
@@ -60,35 +65,37 @@ impl Tombstones {
             self.are_tracked = false;
         }
     }
-}
 
-impl Causal {
+    /// Reports count only within their generation.
+    pub(super) fn forget_reports(&mut self) {
+        self.reports = None;
+    }
+
     /// Takes one step, in each tick. After an error, the next tick tries again.
-    pub(super) fn remove_tombstones<D: Disk>(
+    pub(super) fn remove_some<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
+        claims: &mut Claims,
+        stability: &Stability,
+        timers: &mut Timers,
     ) -> Result<(), RequestError> {
-        if self.actor.is_none()
-            || !env.layout.causal.is_settled()
-            || is_injected(Bug::CausalTombstonesKept)
-        {
+        if claims.actor().is_none() || !may_remove(&env.layout.causal) {
             return Ok(());
         }
-        self.search_tombstones(env)?;
-        let Some(reports) = self.take_reports(env) else { return Ok(()) };
+        self.search(env, claims, timers)?;
+        let Some(reports) = self.take_reports(env, claims, stability) else { return Ok(()) };
         let is_reported = |dot: CausalDot| reports.iter().all(|report| report.covers(dot));
-        let rest = self.tombstones.known.range(self.tombstones.next.clone()..);
+        let rest = self.known.range(self.next.clone()..);
         let mut due = rest.filter(|(_, dot)| is_reported(**dot)).map(|(key, _)| key.clone());
         let keys: Vec<Bytes> = due.by_ref().take(env.settings.limit(STEP_KEYS)).collect();
         let next = due.next();
         drop(due);
-        let (mut batch, mut state, mut gone) = (Batch::default(), self.state.clone(), Vec::new());
+        let (mut batch, mut state, mut gone) =
+            (Batch::default(), claims.state().clone(), Vec::new());
         for key in keys {
-            if let Some(Version { value: None, dot, mut context }) = self.load(env, &key)?.0 {
-                self.stability.shorten(&mut context, &env.layout.causal);
-                let is_stable = context.writes.latest().next().is_none()
-                    || is_injected(Bug::CausalTombstoneRemovedEarly);
-                if !is_reported(dot) || !is_stable {
+            if let Some(Version { value: None, dot, mut context }) = claims.load(env, &key)?.0 {
+                stability.shorten(&mut context, &env.layout.causal);
+                if !is_reported(dot) || !is_stable(&context) {
                     continue;
                 }
                 state.seen.forgotten = state.seen.forgotten.max(context.stamp);
@@ -96,49 +103,55 @@ impl Causal {
             }
             gone.push(key);
         }
-        self.commit_with_reserve(env, batch, state, true)?;
+        claims.commit_with_reserve(env, batch, state, true)?;
         for key in gone {
             env.store.note_dead(key.len() as u64 + stored::TOMBSTONE_BYTES);
-            self.tombstones.known.remove(&key);
+            self.known.remove(&key);
         }
         if next.is_some() {
-            self.tick_soon(env.now);
+            timers.tick_soon(env.now.mono);
         }
-        self.tombstones.next = next.unwrap_or_default();
+        self.next = next.unwrap_or_default();
         Ok(())
     }
 
     /// Returns a report of each replica, once this one has all writes in them.
-    fn take_reports<D>(&mut self, env: &Env<'_, D>) -> Option<Vec<Vector>> {
-        if self.tombstones.known.is_empty() {
+    fn take_reports<D>(
+        &mut self,
+        env: &Env<'_, D>,
+        claims: &Claims,
+        stability: &Stability,
+    ) -> Option<Vec<Vector>> {
+        if self.known.is_empty() {
             return None;
         }
-        let partition = self.span().start;
-        if self.tombstones.reports.is_none() {
-            let counts =
-                |node: &_| !is_injected(Bug::CausalTombstoneRemovedEarly) || *node == self.me;
-            let report = |node| self.stability.report_of(node, self.state.generation).cloned();
-            self.tombstones.reports =
+        let partition = claims.span().start;
+        if self.reports.is_none() {
+            let counts = |node: &NodeId| must_report(*node, claims.me());
+            let report = |node| stability.report_of(node, claims.state().generation).cloned();
+            self.reports =
                 env.layout.causal.replicas(partition).filter(counts).map(report).collect();
         }
-        let own = self.state.seen.at(partition);
-        self.tombstones
-            .reports
-            .take_if(|reports| reports.iter().all(|report| own.includes(report, partition)))
+        let own = claims.state().seen.at(partition);
+        self.reports.take_if(|reports| reports.iter().all(|report| own.includes(report, partition)))
     }
 
-    /// Reads the next part of the store, if it may hold unknown tombstones and there is room for them.
-    fn search_tombstones<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Result<(), RequestError> {
-        let tombstones = &mut self.tombstones;
+    /// Reads the next part of the store, if it may hold unknown tombstones and more can be tracked.
+    fn search<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        claims: &mut Claims,
+        timers: &mut Timers,
+    ) -> Result<(), RequestError> {
         let max = env.settings.limit(KNOWN_MAX);
-        if tombstones.known.len() > max / 2 {
+        if self.known.len() > max / 2 {
             return Ok(());
         }
-        if tombstones.search.is_none() && !core::mem::replace(&mut tombstones.are_tracked, true) {
-            tombstones.search = Some(Cursor::default());
+        if self.search.is_none() && !core::mem::replace(&mut self.are_tracked, true) {
+            self.search = Some(Cursor::default());
         }
-        let Some(start) = tombstones.search.clone() else { return Ok(()) };
-        let (found, next) = self.read(env, |env| {
+        let Some(start) = self.search.clone() else { return Ok(()) };
+        let (found, next) = claims.read(env, |env| {
             let (mut found, mut examined) = (Vec::new(), 0);
             let next = stored::walk(env, &start, PARTITIONS, false, &mut |update| {
                 examined += update.bytes();
@@ -147,11 +160,24 @@ impl Causal {
             })?;
             Ok((found, next))
         })?;
-        found.iter().for_each(|update| self.tombstones.note(update, env.settings));
-        self.tombstones.search = Some(next).filter(|next| next.partition < PARTITIONS);
-        if self.tombstones.search.is_some() {
-            self.tick_soon(env.now);
+        found.iter().for_each(|update| self.note(update, env.settings));
+        self.search = Some(next).filter(|next| next.partition < PARTITIONS);
+        if self.search.is_some() {
+            timers.tick_soon(env.now.mono);
         }
         Ok(())
     }
+}
+
+fn may_remove(sharding: &Sharding) -> bool {
+    sharding.is_settled() && !is_injected(Bug::CausalTombstonesKept)
+}
+
+/// Every replica must report a tombstone.
+fn must_report(replica: NodeId, me: NodeId) -> bool {
+    !is_injected(Bug::CausalTombstoneRemovedEarly) || replica == me
+}
+
+fn is_stable(shortened: &CausalContext) -> bool {
+    shortened.writes.latest().next().is_none() || is_injected(Bug::CausalTombstoneRemovedEarly)
 }

@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::state::value_bytes;
-use super::{Causal, Env, MESSAGE_BYTES, stored};
+use super::Replica;
+use crate::causal::state::value_bytes;
+use crate::causal::{Env, MESSAGE_BYTES, stored};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
 use crate::model::error::RequestError;
@@ -25,41 +26,53 @@ use crate::model::time::Stamp;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
 
-impl Causal {
+impl Replica {
+    pub(in crate::causal) fn serves(&self, partition: u16) -> bool {
+        self.claims.is_ready() && self.claims.state().serving.contains(partition)
+    }
+
     /// Carries out a request. Returns the reply and the log position that it depends on, or `None` if the
     /// request must wait.
-    pub(super) fn serve<D: Disk>(
+    pub(in crate::causal) fn serve<D: Disk>(
         &mut self,
         env: &mut Env<'_, D>,
         request: &CausalRequest,
         partition: u16,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        let (key, access, mut context, actor) = match (request, self.actor) {
-            (CausalRequest::Key { key, access, context }, Some(actor)) => {
-                (key, access, context.clone(), actor)
+        let served = match request {
+            CausalRequest::Key { key, access, context } => {
+                self.access(env, partition, key, access, context)
             }
-            (CausalRequest::Scan(scan), _) => return self.scan(env, scan).map(Some),
-            (&CausalRequest::Pin { partition, coverage }, _) => {
-                return Ok(self.pin(env, partition, coverage));
-            }
-            _ => return Ok(None),
+            CausalRequest::Scan(scan) => self.scan(env, scan).map(Some),
+            CausalRequest::Pin { coverage, .. } => Ok(self.pin(env, partition, *coverage)),
+            CausalRequest::Reshard(_) | CausalRequest::Change(_) => Ok(None),
         };
-        let is_old = |dot: CausalDot| dot.actor.generation < actor.generation;
-        if is_injected(Bug::ContextResetOnViewChange) && context.writes.latest().any(is_old) {
-            context = CausalContext::default();
-        }
+        self.stop_after_damage(env.now.mono);
+        served
+    }
+
+    fn access<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        partition: u16,
+        key: &Bytes,
+        access: &Access,
+        context: &CausalContext,
+    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
+        let Some(actor) = self.claims.actor() else { return Ok(None) };
+        let mut context = carry_over(context, actor);
         self.stability.shorten(&mut context, &env.layout.causal);
-        if !self.state.seen.at(partition).includes(&context.writes, partition) {
+        if !self.claims.state().seen.at(partition).includes(&context.writes, partition) {
             return Ok(None);
         }
-        let (found, found_at) = match self.load(env, key) {
+        let (found, found_at) = match self.claims.load(env, key) {
             Ok(found) => found,
-            Err(_) if !self.ready => return Ok(None), // Another replica takes over.
+            Err(_) if !self.claims.is_ready() => return Ok(None), // Another replica takes over.
             Err(error) => return Err(error),
         };
         if found.is_none() {
             // The key may have had a tombstone, which the client's writes must outrank.
-            context.stamp = context.stamp.max(self.state.seen.forgotten);
+            context.stamp = context.stamp.max(self.claims.state().seen.forgotten);
         }
         let existed = found.as_ref().is_some_and(|found| found.value.is_some());
         let (version, after) = if *access == Access::Get {
@@ -70,14 +83,14 @@ impl Causal {
             let version = self.new_version(env, actor, access, context.clone(), replaced);
             self.write(env, Update { key: key.clone(), version: version.clone() })?;
             env.store.note_dead(before.saturating_sub(value_bytes(&version)));
-            (Some(version), self.state_at)
+            (Some(version), self.claims.state_at())
         };
         if let Some(version) = &version {
             context.merge(&version.context);
             self.stability.shorten(&mut context, &env.layout.causal);
         }
         let shard = env.layout.causal.shard_at(partition) as u32;
-        let reply = KeyReply { version, context, existed, shard, replica: self.me };
+        let reply = KeyReply { version, context, existed, shard, replica: self.claims.me() };
         Ok(Some((Reply::Causal(CausalReply::Key(Box::new(reply))), after)))
     }
 
@@ -90,7 +103,8 @@ impl Causal {
         mut context: CausalContext,
         replaced: Stamp,
     ) -> Version {
-        let dot = self.state.next(env.unchecked_start.map_or(actor, |id| actor.temporary(id)));
+        let dot =
+            self.claims.state().next(env.unchecked_start.map_or(actor, |id| actor.temporary(id)));
         context.writes.add(dot);
         context.stamp = env.clock.tick(env.now.wall).max(context.stamp.max(replaced).next());
         // The backlog keeps the value for a while, and must not keep a whole network buffer with it.
@@ -102,12 +116,13 @@ impl Causal {
     }
 
     fn write<D: Disk>(&mut self, env: &mut Env<'_, D>, update: Update) -> Result<(), RequestError> {
-        let (mut batch, mut state) = (Batch::default(), self.state.clone());
+        let (mut batch, mut state) = (Batch::default(), self.claims.state().clone());
         stored::put(&update, &mut batch);
         state.seen.add(update.version.dot);
-        self.commit_with_reserve(env, batch, state, update.version.value.is_none())?;
+        self.claims.commit_with_reserve(env, batch, state, update.version.value.is_none())?;
         self.tombstones.note(&update, env.settings);
-        self.send_after_turn(env.now, Arc::new(update));
+        self.broadcast.send_after_turn(Arc::new(update));
+        self.timers.end_turn(env.now.mono);
         Ok(())
     }
 
@@ -120,14 +135,15 @@ impl Causal {
         coverage: Coverage,
     ) -> Option<(Reply, LogPosition)> {
         if coverage == Coverage::Complete
-            && self.copies.keys().any(|source| self.is_far_behind(*source))
+            && self.copies.sources().any(|source| self.copies.is_far_behind(*source))
         {
             return None;
         }
-        let end = self.state.serving.end;
+        let end = self.claims.state().serving.end;
         let range = (stored::key_at(partition, &[]), stored::key_at(end, &[]));
-        let cursor = Some(env.pins.pin(env.now.mono, [range].into(), self.state_at, env.store));
-        Some((Reply::Causal(CausalReply::Pinned { cursor, end }), self.state_at))
+        let cursor =
+            Some(env.pins.pin(env.now.mono, [range].into(), self.claims.state_at(), env.store));
+        Some((Reply::Causal(CausalReply::Pinned { cursor, end }), self.claims.state_at()))
     }
 
     fn scan<D: Disk>(
@@ -135,8 +151,8 @@ impl Causal {
         env: &mut Env<'_, D>,
         scan: &CausalScan,
     ) -> Result<(Reply, LogPosition), RequestError> {
-        let end = self.state.serving.end;
-        let page = self.read(env, |env| {
+        let end = self.claims.state().serving.end;
+        let page = self.claims.read(env, |env| {
             let (mut records, mut bytes) = (Vec::new(), 0);
             let next =
                 stored::walk(env, &scan.start, end, false, &mut |Update { key, version }| {
@@ -152,6 +168,15 @@ impl Causal {
                 })?;
             Ok(CausalPage { records, next })
         })?;
-        Ok((Reply::Causal(CausalReply::Page(page)), self.state_at))
+        Ok((Reply::Causal(CausalReply::Page(page)), self.claims.state_at()))
     }
+}
+
+/// A client's context stays valid in the generation of this actor, however old it is.
+fn carry_over(context: &CausalContext, actor: Actor) -> CausalContext {
+    let is_old = |dot: CausalDot| dot.actor.generation < actor.generation;
+    if is_injected(Bug::ContextResetOnViewChange) && context.writes.latest().any(is_old) {
+        return CausalContext::default();
+    }
+    context.clone()
 }

@@ -1,0 +1,146 @@
+//! This node as a replica of its shard: it enters and leaves generations, and calls its parts in each tick.
+//!
+//! It [serves](serve) requests and [exchanges](exchange) writes, but knows nothing of the requests that wait. What it
+//! has learned in a generation rests on its [`Claims`], so it forgets all that as soon as a read finds damage.
+
+mod exchange;
+mod serve;
+
+use super::broadcast::Broadcast;
+use super::copy::Copies;
+use super::lag::Lag;
+use super::stable::Stability;
+use super::state::Claims;
+use super::timers::Timers;
+use super::tombstones::Tombstones;
+use super::{Env, stored};
+use crate::model::id::{Generation, NodeId};
+use crate::model::message::CorrelationId;
+use crate::model::time::Mono;
+use crate::storage::disk::Disk;
+
+/// Returns an unused correlation id, to name a page of a copy.
+type NewId<'a> = &'a mut dyn FnMut() -> CorrelationId;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Replica {
+    claims: Claims,
+    broadcast: Broadcast,
+    copies: Copies,
+    stability: Stability,
+    tombstones: Tombstones,
+    lag: Lag,
+    timers: Timers,
+}
+
+impl Replica {
+    pub(super) fn new(me: NodeId) -> Self {
+        Self { claims: Claims::new(me), ..Self::default() }
+    }
+
+    pub(super) fn claims(&self) -> &Claims {
+        &self.claims
+    }
+
+    pub(super) fn copies(&self) -> &Copies {
+        &self.copies
+    }
+
+    pub(super) fn lag(&self) -> &Lag {
+        &self.lag
+    }
+
+    pub(super) fn held(&self) -> usize {
+        self.broadcast.held(self.claims.state()).count()
+    }
+
+    /// Requests that wait are tried again in the ticks of the replica.
+    pub(super) fn timers(&mut self) -> &mut Timers {
+        &mut self.timers
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.timers.next()
+    }
+
+    /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
+    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, new_id: NewId<'_>) {
+        if self.claims.follows(env.layout) {
+            return;
+        }
+        self.stop();
+        let Some(previous) = self.claims.enter(env) else {
+            return self.stop_after_damage(env.now.mono);
+        };
+        let (me, generation) = (self.claims.me(), env.layout.causal.generation);
+        self.lag = Lag::new(previous == generation);
+        let floor = self.claims.state().seen.floor(self.claims.span());
+        if generation != Generation::FIRST && floor < generation {
+            for &member in env.layout.members.keys().filter(|member| **member != me) {
+                self.copy_from(env, member, new_id);
+            }
+        }
+        self.continue_copies(env);
+    }
+
+    pub(super) fn end_turn<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        self.broadcast.end_turn(env, &self.claims);
+        self.trim_backlogs(env);
+        self.salvage(env);
+    }
+
+    /// Looks after the stored data, and repeats what has not succeeded yet.
+    pub(super) fn tick<D: Disk>(&mut self, env: &mut Env<'_, D>, new_id: NewId<'_>) {
+        let (start, end) = stored::range();
+        if self.claims.is_ready() && env.store.has_suspects(&start, &end) {
+            self.on_damage(env);
+        }
+        self.salvage(env);
+        self.follow_layout(env, new_id);
+        if self.claims.is_ready() {
+            self.claims.clean(env);
+        }
+        self.continue_copies(env);
+        self.apply_held(env);
+        self.broadcast.ask_for_missing(env, &self.claims);
+        self.stability.advance(env, &self.claims);
+        let _ =
+            self.tombstones.remove_some(env, &mut self.claims, &self.stability, &mut self.timers);
+        self.stop_after_damage(env.now.mono);
+    }
+
+    pub(super) fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
+        self.claims.on_damage(env);
+        self.stop_after_damage(env.now.mono);
+    }
+
+    pub(super) fn leave(&mut self) {
+        self.stop();
+        self.timers = Timers::default();
+    }
+
+    /// Stops taking part in the current generation.
+    fn stop(&mut self) {
+        self.claims.stop();
+        self.broadcast.clear();
+        self.copies = Copies::default();
+        self.stability = Stability::default();
+        self.tombstones.forget_reports();
+        self.lag = Lag::default();
+    }
+
+    /// Must follow every step that reads through [`Claims`].
+    fn stop_after_damage(&mut self, now: Mono) {
+        if self.claims.are_given_up() {
+            self.stop();
+            self.timers.tick_soon(now);
+        }
+    }
+
+    /// Rewrites one page in each turn.
+    fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        if self.claims.salvage(env) {
+            self.timers.end_turn(env.now.mono);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! How a replica exchanges writes with other nodes. [`Broadcast`](super::Broadcast) and [`Copies`](super::Copies)
+//! decide what comes next, and the steps here read and store it.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{NewId, Replica};
+use crate::causal::{Env, send, stored};
+use crate::format::causal::State;
+use crate::model::causality::{Seen, Vector};
+use crate::model::error::RequestError;
+use crate::model::id::NodeId;
+use crate::model::memory;
+use crate::model::message::CorrelationId;
+use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::request::causal::Cursor;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+
+impl Replica {
+    /// Handles another replica's report of what it has on disk.
+    pub(in crate::causal) fn on_have<D>(&mut self, env: &mut Env<'_, D>, from: NodeId, seen: Seen) {
+        self.stability.note_durable(from, seen.at(self.claims.span().start));
+        self.lag.note_report(env, &self.claims, from, &seen);
+        self.broadcast.on_have(env, &self.claims, from, seen);
+    }
+
+    pub(in crate::causal) fn on_stable(&mut self, writes: &Vector) {
+        self.stability.note_stable(writes);
+    }
+
+    pub(in crate::causal) fn on_updates<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        updates: Vec<Arc<Update>>,
+    ) {
+        let Some(me) = self.claims.actor() else { return };
+        self.broadcast.receive(me, updates);
+        self.apply_held(env);
+        self.trim_backlogs(env);
+    }
+
+    /// Applies all writes whose dependencies have arrived. If that fails, they are still held, and the next tick tries
+    /// again.
+    pub(super) fn apply_held<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        loop {
+            let (updates, state) =
+                self.broadcast.deliverable(self.claims.state(), env.store.memtable_bytes());
+            if state == *self.claims.state() {
+                return;
+            }
+            match self.merge(env, &updates, state) {
+                Ok(()) => {}
+                Err(RequestError::Full) => return self.store_deletes_early(env),
+                Err(_) => return,
+            }
+        }
+    }
+
+    /// Stores the deletes that wait behind writes for which the disk has no space, because they make that space.
+    fn store_deletes_early<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let held = self.broadcast.held(self.claims.state());
+        let deletes: Vec<_> = held.filter(|it| it.version.value.is_none()).cloned().collect();
+        let _ = self.merge(env, &deletes, self.claims.state().clone());
+    }
+
+    pub(super) fn trim_backlogs<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let early = self.broadcast.trim(self.claims.state(), env.settings.share(memory::BACKLOGS));
+        if !early.is_empty() && self.merge(env, &early, self.claims.state().clone()).is_err() {
+            self.broadcast.forget_early();
+        }
+    }
+
+    /// Begins to copy this node's partitions from a member, unless it already does.
+    pub(in crate::causal) fn copy_from<D>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        source: NodeId,
+        new_id: NewId<'_>,
+    ) {
+        if self.claims.actor().is_some() && !self.copies.sources().any(|it| *it == source) {
+            self.copies.begin_page(source, new_id(), Cursor::at(self.claims.span().start), None);
+            self.copies.ask_for_pages(env, self.claims.state());
+        }
+    }
+
+    pub(in crate::causal) fn on_copy<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        from: NodeId,
+        correlation: CorrelationId,
+        start: &Cursor,
+        theirs: &Seen,
+    ) {
+        let Some(actor) = env.layout.causal.actor(from) else { return };
+        let lacks = |update: &Update| !theirs.covers(&update.key, update.version.dot);
+        let page =
+            self.claims.read(env, |env| stored::page(env, start, actor.span.end, false, &lacks));
+        self.stop_after_damage(env.now.mono);
+        if let Ok((updates, next)) = page {
+            let seen = Box::new(self.claims.state().seen.clone());
+            let page = CausalMessage::Page { correlation, updates, next, seen };
+            send(env.out, from, self.claims.state_at(), page);
+        }
+    }
+
+    /// Stores a page. Returns whether that has ended its copy.
+    pub(in crate::causal) fn on_page<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        (from, correlation): (NodeId, CorrelationId),
+        updates: &[Arc<Update>],
+        next: Cursor,
+        seen: Seen,
+        new_id: NewId<'_>,
+    ) -> bool {
+        let Some(theirs) = self.copies.on_page(env.now.mono, from, correlation, seen) else {
+            return false;
+        };
+        let is_last = !self.claims.span().contains(next.partition);
+        let mut state = self.claims.state().clone();
+        if is_last {
+            state.seen.merge(&theirs, self.claims.span());
+        }
+        if self.merge(env, updates, state).is_err() {
+            return false; // The page is asked for again.
+        }
+        if is_last {
+            self.copies.end(from);
+            self.claims.note_progress();
+            self.continue_copies(env);
+            self.apply_held(env);
+        } else {
+            self.copies.begin_page(from, new_id(), next, Some(theirs));
+            self.copies.ask_for_pages(env, self.claims.state());
+        }
+        is_last
+    }
+
+    /// Repeats unanswered requests, and draws the conclusions from the copies that have ended.
+    pub(super) fn continue_copies<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+        let Some(actor) = self.claims.actor() else { return };
+        self.copies.ask_for_pages(env, self.claims.state());
+        let mut state = self.claims.state().clone();
+        if self.copies.sources().next().is_none() {
+            state.seen.raise(actor.generation, actor.span);
+        }
+        // A lower floor means that none of the sources was a replica of some partition.
+        let has_all_partitions = env.layout.causal.settled <= state.seen.floor(actor.span);
+        if has_all_partitions && !self.copies.sources().any(|source| env.reachable.contains(source))
+        {
+            state.serving = actor.span;
+        }
+        if state != *self.claims.state() && self.claims.commit(env, Batch::default(), state).is_ok()
+        {
+            self.claims.note_progress();
+        }
+    }
+
+    fn merge<D: Disk>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        updates: &[Arc<Update>],
+        state: State,
+    ) -> Result<(), RequestError> {
+        let stored = self.claims.merge(env, updates, state);
+        self.stop_after_damage(env.now.mono);
+        stored?.into_iter().for_each(|update| self.tombstones.note(update, env.settings));
+        Ok(())
+    }
+}

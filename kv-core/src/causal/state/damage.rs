@@ -1,0 +1,108 @@
+//! Damaged tables. A node that cannot read one no longer knows what it has. It gives up all claims, rewrites what it
+//! can still read, and takes no further part in the generation. In the next one, it copies its partitions like a new
+//! replica.
+
+use super::{Claims, Role};
+use crate::causal::{Env, stored};
+use crate::format::causal::State;
+use crate::model::causality::{PARTITIONS, partition_of};
+use crate::model::error::{ReadFault, RequestError};
+use crate::model::event::EventKind;
+use crate::model::message::causal::Update;
+use crate::model::request::causal::Cursor;
+use crate::storage::disk::{Disk, DiskError};
+use crate::storage::{Batch, Unreadable};
+
+impl Claims {
+    /// Reads from the store. Only what fails twice counts as damage.
+    pub(in crate::causal) fn read<D, T>(
+        &mut self,
+        env: &mut Env<'_, D>,
+        read: impl Fn(&mut Env<'_, D>) -> Result<T, ReadFault>,
+    ) -> Result<T, RequestError> {
+        read(env).or_else(|_| read(env)).map_err(|fault| {
+            env.out.event((&fault).into());
+            if !matches!(&fault, ReadFault::Unreadable(fault) if is_transient(fault)) {
+                self.on_damage(env);
+            }
+            fault.into()
+        })
+    }
+
+    /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
+    pub(in crate::causal) fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
+        if self.actor().is_none_or(|actor| !self.peers(env, actor.span.start).is_empty()) {
+            self.give_up(env);
+        }
+    }
+
+    /// Whether the claims were given up since the last [`Self::stop`].
+    pub(in crate::causal) fn are_given_up(&self) -> bool {
+        self.role == Role::Damaged
+    }
+
+    pub(super) fn give_up<D>(&mut self, env: &mut Env<'_, D>) {
+        self.role = Role::Damaged;
+        self.state = State {
+            admission: self.state.admission,
+            cleaned: env.layout.causal.settled,
+            damaged: env.layout.causal.generation,
+            salvage: Some(Cursor::default()),
+            ..State::default()
+        };
+        env.out.event(EventKind::CausalDamaged);
+    }
+
+    /// After damage, replaces the next page by what can be read of it. Returns whether it did.
+    pub(in crate::causal) fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+        let Some(start) = &self.state.salvage else { return false };
+        let Ok((updates, next)) = stored::page(env, start, PARTITIONS, true, &|_| true) else {
+            return false;
+        };
+        let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));
+        let mut batch = Batch::default();
+        batch.remove_range(&first, &end);
+        for update in &updates {
+            match self.is_worth_saving(env, update) {
+                Ok(true) => stored::put(update, &mut batch),
+                Ok(false) => {}
+                Err(_) => return false,
+            }
+        }
+        let salvage = Some(next).filter(|next| next.partition < PARTITIONS);
+        let is_done = self.commit(env, batch, State { salvage, ..self.state.clone() }).is_ok();
+        if is_done {
+            env.store.mark_repaired(&first, &end);
+        }
+        is_done
+    }
+
+    /// Whether a readable write stays after damage. It does not if other replicas may have deleted it and removed the
+    /// tombstone. Fails if that cannot be decided for lack of resources.
+    fn is_worth_saving<D: Disk>(
+        &self,
+        env: &Env<'_, D>,
+        update: &Update,
+    ) -> Result<bool, Unreadable> {
+        let sharding = &env.layout.causal;
+        let (partition, generation) =
+            (partition_of(&update.key), update.version.dot.actor.generation);
+        if generation < sharding.settled && !sharding.settled_span(self.me).contains(partition) {
+            return Ok(false);
+        }
+        if sharding.replicas(partition).all(|node| node == self.me) {
+            return Ok(true);
+        }
+        // A lookup fails if a newer write of the key may be in a damaged block.
+        let look_up = || env.store.peek(&stored::version_key(&update.key), &*env.disk);
+        match look_up().or_else(|_| look_up()) {
+            Err(fault) if is_transient(&fault) => Err(fault),
+            found => Ok(matches!(found, Ok(Some(_)))),
+        }
+    }
+}
+
+/// Whether a read failed only for lack of resources, such as file descriptors.
+pub(super) fn is_transient(fault: &Unreadable) -> bool {
+    matches!(fault.error, Some(DiskError::Exhausted(_)))
+}

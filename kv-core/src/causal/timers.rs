@@ -1,0 +1,44 @@
+//! The two timers of the keyspace. A tick repeats whatever has not succeeded yet. The other timer ends a turn of the
+//! shell, so that the writes of one turn are broadcast together.
+
+use crate::model::time::{Micros, Mono};
+use crate::timers::earliest;
+
+/// How often a node repeats its requests and checks deadlines while anything waits.
+pub(super) const BUSY_TICK: Micros = Micros::from_millis(100);
+
+/// How often a replica otherwise asks another one what it has missed.
+pub(super) const IDLE_TICK: Micros = Micros::from_millis(500);
+
+/// A deadline only ever moves closer, until it is taken.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Timers {
+    tick: Option<Mono>,
+    turn: Option<Mono>,
+}
+
+impl Timers {
+    pub(super) fn tick_soon(&mut self, now: Mono) {
+        self.tick = earliest(self.tick, Some(now + BUSY_TICK));
+    }
+
+    pub(super) fn tick_later(&mut self, now: Mono) {
+        self.tick = earliest(self.tick, Some(now + IDLE_TICK));
+    }
+
+    pub(super) fn end_turn(&mut self, now: Mono) {
+        self.turn = earliest(self.turn, Some(now));
+    }
+
+    pub(super) fn take_tick(&mut self, now: Mono) -> bool {
+        self.tick.take_if(|due| *due <= now).is_some()
+    }
+
+    pub(super) fn take_turn(&mut self, now: Mono) -> bool {
+        self.turn.take_if(|due| *due <= now).is_some()
+    }
+
+    pub(super) fn next(&self) -> Option<Mono> {
+        earliest(self.tick, self.turn)
+    }
+}
