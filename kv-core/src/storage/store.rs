@@ -11,12 +11,15 @@ mod read;
 mod reclaim;
 mod scan;
 mod scheduler;
+mod shortages;
 mod view;
+mod write_stalls;
 
 pub use loan::Loan;
 pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
 pub use view::{LevelView, Probe, StoreView, TableView};
+pub use write_stalls::{LEVEL_0_MAX, MEMTABLES_HARD_LIMIT};
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -90,27 +93,8 @@ enum FlushState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot(u64);
 
-/// The store [is behind](Store::is_behind) while this many memtables wait for a flush.
-const MEMTABLES_BEHIND: usize = 3;
-
-/// Writes are refused while this many memtables wait for a flush. Large values can make a memtable exceed its
-/// planned size, so the bytes of this many planned memtables are a limit too.
-const MEMTABLES_SOFT_LIMIT: usize = 6;
-
-/// If this many memtables wait, even Raft state is refused. [`Store::flush`] may add one more.
-pub const MEMTABLES_HARD_LIMIT: usize = 8;
-
 /// On a full disk, a new segment has the normal size divided by this.
 const SMALL_SEGMENT: u64 = 16;
-
-/// Writes are refused while level 0 has this many tables.
-pub const LEVEL_0_MAX: usize = 40;
-
-/// The store is behind while level 0 has this many tables.
-const LEVEL_0_BEHIND: usize = LEVEL_0_MAX - MEMTABLES_SOFT_LIMIT;
-
-/// With very large values, it is behind sooner: once a compaction of level 0 takes the memory of this many memtables.
-const LEVEL_0_MEMTABLES: u64 = 10;
 
 impl Store {
     /// Opens the store on a disk. An empty disk is an empty store. A torn end of the log is cut off and
@@ -254,8 +238,7 @@ impl Store {
     /// Schedules jobs that merge all data into one level.
     pub fn compact_everything(&mut self) {
         self.flush();
-        self.work.everything = true;
-        self.work.compacted = false;
+        self.work.compact_everything();
     }
 
     /// Keeps the current state of the store readable.
@@ -268,7 +251,7 @@ impl Store {
     pub fn release(&mut self, snapshot: Snapshot) {
         if let Ok(at) = self.snapshots.binary_search(&snapshot.0) {
             self.snapshots.remove(at);
-            self.work.compacted = false;
+            self.work.search_again();
         }
     }
 
@@ -338,30 +321,6 @@ impl Store {
         self.options.memtable_bytes
     }
 
-    /// Whether writes are refused for lack of space. Each new write still tries again.
-    #[must_use]
-    pub fn is_full(&self) -> bool {
-        self.log.full || !self.reserved || (self.is_crowded() && self.work.compaction_starved)
-    }
-
-    /// Whether writes come faster than the disk takes them. New ones should then wait, so that there is still room for
-    /// those that other nodes have already accepted. A full disk is not behind, because waiting does not help.
-    #[must_use]
-    pub fn is_behind(&self) -> bool {
-        let level_0 = self.tables.root.levels[0].len();
-        (self.has_waiting(MEMTABLES_BEHIND)
-            || LEVEL_0_BEHIND <= level_0
-            || self.options.level_0_tables <= level_0 as u64
-                && LEVEL_0_MEMTABLES * self.options.memtable_bytes <= self.tables.level_0_blocks
-            || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes)
-            && !self.is_full()
-    }
-
-    /// The number of memtables waiting for a flush, and of tables in level 0 waiting for a compaction.
-    pub(crate) fn waiting_for_jobs(&self) -> [usize; 2] {
-        [self.frozen.len(), self.tables.root.levels[0].len()]
-    }
-
     /// A store made of what was read from a disk: a memtable with its newest serial number, on top of a root.
     fn new(
         options: StoreOptions,
@@ -390,37 +349,6 @@ impl Store {
         }
     }
 
-    /// Whether this many memtables are waiting, or as many bytes as this many memtables should have.
-    fn has_waiting(&self, memtables: usize) -> bool {
-        let bytes: u64 = self.frozen.iter().map(|frozen| frozen.memtable.bytes()).sum();
-        memtables <= self.frozen.len() || memtables as u64 * self.options.memtable_bytes <= bytes
-    }
-
-    /// Whether level 0 has so many tables that writes must wait for a compaction.
-    fn is_crowded(&self) -> bool {
-        LEVEL_0_MAX <= self.tables.root.levels[0].len()
-    }
-
-    /// Checks whether a write of a client may be accepted.
-    fn admit(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
-        if let Some(error) = &self.failure {
-            return Err(StoreError::Failed(error.clone()));
-        }
-        if self.has_waiting(MEMTABLES_SOFT_LIMIT) || self.is_crowded() {
-            return Err(self.overloaded());
-        }
-        if !self.reserved {
-            self.reserve(disk)?;
-        }
-        if self.reserved { Ok(()) } else { Err(StoreError::Full) }
-    }
-
-    /// The error for a write that must wait for jobs.
-    fn overloaded(&self) -> StoreError {
-        // If the disk has no space for tables, waiting does not help.
-        if self.is_full() { StoreError::Full } else { StoreError::Busy }
-    }
-
     fn append(
         &mut self,
         batch: &Batch,
@@ -439,7 +367,7 @@ impl Store {
     ) -> Result<LogPosition, StoreError> {
         match &appended {
             Ok(_) | Err(StoreError::Full) => {}
-            Err(StoreError::Busy) => self.work.exhausted = true,
+            Err(StoreError::Busy) => self.work.shortages.on_exhausted(),
             Err(StoreError::Failed(failure)) => self.failure = Some(failure.clone()),
         }
         appended
@@ -488,7 +416,7 @@ impl Store {
             Ok(()) => self.reserved(),
             Err(DiskError::Full) => {}
             Err(DiskError::Exhausted(_)) => {
-                self.work.exhausted = true;
+                self.work.shortages.on_exhausted();
                 return Err(StoreError::Busy);
             }
             Err(error) => return Err(self.fail(error)),
@@ -501,7 +429,7 @@ impl Store {
         self.reserved = true;
         self.borrowed = 0;
         self.added_while_full = 0;
-        self.work.end_starvation();
+        self.work.shortages.on_reserve();
     }
 
     /// Removes the reserve file, so that the log can use its space.

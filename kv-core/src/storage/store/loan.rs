@@ -5,7 +5,8 @@
 use super::super::batch::Batch;
 use super::super::log::StoreError;
 use super::reclaim::LEVEL_0_EXTRA;
-use super::{LEVEL_0_MAX, MEMTABLES_SOFT_LIMIT, SMALL_SEGMENT, Store};
+use super::write_stalls::{LEVEL_0_MAX, MEMTABLES_SOFT_LIMIT};
+use super::{SMALL_SEGMENT, Store};
 use crate::model::id::LogPosition;
 use crate::storage::disk::Disk;
 

@@ -172,7 +172,7 @@ impl Store {
     pub(super) fn next_sweep(&mut self, output: FileId) -> Option<Sweep> {
         let pass = self.reclaim.pass.as_mut()?;
         if self.frozen.front().is_some_and(|frozen| frozen.flushed.serial <= pass.after) {
-            if !self.work.starved {
+            if self.work.shortages.may_flush() {
                 return None;
             }
             // The flush has no room. The tables may already hide enough to make some.

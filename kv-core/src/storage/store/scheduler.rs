@@ -17,6 +17,7 @@ use super::super::job::{Job, JobResult};
 use super::super::root::{Edit, LEVELS, Root, Suspect};
 use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
+use super::shortages::{Shortages, Space};
 use super::{FlushState, Store};
 use crate::collections::Map;
 use crate::model::id::{FileId, JobId, LogPosition};
@@ -34,27 +35,30 @@ pub(super) struct Work {
     garbage: Vec<FileId>,
     next_table: u64,
     generation: u64,
-    /// Whether the slots differ, so that the root must be written even without an edit.
-    repair_slots: bool,
-    /// Whether all data is to be merged into one level.
-    pub(super) everything: bool,
-    /// Whether the last search found nothing to compact, and no table was added since.
-    pub(super) compacted: bool,
+    slots: Slots,
+    search: Search,
     /// The table that was verified last, and whether the next one is due.
     scrub: (FileId, bool),
-    /// Whether a job failed because the disk was full. No flush or compaction starts until there may be space
-    /// again. Sweeps go on, because they may free that space.
-    pub(super) starved: bool,
-    /// Whether even the root found no space. Then nothing can be installed, so sweeps wait too.
-    root_starved: bool,
-    /// Whether a compaction failed because the disk was full. The next one starts after [`Store::retry`].
-    /// Compactions never get the space of the reserve, because they may need far more.
-    pub(super) compaction_starved: bool,
-    /// Whether file descriptors or memory ran out. No job starts before [`Store::retry`].
-    pub(super) exhausted: bool,
-    /// Orphan files that the older of two differing slots may list. They are removed once both slots are
-    /// equal.
-    orphans: Vec<FileId>,
+    pub(super) shortages: Shortages,
+}
+
+/// The two slots of the root.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Slots {
+    Equal,
+    /// The root must be written even without an edit. Until then, the older slot may list these orphan files.
+    Different(Vec<FileId>),
+}
+
+/// What the next search for a compaction looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Search {
+    /// The last search found nothing, and no table was added since.
+    Nothing,
+    /// Levels that have grown too large.
+    Usual,
+    /// All data is to be merged into one level.
+    Everything,
 }
 
 #[derive(Clone, Debug)]
@@ -114,7 +118,7 @@ impl Store {
     /// Returns the next job, if one is due. After every event, call this until it returns `None`. Several
     /// jobs may run at the same time; report the end of each with [`Self::job_done`].
     pub fn next_job(&mut self) -> Option<(JobId, Job)> {
-        if self.failure.is_some() || self.work.exhausted || self.has_no_work() {
+        if self.failure.is_some() || !self.work.shortages.may_start_jobs() || self.has_no_work() {
             return None;
         }
         let (job, running) = self
@@ -133,7 +137,7 @@ impl Store {
     /// Sets how many tables level 0 collects before they are merged.
     pub fn set_level_0_tables(&mut self, tables: u64) {
         self.options.level_0_tables = tables;
-        self.work.compacted = false;
+        self.work.search_again();
     }
 
     /// Reports the result of a job.
@@ -159,7 +163,7 @@ impl Store {
             }
             (running, Err(DiskError::Exhausted(_))) => {
                 self.reset_job(&running);
-                self.work.exhausted = true;
+                self.work.shortages.on_exhausted();
                 None
             }
             // The file is no longer needed, and may have been removed while it was read.
@@ -172,14 +176,12 @@ impl Store {
             (Running::Remove, _) => None,
             (running @ Running::Compact(_), Err(DiskError::Full)) => {
                 self.reset_job(&running);
-                self.work.compaction_starved = true;
+                self.work.shortages.on_compaction_full();
                 None
             }
             (running, Err(DiskError::Full)) => {
                 self.reset_job(&running);
-                self.release_reserve(disk);
-                self.work.root_starved |=
-                    self.work.starved && matches!(running, Running::Install { .. });
+                self.release_reserve(&running, disk);
                 None
             }
             (_, Err(error)) => {
@@ -193,16 +195,13 @@ impl Store {
     /// Whether writes or jobs wait for space or other resources.
     #[must_use]
     pub fn wants_retry(&self) -> bool {
-        let work = &self.work;
-        self.is_full() || work.starved || work.compaction_starved || work.exhausted
+        self.is_full() || self.work.shortages != Shortages::default()
     }
 
     /// Tries again whatever failed for lack of resources. Call this regularly while [`Self::wants_retry`]
     /// is true.
     pub fn retry(&mut self, disk: &mut impl Disk) {
-        self.work.end_starvation();
-        self.work.compaction_starved = false;
-        self.work.exhausted = false;
+        self.work.shortages = Shortages::default();
         self.log.full = false;
         if !self.reserved {
             // The store keeps the error if this fails.
@@ -257,7 +256,7 @@ impl Store {
     /// A cheap check that no job can be due, which is the case after almost every input.
     fn has_no_work(&self) -> bool {
         let work = &self.work;
-        let installs = !work.pending.is_empty() || work.repair_slots;
+        let installs = !work.pending.is_empty() || work.slots != Slots::Equal;
         let verifies = !self.log.unverified.is_empty() || work.scrub.1;
         let removes = !work.garbage.is_empty();
         let rewrites = work.may_compact() || self.reclaim.is_active();
@@ -269,12 +268,15 @@ impl Store {
         let installing = |running: &Running| matches!(running, Running::Install { .. });
         let durable = self.log.durable;
         let edits = work.pending.iter().take_while(|pending| pending.after <= durable).count();
-        let has_changes = edits > 0 || work.repair_slots;
-        if !has_changes || work.root_starved || work.running.values().any(installing) {
+        let has_changes = edits > 0 || work.slots != Slots::Equal;
+        if !has_changes || !work.shortages.may_install() || work.running.values().any(installing) {
             return None;
         }
         let mut root = self.tables.root.clone();
-        let mut garbage = work.orphans.clone();
+        let mut garbage = match &work.slots {
+            Slots::Equal => Vec::new(),
+            Slots::Different(orphans) => orphans.clone(),
+        };
         for pending in work.pending.iter().take(edits) {
             root.apply(pending.edit.clone(), &mut garbage);
         }
@@ -286,7 +288,8 @@ impl Store {
     }
 
     fn flush_frozen(&mut self) -> Option<(Job, Running)> {
-        if self.work.starved || self.frozen.iter().any(|frozen| frozen.state == FlushState::Running)
+        if !self.work.shortages.may_flush()
+            || self.frozen.iter().any(|frozen| frozen.state == FlushState::Running)
         {
             return None;
         }
@@ -321,12 +324,13 @@ impl Store {
             return self.install();
         }
         // All memtables must be in tables first, or they would not be merged.
-        let everything = self.work.everything && self.frozen.is_empty();
+        let everything = self.work.search == Search::Everything && self.frozen.is_empty();
         let root = &self.tables.root;
         match compaction::pick(root, &self.options, everything) {
             None => {
-                self.work.compacted = everything == self.work.everything;
-                self.work.everything &= !everything;
+                if everything || self.work.search == Search::Usual {
+                    self.work.search = Search::Nothing;
+                }
                 None
             }
             Some(Pick::Move { table, level }) => {
@@ -362,7 +366,7 @@ impl Store {
 
     fn sweep(&mut self) -> Option<(Job, Running)> {
         // The files of the last sweep must be gone first, because the next one may need their space.
-        if self.work.compacting || self.work.root_starved || self.work.is_removing() {
+        if self.work.compacting || !self.work.shortages.may_install() || self.work.is_removing() {
             return None;
         }
         let sweep = self.next_sweep(FileId::table(self.work.next_table))?;
@@ -505,9 +509,8 @@ impl Store {
                 self.work.compacting = false;
             }
         }
-        self.work.repair_slots = false;
-        self.work.compacted = false;
-        self.work.orphans.clear();
+        self.work.slots = Slots::Equal;
+        self.work.search_again();
         self.work.garbage.extend(garbage);
         self.work.garbage.extend(self.log.release(root.log_start.0));
         self.tables = self.tables.replaced(root, disk);
@@ -525,10 +528,15 @@ impl Store {
     }
 
     /// Gives the space of the reserve to the jobs. If they already have it, they must wait.
-    fn release_reserve(&mut self, disk: &mut impl Disk) {
+    fn release_reserve(&mut self, failed: &Running, disk: &mut impl Disk) {
         let released = self.reserved && disk.remove(FileId::RESERVE).is_ok();
         self.reserved = false;
-        self.work.starved = !released;
+        if !released {
+            self.work.shortages.on_full(match failed {
+                Running::Install { .. } => Space::NoneForRoot,
+                _ => Space::NoneForTables,
+            });
+        }
     }
 }
 
@@ -543,25 +551,26 @@ impl Work {
             garbage: Vec::new(),
             next_table: root.next_table,
             generation: root.generation,
-            repair_slots: !slots_agree,
-            everything: false,
-            compacted: false,
+            slots: if slots_agree { Slots::Equal } else { Slots::Different(orphans) },
+            search: Search::Usual,
             scrub: (FileId::table(0), false),
-            starved: false,
-            root_starved: false,
-            compaction_starved: false,
-            exhausted: false,
-            orphans,
+            shortages: Shortages::default(),
         }
     }
 
-    /// Lets jobs start again, because there may be space for them.
-    pub(super) fn end_starvation(&mut self) {
-        (self.starved, self.root_starved) = (false, false);
+    pub(super) fn compact_everything(&mut self) {
+        self.search = Search::Everything;
+    }
+
+    /// Notes that a compaction may have become due.
+    pub(super) fn search_again(&mut self) {
+        if self.search == Search::Nothing {
+            self.search = Search::Usual;
+        }
     }
 
     fn may_compact(&self) -> bool {
-        !(self.compacted || self.compacting || self.starved || self.compaction_starved)
+        self.search != Search::Nothing && !self.compacting && self.shortages.may_compact()
     }
 
     /// Whether files are being removed, or wait for that.

@@ -1,0 +1,61 @@
+//! Which jobs must wait because the disk is full, or other resources ran out. [`super::Store::retry`] ends all waits.
+
+/// Three shortages, each of which can occur with or without the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Shortages {
+    space: Space,
+    /// Whether a compaction found the disk full. It never gets the space of the reserve, because it may need far more.
+    compaction: bool,
+    /// Whether file descriptors or memory ran out.
+    exhausted: bool,
+}
+
+/// What did not fit on the disk even with the space of the reserve, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Space {
+    #[default]
+    Enough,
+    /// No flush or compaction starts. Sweeps go on, because they may free space.
+    NoneForTables,
+    /// Nothing can be installed, so sweeps wait too.
+    NoneForRoot,
+}
+
+impl Shortages {
+    pub(super) fn on_full(&mut self, space: Space) {
+        self.space = self.space.max(space);
+    }
+
+    pub(super) fn on_compaction_full(&mut self) {
+        self.compaction = true;
+    }
+
+    pub(super) fn on_exhausted(&mut self) {
+        self.exhausted = true;
+    }
+
+    /// The reserve exists again, so there may be space for the jobs that can use it.
+    pub(super) fn on_reserve(&mut self) {
+        self.space = Space::Enough;
+    }
+
+    pub(super) fn may_start_jobs(&self) -> bool {
+        !self.exhausted
+    }
+
+    pub(super) fn may_install(&self) -> bool {
+        self.space != Space::NoneForRoot
+    }
+
+    pub(super) fn may_flush(&self) -> bool {
+        self.space == Space::Enough
+    }
+
+    pub(super) fn may_compact(&self) -> bool {
+        self.may_flush() && !self.compaction
+    }
+
+    pub(super) fn lacks_space_to_compact(&self) -> bool {
+        self.compaction
+    }
+}

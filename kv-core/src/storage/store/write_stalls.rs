@@ -1,0 +1,86 @@
+//! Write stalls: what happens when writes come faster than flushes and compactions take them.
+//!
+//! The store never waits. First it says that it [is behind](Store::is_behind), so that the node takes no new writes.
+//! Then it [refuses](Store::admit) those of clients, and at [`MEMTABLES_HARD_LIMIT`] all others, too.
+
+use super::Store;
+use crate::storage::StoreError;
+use crate::storage::disk::Disk;
+
+/// The store [is behind](Store::is_behind) while this many memtables wait for a flush.
+const MEMTABLES_BEHIND: usize = 3;
+
+/// Writes are refused while this many memtables wait for a flush. Large values can make a memtable exceed its
+/// planned size, so the bytes of this many planned memtables are a limit too.
+pub(super) const MEMTABLES_SOFT_LIMIT: usize = 6;
+
+/// If this many memtables wait, even Raft state is refused. [`Store::flush`] may add one more.
+pub const MEMTABLES_HARD_LIMIT: usize = 8;
+
+/// Writes are refused while level 0 has this many tables.
+pub const LEVEL_0_MAX: usize = 40;
+
+/// The store is behind while level 0 has this many tables.
+const LEVEL_0_BEHIND: usize = LEVEL_0_MAX - MEMTABLES_SOFT_LIMIT;
+
+/// With very large values, it is behind sooner: once a compaction of level 0 takes the memory of this many memtables.
+const LEVEL_0_MEMTABLES: u64 = 10;
+
+impl Store {
+    /// Whether writes are refused for lack of space. Each new write still tries again.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.log.full
+            || !self.reserved
+            || (self.is_crowded() && self.work.shortages.lacks_space_to_compact())
+    }
+
+    /// Whether writes come faster than the disk takes them. New ones should then wait, so that there is still room for
+    /// those that other nodes have already accepted. A full disk is not behind, because waiting does not help.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        let level_0 = self.tables.root.levels[0].len();
+        (self.has_waiting(MEMTABLES_BEHIND)
+            || LEVEL_0_BEHIND <= level_0
+            || self.options.level_0_tables <= level_0 as u64
+                && LEVEL_0_MEMTABLES * self.options.memtable_bytes <= self.tables.level_0_blocks
+            || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes)
+            && !self.is_full()
+    }
+
+    /// The number of memtables waiting for a flush, and of tables in level 0 waiting for a compaction.
+    pub(crate) fn waiting_for_jobs(&self) -> [usize; 2] {
+        [self.frozen.len(), self.tables.root.levels[0].len()]
+    }
+
+    /// Checks whether a write of a client may be accepted.
+    pub(super) fn admit(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
+        if let Some(error) = &self.failure {
+            return Err(StoreError::Failed(error.clone()));
+        }
+        if self.has_waiting(MEMTABLES_SOFT_LIMIT) || self.is_crowded() {
+            return Err(self.overloaded());
+        }
+        if !self.reserved {
+            self.reserve(disk)?;
+        }
+        if self.reserved { Ok(()) } else { Err(StoreError::Full) }
+    }
+
+    /// The error for a write that must wait for jobs.
+    pub(super) fn overloaded(&self) -> StoreError {
+        // If the disk has no space for tables, waiting does not help.
+        if self.is_full() { StoreError::Full } else { StoreError::Busy }
+    }
+
+    /// Whether this many memtables are waiting, or as many bytes as this many memtables should have.
+    pub(super) fn has_waiting(&self, memtables: usize) -> bool {
+        let bytes: u64 = self.frozen.iter().map(|frozen| frozen.memtable.bytes()).sum();
+        memtables <= self.frozen.len() || memtables as u64 * self.options.memtable_bytes <= bytes
+    }
+
+    /// Whether level 0 has so many tables that writes must wait for a compaction.
+    fn is_crowded(&self) -> bool {
+        LEVEL_0_MAX <= self.tables.root.levels[0].len()
+    }
+}
