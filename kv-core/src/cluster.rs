@@ -30,12 +30,11 @@ pub use crate::format::node::Promise;
 
 use crate::collections::{self, Map, Set};
 use crate::io::Boot;
-use crate::model::error::{RequestError, Unavailable, Unknown};
+use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
-use crate::model::request::Reply;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ContextKey;
 use crate::model::ring::sharding::ShardingChange;
@@ -78,9 +77,7 @@ pub struct Cluster {
     joining: joining::Joining,
     namesakes: namesakes::Namesakes,
     linked: Map<NodeId, Hello>,
-    pending: Map<RequestId, (PendingChange, Mono)>,
-    /// Those of them that a layout has contained.
-    begun: Set<RequestId>,
+    pending: pending::PendingChanges,
     /// The stage of a move that this node has finished, named by the epoch in which the stage began.
     done: Option<Epoch>,
     /// The earliest time to report that, or to repeat the report.
@@ -119,6 +116,7 @@ impl Cluster {
         let mut timers = TimerTable::default();
         timers.set(RETRY_TIMER, now.mono + RETRY);
         Self {
+            pending: pending::PendingChanges::new(me.node),
             me,
             partitions,
             shards: boot.shards,
@@ -130,8 +128,6 @@ impl Cluster {
             joining: joining::Joining::new(now.mono, &boot.founding, entropy),
             namesakes: namesakes::Namesakes::default(),
             linked: Map::new(),
-            pending: Map::new(),
-            begun: Set::new(),
             done: None,
             report_at: now.mono,
             settled: Map::new(),
@@ -192,13 +188,7 @@ impl Cluster {
         if !self.timers.take_due(RETRY_TIMER, now.mono) {
             return None;
         }
-        for (id, (change, _)) in self.pending.extract(|_, (_, deadline)| *deadline <= now.mono) {
-            if self.layout.as_ref().is_some_and(|layout| self.is_in_force(layout, &change)) {
-                out.reply(id, self.layout_at, Ok(Reply::InProgress));
-                continue;
-            }
-            out.reply(id, LogPosition::START, Err(Unknown::ChangeTimeout.into()));
-        }
+        self.pending.expire(now.mono, self.layout.as_ref(), self.layout_at, out);
         let adoption = match self.membership() {
             None => self.seek_membership(now, entropy, replicas, out),
             Some(_) => {
@@ -208,6 +198,32 @@ impl Cluster {
         };
         self.update_retry_timer(now.mono);
         adoption
+    }
+
+    /// Proposes a change for a client, which is answered once a layout fulfils the change.
+    pub fn request_change(
+        &mut self,
+        now: Now,
+        id: RequestId,
+        change: PendingChange,
+        out: &mut Outbox,
+    ) {
+        if let PendingChange::Merge(peer) = change {
+            return self.request_merge(now, id, peer, out);
+        }
+        match change.command().map_or(Ok(()), |command| self.propose(command, out)) {
+            Ok(()) => {
+                self.pending.insert(now.mono, id, change);
+                self.answer_fulfilled(out);
+                self.update_retry_timer(now.mono);
+            }
+            Err(error) => out.reply(id, LogPosition::START, Err(error)),
+        }
+    }
+
+    /// Forgets the change of a client that no longer waits. The change may still happen.
+    pub fn forget_change(&mut self, id: RequestId) {
+        self.pending.remove(id);
     }
 
     /// Proposes a change: the leader appends it to the log, any other member sends it to the leader.
@@ -455,10 +471,10 @@ impl Cluster {
         &self.me
     }
 
-    /// Whether a node votes in the metadata group, according to the committed membership.
-    fn votes(&self, node: NodeId) -> bool {
-        let Membership { voters, outgoing, .. } = &*self.electorate;
-        voters.iter().chain(outgoing).any(|voter| voter.node == node)
+    fn answer_fulfilled(&mut self, out: &mut Outbox) {
+        if let Some(layout) = &self.layout {
+            self.pending.answer_fulfilled(layout, &self.electorate, self.layout_at, out);
+        }
     }
 
     /// As the leader, completes the removal of members that are no longer needed: their keys and shards
@@ -467,7 +483,8 @@ impl Cluster {
         let leads = self.leader == Some(self.me.node) && !self.electorate.voters.is_empty();
         let settled = self.layout.as_ref().filter(|layout| leads && layout.is_settled());
         let Some(layout) = settled else { return };
-        let drained: Vec<NodeId> = layout.leaving().filter(|node| !self.votes(*node)).collect();
+        let drained: Vec<NodeId> =
+            layout.leaving().filter(|node| !pending::votes(&self.electorate, *node)).collect();
         for node in drained {
             // A refused proposal is repeated.
             let _ = self.propose(ClusterCommand::MemberDrained { node }, out);
@@ -475,15 +492,12 @@ impl Cluster {
     }
 
     fn repeat_proposals(&mut self, now: Now, out: &mut Outbox) {
-        self.refuse_auth_changes(out);
+        if let Some(layout) = &self.layout {
+            self.pending.refuse_auth_changes(layout, self.layout_at, out);
+        }
         self.repeat_merge(now, out);
         self.report_update(out);
-        let is_open = |change: &PendingChange| {
-            self.layout.as_ref().is_none_or(|layout| !self.is_in_force(layout, change))
-        };
-        let open = self.pending.values().map(|(change, _)| change).filter(|change| is_open(change));
-        let commands = open.filter_map(PendingChange::command);
-        for command in commands.collect::<Vec<_>>() {
+        for command in self.pending.commands(self.layout.as_ref()) {
             // Errors are temporary: either the layout that fulfils the change is on its way, or the leader
             // cannot be reached.
             let _ = self.propose(command, out);

@@ -11,6 +11,7 @@ mod findings;
 mod observations;
 mod quorums;
 mod report;
+mod safe_to_stop;
 #[cfg(test)]
 mod tests;
 mod topology;

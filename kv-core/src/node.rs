@@ -4,39 +4,75 @@
 //! others, writes down what must be durable, and requests a sync whenever the log has grown. Everything
 //! that is appended during one sync is covered by the next (group commit).
 //!
-//! The node owns the Raft groups and runs them together ([`groups`]). It applies the entries of the metadata
-//! group itself ([`metadata`]), and lends the groups of the shards to [`Strong`].
+//! The node owns the Raft groups and runs them together after each input, so that one batch and one sync serve them
+//! all. It applies the entries of the [`metadata`] group itself, and lends the groups of the shards to [`Strong`].
 //!
-//! Left out: the decisions of the protocols.
+//! Left out: the decisions of the protocols, and which part gets a message or a request ([`dispatch`]).
 
-mod admin;
 mod adoption;
-mod checks;
 mod condition;
 pub mod describe;
 mod dispatch;
-mod export;
-mod groups;
+mod early_requests;
+mod exports;
+mod inputs;
 mod inspect;
 mod known_users;
-mod links;
 pub mod metadata;
 mod opening;
 mod queues;
 mod readiness;
+mod removal;
 mod report;
+mod settings;
 mod status;
-mod survey;
+mod surveys;
 pub mod survivor;
 mod upgrade;
+mod upkeep;
 mod view;
 
-use alloc::collections::VecDeque;
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use bytes::Bytes;
+use self::condition::Condition;
+use self::early_requests::EarlyRequests;
+use self::exports::Exports;
+use self::known_users::KnownUsers;
+use self::metadata::{METADATA, Metadata, Received};
+use self::settings::SettingsInForce;
+use self::surveys::{Purpose, Surveys};
+use self::upkeep::Upkeep;
+use crate::causal::{self, Causal};
+use crate::checks::{self, Checks};
+use crate::cluster::{Adoption, Cluster};
+use crate::collections::Set;
+use crate::eventual::{Env, Eventual};
+use crate::format::keys::LAYOUT;
+use crate::gossip::Gossip;
+use crate::io::{Boot, Input, Output};
+use crate::model::event::{EventKind, raft};
+use crate::model::id::{JobId, LogPosition};
+use crate::model::message::CorrelationId;
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::message::gossip::Condition as Announced;
+use crate::model::release::ClusterVersion;
+use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::settings::{Setting, SettingsDocument};
+use crate::model::time::{HybridClock, Micros, Mono, Now};
+use crate::outbox::Outbox;
+use crate::pins::Pins;
+use crate::raft::RaftEvent;
+use crate::raft::groups::Groups;
+use crate::rng::Rng;
+use crate::storage::disk::{Disk, DiskError};
+use crate::storage::{Batch, JobResult, Outcome, Store};
+use crate::strong::{self, NewShard, Strong};
+use crate::timers::earliest;
+use crate::witness::{self, Witness};
+
 pub use opening::OpenError;
 pub use queues::Queue;
 pub use readiness::NotReady;
@@ -44,70 +80,8 @@ pub use view::{NodeView, PeerView};
 
 pub use crate::cluster::{BadClaim, claims_place};
 
-use crate::causal::{self, Causal};
-use crate::checks::Checks;
-use crate::cluster::Cluster;
-use crate::collections::{Map, Set};
-use crate::eventual::{Env, Eventual};
-use crate::gossip::Gossip;
-use crate::io::{Boot, Input, Output};
-use crate::model::error::Unavailable;
-use crate::model::event::{Cause, EventKind};
-use crate::model::id::{Epoch, Index, JobId, LogPosition, NodeId, RequestId};
-use crate::model::message::cluster::ClusterCommand;
-use crate::model::message::eventual::EventualMessage;
-use crate::model::message::gossip::GossipMessage;
-use crate::model::message::raft::Manifest;
-use crate::model::message::{CorrelationId, Hello, Message};
-use crate::model::request::admin::AdminRequest;
-use crate::model::request::eventual::EventualRequest;
-use crate::model::request::{Request, Room};
-use crate::model::ring::layout::Layout;
-use crate::model::settings::{Setting, Settings};
-use crate::model::status::NodeStatus;
-use crate::model::time::{HybridClock, Micros, Mono, Now};
-use crate::outbox::Outbox;
-use crate::pins::Pins;
-use crate::raft::groups::Groups;
-use crate::rng::Rng;
-use crate::storage::disk::{Disk, DiskError};
-use crate::storage::{JobResult, Outcome, Store, Suspect};
-use crate::strong::{self, Strong};
-use crate::timers::{TimerTable, earliest};
-use crate::witness::Witness;
-
-/// How long after the last sync the node writes a marker that its whole log is durable.
-const IDLE: Micros = Micros::from_millis(1_000);
-
-/// The slot of the timer for [`IDLE`].
-const IDLE_TIMER: usize = 0;
-
-/// How long until a full disk is tried again.
-const RETRY: Micros = Micros::from_millis(1_000);
-
-/// The slot of the timer for [`RETRY`].
-const RETRY_TIMER: usize = 1;
-
-/// How often the next table is read through to find damage.
-const SCRUB: Micros = Micros::from_millis(10_000);
-
-/// The slot of the timer for [`SCRUB`].
-const SCRUB_TIMER: usize = 2;
-
 /// How often the leaders of Raft groups review who votes in them.
 const REVIEW: Micros = Micros::from_millis(300);
-
-/// The slot of the timer for [`REVIEW`].
-const REVIEW_TIMER: usize = 3;
-
-/// The slot of the timer after which an outstanding sync counts as hung.
-const STALL_TIMER: usize = 4;
-
-/// The slot of the timer at which a stopping node asks others to release it.
-const STOP_TIMER: usize = 5;
-
-/// The slot of the timer after which clients no longer wait for an outstanding sync.
-const GIVE_UP_TIMER: usize = 6;
 
 /// Why a node has stopped for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,10 +106,9 @@ pub struct Node {
     out: Outbox,
     clock: HybridClock,
     rng: Rng,
-    settings: Settings,
+    settings: SettingsInForce,
     witness: Witness,
-    /// The requests that wait until data folders have been checked.
-    early_requests: VecDeque<(RequestId, Request, Room)>,
+    early_requests: EarlyRequests,
     gossip: Gossip,
     cluster: Cluster,
     eventual: Eventual,
@@ -143,30 +116,16 @@ pub struct Node {
     causal: Causal,
     groups: Groups,
     checks: Checks,
-    /// The latest snapshot of the metadata group, for replicas that lack entries.
-    metadata_snapshot: Option<(Manifest, Bytes)>,
-    /// Whether the leader of the metadata group must review who votes in it.
-    voters_due: bool,
-    known_users: known_users::KnownUsers,
-    timers: TimerTable<7>,
-    sync_outstanding: bool,
-    full: bool,
-    /// Whether the outstanding sync has taken longer than an election timeout.
-    stalled: bool,
-    /// Since when the store has been behind, if it is.
-    behind_since: Option<Mono>,
-    /// Once the node is stopping, the members that no longer need it.
-    released_by: Option<Set<NodeId>>,
-    /// The entry or snapshot of the metadata group that was last reported as undecodable.
-    undecodable_at: Option<Index>,
-    /// The requests that wait until the store has reclaimed its space.
-    compactions: Set<RequestId>,
+    metadata: Metadata,
+    known_users: KnownUsers,
+    condition: Condition,
+    upkeep: Upkeep,
+    /// When the next [`REVIEW`] is due.
+    review_at: Mono,
     /// The states of shards that backups are reading here.
     pins: Pins,
-    /// The pages that clients have requested from other members.
-    exports: Map<CorrelationId, export::Waiting>,
-    /// The searches for shards that have lost their majority.
-    surveys: Map<CorrelationId, survey::Survey>,
+    exports: Exports,
+    surveys: Surveys,
     /// The last id of a request that the node itself has sent. The ids of different starts are far apart.
     correlation: CorrelationId,
     halted: Option<(Halt, String)>,
@@ -182,17 +141,17 @@ impl Node {
     /// Handles one input. The outputs of the previous one must have been polled.
     pub fn handle(&mut self, now: Now, input: Input, disk: &mut impl Disk) {
         debug_assert!(self.out.is_drained(), "the outputs of the previous input have been polled");
-        self.out.begin(now, cause_of(&input));
+        self.out.begin(now, inputs::cause_of(&input));
         if self.halted.is_some() {
             self.refuse(input);
             return;
         }
         self.known_users.on_input(now.mono);
-        let concerns_groups = concerns_groups(&input);
+        let concerns_groups = inputs::concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
             Input::Request { id, request, room } if self.witness.holds_up(&request) => {
-                self.early_requests.push_back((id, *request, room));
+                self.early_requests.push((id, *request, room));
             }
             Input::Request { id, request, room } => self.on_request(now, id, *request, room, disk),
             Input::Cancel { id } => self.on_cancel(id),
@@ -201,7 +160,7 @@ impl Node {
             Input::Synced { upto, result } => self.on_synced(now, upto, result),
             Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Timer => self.on_timer(now, disk),
-            Input::Stopping => self.begin_stop(now),
+            Input::Stopping => self.condition.begin_stop(now.mono),
             Input::Unsent(envelope) => self.on_unsent(now, *envelope, disk),
             Input::Unreachable { peer } if self.cluster.linked().contains_key(&peer) => {}
             Input::Unreachable { peer } => self.known_users.give_up(peer),
@@ -234,51 +193,11 @@ impl Node {
             self.groups.next_deadline(),
             self.known_users.next_deadline(),
             self.checks.next_deadline(),
-            self.timers.next(),
+            self.condition.next_deadline(),
+            self.upkeep.next_deadline(),
+            Some(self.review_at),
         ];
         deadlines.into_iter().fold(None, earliest)
-    }
-
-    /// What this node sends first on every link.
-    #[must_use]
-    pub fn hello(&self) -> Hello {
-        self.cluster.hello().clone()
-    }
-
-    /// The other members and their addresses. The shell should keep a link to each of them.
-    #[must_use]
-    pub fn addresses(&self) -> Vec<(NodeId, String)> {
-        let me = self.cluster.hello().node;
-        let members = self.cluster.membership().into_iter().flat_map(|layout| &layout.members);
-        members
-            .filter(|(node, _)| **node != me)
-            .map(|(node, member)| (*node, member.address.clone()))
-            .collect()
-    }
-
-    /// The epoch of the current layout, or zero without one. It grows whenever [`Self::addresses`] may
-    /// have changed.
-    #[must_use]
-    pub fn epoch(&self) -> Epoch {
-        self.cluster.layout().map_or(Epoch(0), |layout| layout.epoch)
-    }
-
-    /// What the node knows of itself and its cluster. It contains no secrets.
-    #[must_use]
-    pub fn status(&self, now: Mono) -> NodeStatus {
-        self.view(now).status()
-    }
-
-    /// Why the node has halted, if it has. The shell should then end the process.
-    #[must_use]
-    pub fn halted(&self) -> Option<&str> {
-        self.halted.as_ref().map(|(_, reason)| reason.as_str())
-    }
-
-    /// The kind of that reason.
-    #[must_use]
-    pub fn halt_cause(&self) -> Option<Halt> {
-        self.halted.as_ref().map(|(cause, _)| *cause)
     }
 
     /// Records where the log ends, so that a later loss of its end cannot be mistaken for a torn write. For a clean
@@ -289,12 +208,6 @@ impl Node {
             self.store.record_end();
             self.settle(now, false, disk);
         }
-    }
-
-    /// Whether what [`Self::prepare_stop`] has begun is durable.
-    #[must_use]
-    pub fn has_recorded_stop(&self) -> bool {
-        !self.store.is_recording_end()
     }
 
     /// Runs the machine of the eventual keyspace with what it needs. Does nothing unless this node is a
@@ -376,7 +289,7 @@ impl Node {
             reachable: self.gossip.reachable(),
             full: self.gossip.full(),
             slow: self.gossip.slow(),
-            stalled: self.stalled,
+            stalled: self.condition.is_stalled(),
             groups: &mut self.groups,
             checks: &mut self.checks,
             rng: &mut self.rng,
@@ -388,18 +301,61 @@ impl Node {
         Some(run(&mut self.strong, &mut env))
     }
 
+    /// Runs the checks with what they need. Does nothing unless the version of the cluster has them.
+    fn with_checks<D: Disk>(
+        &mut self,
+        now: Now,
+        disk: &mut D,
+        run: impl FnOnce(&mut Checks, &mut checks::Env<'_, D>),
+    ) {
+        if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
+            return;
+        }
+        let (now, me, reachable) = (now.mono, self.replica(), self.gossip.reachable());
+        let Self { checks, settings, groups, store, out, .. } = self;
+        run(checks, &mut checks::Env { now, me, settings, reachable, groups, store, disk, out });
+    }
+
+    /// Runs the machine that checks folders with what it needs.
+    fn with_witness<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut Witness, &mut witness::Env<'_>) -> R,
+    ) -> R {
+        let Self { witness, cluster, store, out, .. } = self;
+        let (me, layout) = (cluster.hello(), cluster.layout());
+        run(witness, &mut witness::Env { now: now.mono, me, layout, store, out })
+    }
+
+    fn with_settings<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut SettingsInForce, &mut settings::Env<'_>) -> R,
+    ) -> R {
+        let Self { settings, cluster, gossip, groups, store, out, .. } = self;
+        run(settings, &mut settings::Env { now, cluster, gossip, groups, store, out })
+    }
+
+    fn with_surveys<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut Surveys, &mut surveys::Env<'_>) -> R,
+    ) -> R {
+        let Self { surveys, settings, gossip, cluster, out, .. } = self;
+        run(surveys, &mut surveys::Env { now, settings, gossip, cluster, out })
+    }
+
     fn on_synced(&mut self, now: Now, upto: LogPosition, result: Result<(), DiskError>) {
-        self.sync_outstanding = false;
         if let Err(error) = result {
             self.halt_with(Halt::Disk, &error);
             return;
         }
-        self.end_stall();
+        self.condition.on_synced(&mut self.out);
         self.store.synced(upto);
         self.out.announce(self.witness.record().announced(&self.store));
         self.out.release(upto);
         self.groups.synced(now.mono, upto);
-        self.timers.set(IDLE_TIMER, now.mono + IDLE);
+        self.upkeep.on_synced(now.mono);
     }
 
     fn on_job_done(
@@ -410,31 +366,20 @@ impl Node {
         disk: &mut impl Disk,
     ) {
         let Some(outcome) = self.store.job_done(id, result, disk) else { return };
-        let kind = match outcome {
-            Outcome::Flushed { bytes } => EventKind::Flushed { bytes },
-            Outcome::Compacted { level, read, written, lost } => {
-                for suspect in lost {
-                    let Suspect { file, offset, .. } = suspect;
-                    self.out.event(EventKind::Unreadable { file, offset });
-                }
-                EventKind::Compacted { level, read: read.1, written: written.1 }
-            }
-            Outcome::Verified { file, records, damaged_at: None } => {
-                EventKind::FileVerified { file, records }
-            }
-            Outcome::Verified { file, damaged_at, .. } => {
-                self.strong.mark_damaged_file(file, &self.store);
-                self.eventual.check_file(file, &self.store);
-                self.with_causal(now, disk, |causal, env| causal.on_damaged_file(env, file));
-                EventKind::FileDamaged { file, offset: damaged_at }
-            }
-            Outcome::Unverified { file } => EventKind::FileDamaged { file, offset: None },
-        };
-        self.out.event(kind);
+        if let Outcome::Verified { file, damaged_at: Some(_), .. } = outcome {
+            self.strong.mark_damaged_file(file, &self.store);
+            self.eventual.check_file(file, &self.store);
+            self.with_causal(now, disk, |causal, env| causal.on_damaged_file(env, file));
+        }
+        upkeep::report(outcome, &mut self.out);
     }
 
     fn on_timer(&mut self, now: Now, disk: &mut impl Disk) {
-        self.on_condition_timers(now);
+        if self.condition.on_timer(now.mono, &mut self.out) {
+            for node in self.dependents().collect::<Set<_>>() {
+                self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
+            }
+        }
         self.with_witness(now, |witness, env| witness.on_timer(env, disk));
         if self.cluster.membership().is_some() {
             let epoch = self.epoch();
@@ -448,8 +393,8 @@ impl Node {
         self.with_eventual(now, disk, |eventual, env| eventual.on_timer(env));
         self.with_strong(now, disk, |strong, env| strong.on_timer(env));
         self.with_causal(now, disk, |causal, env| causal.on_timer(env));
-        if self.timers.take_due(REVIEW_TIMER, now.mono) {
-            self.voters_due = true;
+        if self.review_at <= now.mono {
+            self.metadata.request_review();
             self.strong.request_review();
             self.with_strong(now, disk, |strong, env| {
                 strong.follow_layout(env);
@@ -460,48 +405,36 @@ impl Node {
                 strong.review_history(env);
                 strong.compact_logs(env);
             });
-            self.transfer_to_first_listed(now);
-            self.review_exports(now);
-            self.review_surveys(now, disk);
+            metadata::transfer_to_first_listed(now.mono, &mut self.groups, &self.cluster);
+            self.pins.expire(now.mono, &mut self.store);
+            self.exports.review(now.mono, self.gossip.reachable(), &mut self.out);
+            let leads = metadata::is_leader(&self.groups);
+            if self.with_surveys(now, |surveys, env| surveys.review(env, leads)) {
+                self.survey(now, Purpose::Finish, disk);
+            }
             self.checks.forget_old(now.mono, &self.groups);
             self.with_checks(now, disk, |checks, env| checks.review(env));
             self.set_review_timer(now.mono + self.review_interval());
         }
         self.with_checks(now, disk, |checks, env| checks.on_timer(env));
         self.groups.tick(now.mono);
-        if self.timers.take_due(SCRUB_TIMER, now.mono) {
-            self.store.scrub();
-            self.store.reclaim_if_due();
-            self.timers.set(SCRUB_TIMER, now.mono + SCRUB);
-        }
-        if self.timers.take_due(RETRY_TIMER, now.mono) {
-            self.store.retry(disk);
-            self.store.reclaim_if_due();
-        }
-        if self.timers.take_due(IDLE_TIMER, now.mono) {
-            // If the disk is full, nothing is lost. The next write leads to another attempt.
-            let _ = self.store.mark_durable(disk);
-        }
+        self.upkeep.on_timer(now.mono, &mut self.store, disk);
     }
 
-    fn refresh_settings(&mut self, now: Now) {
-        let default = self.settings.get(Setting::Replicas);
-        let replicas = self.cluster.layout().map_or(default, |layout| layout.replicas);
-        self.settings = self.gossip.document().values(replicas).scaled(self.settings.scale());
-        self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
-        self.gossip.settings_changed(now, &self.settings);
-        let settings = &self.settings;
-        let layout = self.cluster.layout();
-        self.groups.set_limits(|group| match group {
-            metadata::METADATA => metadata::limits(settings, layout),
-            _ => strong::limits(settings, layout),
-        });
+    /// Sets the time of the next review. A node that misses it by far was paused.
+    fn set_review_timer(&mut self, at: Mono) {
+        self.review_at = at;
+        self.known_users.expect_input(at);
     }
 
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
     fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut impl Disk) {
         self.announce_condition(now);
-        self.confirm_users(now);
+        if let Some(read) = self.known_users.next_read(now.mono)
+            && let Some(group) = self.groups.touch(METADATA)
+        {
+            group.read(now.mono, read);
+        }
         loop {
             for change in self.causal.take_proposals() {
                 // A refused proposal is repeated.
@@ -515,36 +448,233 @@ impl Node {
                 break;
             }
         }
-        if self.store.is_full() != self.full {
-            self.full = self.store.is_full();
-            let kind = if self.full { EventKind::DiskFull } else { EventKind::DiskFreed };
-            self.out.event(kind);
+        if self.condition.set_full(self.store.is_full(), &mut self.out) {
             self.announce_condition(now);
         }
-        if self.store.wants_retry() && !self.timers.is_set(RETRY_TIMER) {
-            self.timers.set(RETRY_TIMER, now.mono + RETRY);
-        }
-        while let Some((id, job)) = self.store.next_job() {
-            self.out.job(id, job);
-        }
-        self.answer_compactions();
+        self.upkeep.settle(now.mono, &mut self.store, &mut self.out);
         self.answer_user_checks(now);
         if let Some(failure) = self.store.failure().cloned() {
             self.halt_with(Halt::Disk, &failure);
-        } else if self.request_sync() {
-            self.watch_sync(now);
+        } else if self.store.durable() < self.store.end() && self.halted.is_none() {
+            self.condition.sync(now.mono, self.store.end(), &self.settings, &mut self.out);
         }
     }
 
-    /// Requests a sync if one is needed and none is outstanding. Returns whether it did.
-    fn request_sync(&mut self) -> bool {
-        let end = self.store.end();
-        let is_due = !self.sync_outstanding && end > self.store.durable() && self.halted.is_none();
-        if is_due {
-            self.sync_outstanding = true;
-            self.out.sync(end);
+    /// Tells the other members and the Raft groups if the condition has changed.
+    fn announce_condition(&mut self, now: Now) {
+        self.condition.set_behind(now.mono, self.store.is_behind());
+        let condition = self.condition.announced(now.mono, self.gossip.is_isolated());
+        // An isolated node cannot win an election anyway, and must be free to try as soon as it hears others.
+        self.groups.abstain(matches!(condition, Announced::Stopping | Announced::Stalled));
+        self.gossip.set_condition(now, condition, self.epoch(), &self.settings, &mut self.out);
+    }
+
+    /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
+    fn settle_groups(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+        self.groups.hand_over(now.mono, self.gossip.reachable());
+        metadata::propose(now.mono, &mut self.groups, &mut self.cluster, &self.checks);
+        self.with_strong(now, disk, |strong, env| strong.submit(env));
+        let reachable = self.gossip.reachable();
+        self.metadata.review_voters(now.mono, &mut self.groups, &self.cluster, reachable);
+        let settled = self.with_strong(now, disk, |strong, env| strong.review_voters(env));
+        for (shard, since) in settled.into_iter().flatten() {
+            self.cluster.on_shard_settled(now, shard, since, &mut self.out);
         }
-        is_due
+        metadata::compact(now.mono, &mut self.groups);
+        self.metadata.send_snapshot(&mut self.groups, &self.cluster, &self.checks);
+        self.groups.settle(now.mono, &mut self.store, disk, &mut self.out);
+        self.report_group_events();
+        let installed = self.install_metadata(now, disk);
+        let applied = self.apply_metadata(now, disk);
+        metadata::finish_reads(&mut self.groups, |read| self.known_users.on_read(read));
+        let reachable = self.gossip.reachable();
+        metadata::check(now.mono, &mut self.groups, &self.cluster, &mut self.checks, reachable);
+        self.with_strong(now, disk, |strong, env| strong.process_results(env));
+        installed || applied
+    }
+
+    fn report_group_events(&mut self) {
+        while let Some((group, event)) = self.groups.next_event() {
+            self.out.event(EventKind::Raft { group, event });
+            self.strong.on_raft_event(group, event);
+            if let RaftEvent::Dropped { from, reason: raft::DropReason::EntriesLost } = event {
+                self.halt_as_outdated(from.node);
+            }
+            if let RaftEvent::Conflict { at } = event
+                && let Some(group) = self.groups.get(group)
+            {
+                // It may have the only copy of acknowledged writes, so it stays until an operator has saved them.
+                self.checks.on_conflict(group, at);
+            }
+            if let RaftEvent::Elected { .. } | RaftEvent::Changed { .. } | RaftEvent::ChangeFailed =
+                event
+            {
+                self.metadata.request_review();
+            }
+        }
+        let Some(group) = self.groups.get(METADATA) else { return };
+        self.cluster.set_leader(group.leader().map(|leader| leader.node));
+        if let Some(electorate) = group.settled_membership() {
+            self.cluster.set_electorate(electorate, &mut self.out);
+        }
+    }
+
+    /// Switches to the layout after all committed entries. Returns whether anything was applied.
+    fn apply_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+        let Self { metadata, groups, cluster, out, .. } = self;
+        let (entries, after) = metadata.take_committed(now.mono, groups, cluster.layout(), out);
+        let Some(layout) = after else { return !entries.is_empty() };
+        let adopted = self.adopt_committed(now, layout, disk);
+        if !adopted {
+            for entry in entries.into_iter().rev() {
+                self.groups.put_back(now.mono, METADATA, entry);
+            }
+        }
+        adopted
+    }
+
+    /// Installs a received snapshot. Returns whether there was one.
+    fn install_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+        let Some(group) = self.groups.get(METADATA) else { return false };
+        let Self { metadata, cluster, checks, store, out, .. } = self;
+        let is_installed =
+            match metadata.received(group, cluster.layout(), checks, store, disk, out) {
+                Some(Received::Correction(layout)) => {
+                    let adopted = self.adopt(now, Adoption { layout, switched: false }, disk);
+                    if adopted {
+                        self.checks.on_replaced(now.mono, METADATA, &mut self.out);
+                    }
+                    adopted
+                }
+                Some(Received::Newer(layout)) => self.adopt_committed(now, layout, disk),
+                Some(Received::Covered) => true,
+                None => false,
+            };
+        if is_installed && let Some(group) = self.groups.touch(METADATA) {
+            group.installed();
+            group.forget_chunks();
+        }
+        is_installed
+    }
+
+    /// Switches to a committed layout, or stores it if it only adds a report. Returns false if the disk is
+    /// full.
+    fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut impl Disk) -> bool {
+        if self.epoch() < layout.epoch {
+            return self.adopt(now, Adoption { layout, switched: false }, disk);
+        }
+        let mut batch = Batch::default();
+        batch.put_record(LAYOUT, &layout);
+        let written = self.store.apply_always(&batch, disk);
+        if let Ok(at) = written {
+            self.cluster.layout_updated(layout, at, &mut self.out);
+            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
+        }
+        written.is_ok()
+    }
+
+    /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
+    /// if the disk is full. The layout will arrive again.
+    fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut impl Disk) -> bool {
+        if !self.check_version(adoption.layout.version) {
+            return false;
+        }
+        let mut batch = adoption::batch(self.cluster.layout(), &adoption);
+        let (me, end) = (self.replica(), self.store.end());
+        let is_new_era =
+            self.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
+        let group = (adoption.switched || is_new_era).then(|| {
+            let (layout, entropy) = (&adoption.layout, self.rng.any());
+            metadata::begin(now.mono, me, layout, &self.settings, entropy, end, &mut batch)
+        });
+        let shards = match adoption.switched {
+            true => self.begin_shards(now, &adoption.layout, &mut batch, disk),
+            false => Vec::new(),
+        };
+        let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
+        if let Some(mut group) = group {
+            group.written(at);
+            self.groups.remove(METADATA);
+            self.groups.insert(group);
+        }
+        self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
+            strong.insert_shards(env, shards, at);
+        });
+        let (layout, switched) = (adoption.layout.clone(), adoption.switched);
+        let newcomers = adoption::newcomers(&layout, &self.cluster, &self.groups);
+        self.out.send_as_member_of(layout.cluster, at);
+        if switched && self.cluster.layout().is_some() {
+            self.gossip.replace_document(SettingsDocument::default());
+        }
+        adoption::report(self.cluster.layout(), &adoption, me.node, &mut self.out);
+        self.cluster.adopted(now, adoption, at, &mut self.out);
+        self.note_users(now, switched);
+        for node in newcomers {
+            // Sent right behind the layout, so that the new member uses no other settings.
+            self.gossip.send_settings(node, false, &mut self.out);
+        }
+        self.metadata.request_review();
+        self.with_settings(now, SettingsInForce::refresh);
+        self.gossip.adopt(now, &layout, &self.settings);
+        if self.cluster.membership().is_some() {
+            self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
+            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
+            self.with_strong(now, disk, |strong, env| {
+                strong.on_layout(env);
+                strong.follow_layout(env);
+            });
+        } else {
+            self.gossip.stop();
+            self.eventual.leave(&mut self.out);
+            self.strong.leave(&mut self.out);
+            self.causal.leave(&mut self.out);
+        }
+        true
+    }
+
+    /// Removes the shards of the previous cluster, and creates those of a cluster that this node founds.
+    /// The caller writes the batch.
+    fn begin_shards(
+        &mut self,
+        now: Now,
+        layout: &Layout,
+        batch: &mut Batch,
+        disk: &mut impl Disk,
+    ) -> Vec<NewShard> {
+        self.with_strong(now, disk, |strong, env| strong.forget_shards(env, batch));
+        let founds = layout.at == FOUNDED_AT && layout.founder == self.cluster.hello().node;
+        let found =
+            |strong: &mut Strong, env: &mut strong::Env<'_, _>| strong.create_shards(env, batch);
+        match founds {
+            true => self.with_strong_in(now, Some(layout), disk, found).unwrap_or_default(),
+            false => Vec::new(),
+        }
+    }
+
+    /// Takes note of the users and members of a new layout, which may be the first since a start or a join.
+    fn note_users(&mut self, now: Now, is_first: bool) {
+        let Some(layout) = self.cluster.layout() else { return };
+        let me = self.cluster.hello().node;
+        let members = self.cluster.membership().into_iter().flat_map(|it| it.members.keys());
+        let others = members.copied().filter(|node| *node != me).collect();
+        match is_first {
+            true => self.known_users.begin(now.mono, layout.epoch, others),
+            false => self.known_users.adopt(now.mono, layout.epoch, others),
+        }
+    }
+
+    /// Halts if the cluster has a version that this release does not know. That happens if a node returns to its
+    /// earlier release while the upgrade is being finalized. Returns whether the node may go on.
+    fn check_version(&mut self, version: ClusterVersion) -> bool {
+        let release = &self.cluster.hello().release;
+        let is_supported = version <= release.newest;
+        if !is_supported {
+            let name = &release.name;
+            let reason =
+                format!("the cluster has version {version}, which release {name} does not support");
+            self.halt_with(Halt::TooOld, &reason);
+        }
+        is_supported
     }
 
     /// Stops for good. The event says why.
@@ -552,133 +682,12 @@ impl Node {
         if self.halted.is_none() {
             self.out.drop_held();
             self.out.event(event);
-            for (id, ..) in core::mem::take(&mut self.early_requests) {
-                let error = Unavailable::Halted { reason: reason.as_str().into() };
-                self.out.reply(id, LogPosition::START, Err(error.into()));
-            }
+            self.early_requests.on_halt(&reason, &mut self.out);
             self.halted = Some((cause, reason));
         }
     }
 
     fn halt_with(&mut self, cause: Halt, error: &dyn fmt::Display) {
         self.halt(cause, error.to_string(), EventKind::Halted { reason: error.to_string() });
-    }
-
-    /// Halts because a message of another node has proved that the data folder is outdated.
-    fn halt_as_outdated(&mut self, by: NodeId) {
-        let (event, layout) = (EventKind::Outdated { by }, self.cluster.layout());
-        let name = |node: NodeId| match self.witness.peer(node) {
-            Some(peer) => crate::text::line(&peer.name),
-            None => layout.map_or_else(|| node.to_string(), |it| it.name_of(node)),
-        };
-        self.halt(Halt::Outdated, event.describe(name), event);
-    }
-
-    /// A halted node refuses requests and ignores all other inputs.
-    fn refuse(&mut self, input: Input) {
-        if let Input::Request { id, .. } = input {
-            let reason = self.halted().unwrap_or_default().into();
-            self.out.reply(id, LogPosition::START, Err(Unavailable::Halted { reason }.into()));
-        }
-    }
-
-    /// Refuses the requests that have not begun, so that the shell checks their rights again.
-    fn recall(&mut self, now: Now, disk: &mut impl Disk) {
-        self.early_requests.retain(|(id, request, _)| {
-            let stays = matches!(request, Request::Admin(AdminRequest::CheckUsers(_)));
-            if !stays {
-                self.out.reply(*id, LogPosition::START, Err(Unavailable::UsersOutdated.into()));
-            }
-            stays
-        });
-        self.with_strong(now, disk, |strong, env| strong.recall(env));
-    }
-
-    fn on_cancel(&mut self, id: RequestId) {
-        self.early_requests.retain(|(early, ..)| *early != id);
-        self.cluster.forget_change(id);
-        self.strong.cancel(id);
-        self.causal.cancel(id);
-        self.eventual.cancel(id);
-        self.compactions.remove(&id);
-        self.known_users.cancel(id);
-        self.surveys.retain(|_, survey| !survey.is_for(id));
-    }
-
-    fn on_request(
-        &mut self,
-        now: Now,
-        id: RequestId,
-        request: Request,
-        room: Room,
-        disk: &mut impl Disk,
-    ) {
-        let operation = admin::operation_of(&request);
-        self.out.event(EventKind::Requested { request: id, operation });
-        if let Some(error) = self.reason_to_refuse(&request) {
-            self.out.reply(id, LogPosition::START, Err(error));
-            return;
-        }
-        match request {
-            Request::Eventual(request) => {
-                self.with_eventual(now, disk, |eventual, env| {
-                    eventual.on_request(env, id, request, room);
-                });
-            }
-            Request::Admin(request) => self.on_admin_request(now, id, request, disk),
-            Request::Export(cursor) => self.export(now, id, cursor, room, &*disk),
-            Request::Causal { request, timeout } => {
-                self.with_causal(now, disk, |causal, env| {
-                    causal.on_request(env, id, request, timeout, room);
-                });
-            }
-            Request::Strong { request, timeout } => {
-                self.with_strong(now, disk, |strong, env| {
-                    strong.on_request(env, id, request, timeout, room);
-                });
-            }
-        }
-    }
-}
-
-/// Whether the Raft groups must be looked at after this input, even if they have no work of their own.
-fn concerns_groups(input: &Input) -> bool {
-    match input {
-        Input::Message(envelope) => !matches!(
-            envelope.message,
-            Message::Eventual(
-                EventualMessage::Store { .. }
-                    | EventualMessage::Stored { .. }
-                    | EventualMessage::Fetch { .. }
-                    | EventualMessage::Fetched { .. }
-                    | EventualMessage::FetchedEqual { .. }
-                    | EventualMessage::Forward { .. }
-                    | EventualMessage::Forwarded { .. }
-            ) | Message::Gossip(GossipMessage::Heartbeats { .. })
-                | Message::Causal(_)
-        ),
-        Input::Request { request, .. } => !matches!(
-            **request,
-            Request::Eventual(
-                EventualRequest::Get { .. }
-                    | EventualRequest::Put { .. }
-                    | EventualRequest::Delete { .. }
-            ) | Request::Causal { .. }
-        ),
-        Input::Synced { .. } => false,
-        _ => true,
-    }
-}
-
-fn cause_of(input: &Input) -> Cause {
-    match input {
-        Input::Message(envelope) => Cause::Message { from: envelope.from, id: envelope.id },
-        Input::Request { id, .. } | Input::Cancel { id } => Cause::Request(*id),
-        Input::Link { peer, .. } => Cause::Link(peer.node),
-        Input::Congested { peer, .. } | Input::Unreachable { peer } => Cause::Link(*peer),
-        Input::Unsent(envelope) => Cause::Link(envelope.to),
-        Input::Synced { upto, .. } => Cause::Synced(*upto),
-        Input::JobDone { id, .. } => Cause::Job(*id),
-        Input::Timer | Input::Stopping | Input::Recall => Cause::Timer,
     }
 }

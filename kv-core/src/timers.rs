@@ -1,52 +1,55 @@
 //! A fixed table of timers, with one slot for each purpose that a machine has.
 //!
-//! A machine numbers its timers and keeps a table of that size. Setting a slot again moves its deadline.
-//! The next deadline is found by a scan, and nothing is allocated. Left out: timers of single requests,
-//! which are kept with the request.
+//! A machine lists its timers in an enum, or numbers them, and keeps a table of that size. Setting a slot again
+//! moves its deadline. The next deadline is found by a scan, and nothing is allocated. Left out: timers of single
+//! requests, which are kept with the request.
+
+use core::marker::PhantomData;
 
 use crate::model::time::Mono;
 
-/// A table of `N` timers, all of them stopped at first.
+/// A table of `N` timers, all of them stopped at first. An `S` names one of them.
 #[derive(Clone, Debug)]
-pub(crate) struct TimerTable<const N: usize>([Option<Mono>; N]);
+pub(crate) struct TimerTable<const N: usize, S = usize>([Option<Mono>; N], PhantomData<S>);
 
-impl<const N: usize> Default for TimerTable<N> {
+impl<const N: usize, S> Default for TimerTable<N, S> {
     fn default() -> Self {
-        Self([None; N])
+        Self([None; N], PhantomData)
     }
 }
 
-impl<const N: usize> TimerTable<N> {
+impl<const N: usize, S: Copy + Into<usize>> TimerTable<N, S> {
     /// Sets the deadline of a timer. A slot that does not exist is ignored.
-    pub(crate) fn set(&mut self, slot: usize, deadline: Mono) {
-        if let Some(timer) = self.0.get_mut(slot) {
+    pub(crate) fn set(&mut self, slot: S, deadline: Mono) {
+        if let Some(timer) = self.0.get_mut(slot.into()) {
             *timer = Some(deadline);
         }
     }
 
     /// Sets the deadline of a timer, unless it already has an earlier one.
-    pub(crate) fn set_by(&mut self, slot: usize, deadline: Mono) {
-        if let Some(timer) = self.0.get_mut(slot) {
+    pub(crate) fn set_by(&mut self, slot: S, deadline: Mono) {
+        if let Some(timer) = self.0.get_mut(slot.into()) {
             *timer = earliest(*timer, Some(deadline));
         }
     }
 
     /// Stops a timer.
-    pub(crate) fn stop(&mut self, slot: usize) {
-        if let Some(timer) = self.0.get_mut(slot) {
+    pub(crate) fn stop(&mut self, slot: S) {
+        if let Some(timer) = self.0.get_mut(slot.into()) {
             *timer = None;
         }
     }
 
     /// Whether the timer is running, due or not.
     #[must_use]
-    pub(crate) fn is_set(&self, slot: usize) -> bool {
-        self.0.get(slot).is_some_and(Option::is_some)
+    pub(crate) fn is_set(&self, slot: S) -> bool {
+        self.0.get(slot.into()).is_some_and(Option::is_some)
     }
 
     /// Stops the timer if it is due. Returns whether it was.
-    pub(crate) fn take_due(&mut self, slot: usize, now: Mono) -> bool {
-        let is_due = self.0.get(slot).copied().flatten().is_some_and(|deadline| deadline <= now);
+    pub(crate) fn take_due(&mut self, slot: S, now: Mono) -> bool {
+        let is_due =
+            self.0.get(slot.into()).copied().flatten().is_some_and(|deadline| deadline <= now);
         if is_due {
             self.stop(slot);
         }

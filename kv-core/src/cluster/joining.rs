@@ -242,8 +242,7 @@ impl Cluster {
         if size.members > 0 && size.holds_keys {
             return Some(JoinConflict::HoldsKeys);
         }
-        let is_invited =
-            self.pending.values().any(|(change, _)| *change == PendingChange::Merge(who.node));
+        let is_invited = self.pending.contains(&PendingChange::Merge(who.node));
         if size.members > 0 && layout.auth.enabled && !is_invited {
             return Some(JoinConflict::NotInvited);
         }
@@ -323,8 +322,7 @@ impl Cluster {
 
     /// Refuses the requests of clients to merge with the cluster of another node.
     fn refuse_merges(&mut self, other: NodeId, reason: &RequestError, out: &mut Outbox) {
-        for (id, _) in self.pending.extract(|_, (change, _)| *change == PendingChange::Merge(other))
-        {
+        for id in self.pending.take(&PendingChange::Merge(other)) {
             out.reply(id, LogPosition::START, Err(reason.clone()));
         }
     }
@@ -364,7 +362,7 @@ impl Cluster {
         }
         let invite = ClusterMessage::Invite { size: self.size() };
         out.send(peer, None, self.layout_at, invite);
-        self.pending.insert(id, (PendingChange::Merge(peer), now.mono + CHANGE_TIMEOUT));
+        self.pending.insert(now.mono, id, PendingChange::Merge(peer));
         self.update_retry_timer(now.mono);
     }
 

@@ -1,19 +1,19 @@
 //! The changes of the cluster that clients wait for. Each is proposed again until a layout fulfils it.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{CHANGE_TIMEOUT, Cluster};
-use crate::collections::Set;
+use super::CHANGE_TIMEOUT;
+use crate::collections::{Map, Set};
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
 use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::message::raft::Membership;
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Stage};
-use crate::model::time::Now;
+use crate::model::time::Mono;
 use crate::outbox::Outbox;
 
 /// The change that a client waits for.
@@ -67,41 +67,121 @@ impl PendingChange {
             Self::Version(version) => Some(ClusterCommand::Finalize(*version)),
         }
     }
+
+    /// Whether the layout contains the requested change, so that the rest follows by itself.
+    fn is_in_force(&self, layout: &Layout, me: NodeId) -> bool {
+        match self {
+            Self::Merge(peer) => {
+                layout.members.contains_key(peer) && layout.members.contains_key(&me)
+            }
+            Self::Remove { node, incarnation, force } => {
+                let member = layout.members.get(node);
+                member.is_none_or(|member| {
+                    member.incarnation != *incarnation || (member.leaving && !force)
+                })
+            }
+            Self::Replicas(replicas) => layout.replicas == *replicas,
+            Self::Auth(change) => layout.auth.is_after(change),
+            Self::Recover { lost, since } => {
+                lost.iter().all(|it| since.0 < layout.era_of(it.shard).0)
+            }
+            Self::Version(version) => *version <= layout.version,
+        }
+    }
+
+    /// Whether a change that is in force has also been completed.
+    fn is_done(&self, layout: &Layout, me: NodeId, electorate: &Membership) -> bool {
+        match self {
+            // Two nodes are together once reads find the keys that either of them had stored.
+            Self::Merge(_) => {
+                layout.moving.as_ref().is_none_or(|moving| moving.stage != Stage::Copy)
+            }
+            // A removed node no longer learns who votes, so it does not wait to lose its own vote.
+            &Self::Remove { node, force, .. } => {
+                let is_free = layout.is_settled() && (node == me || !votes(electorate, node));
+                force || (!layout.members.contains_key(&node) && is_free)
+            }
+            Self::Replicas(_) => layout.is_settled(),
+            Self::Auth(_) | Self::Version(_) | Self::Recover { .. } => true,
+        }
+    }
 }
 
-impl Cluster {
-    /// Proposes a change for a client, which is answered once a layout fulfils the change.
-    pub fn request_change(
+/// The changes that the clients of one node wait for. Their answers leave once the layout is durable, `at` a position.
+#[derive(Clone, Debug)]
+pub(super) struct PendingChanges {
+    me: NodeId,
+    /// Each with its deadline.
+    waiting: Map<RequestId, (PendingChange, Mono)>,
+    /// Those of them that a layout has contained.
+    begun: Set<RequestId>,
+}
+
+impl PendingChanges {
+    pub(super) fn new(me: NodeId) -> Self {
+        Self { me, waiting: Map::new(), begun: Set::new() }
+    }
+
+    pub(super) fn insert(&mut self, now: Mono, id: RequestId, change: PendingChange) {
+        self.waiting.insert(id, (change, now + CHANGE_TIMEOUT));
+    }
+
+    pub(super) fn remove(&mut self, id: RequestId) {
+        self.waiting.remove(&id);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(super) fn contains(&self, wanted: &PendingChange) -> bool {
+        self.waiting.values().any(|(change, _)| change == wanted)
+    }
+
+    /// Takes out the clients that wait for this change.
+    pub(super) fn take(&mut self, wanted: &PendingChange) -> Vec<RequestId> {
+        let taken = self.waiting.extract(|_, (change, _)| change == wanted);
+        taken.into_iter().map(|(id, _)| id).collect()
+    }
+
+    /// The commands to propose again.
+    pub(super) fn commands(&self, layout: Option<&Layout>) -> Vec<ClusterCommand> {
+        let changes = self.waiting.values().map(|(change, _)| change);
+        let open =
+            changes.filter(|it| layout.is_none_or(|layout| !it.is_in_force(layout, self.me)));
+        open.filter_map(PendingChange::command).collect()
+    }
+
+    /// Answers the changes that have taken too long.
+    pub(super) fn expire(
         &mut self,
-        now: Now,
-        id: RequestId,
-        change: PendingChange,
+        now: Mono,
+        layout: Option<&Layout>,
+        at: LogPosition,
         out: &mut Outbox,
     ) {
-        if let PendingChange::Merge(peer) = change {
-            return self.request_merge(now, id, peer, out);
-        }
-        match change.command().map_or(Ok(()), |command| self.propose(command, out)) {
-            Ok(()) => {
-                self.pending.insert(id, (change, now.mono + CHANGE_TIMEOUT));
-                self.answer_fulfilled(out);
-                self.update_retry_timer(now.mono);
+        for (id, (change, _)) in self.waiting.extract(|_, (_, deadline)| *deadline <= now) {
+            if layout.is_some_and(|layout| change.is_in_force(layout, self.me)) {
+                out.reply(id, at, Ok(Reply::InProgress));
+                continue;
             }
-            Err(error) => out.reply(id, LogPosition::START, Err(error)),
+            out.reply(id, LogPosition::START, Err(Unknown::ChangeTimeout.into()));
         }
     }
 
-    /// Forgets the change of a client that no longer waits. The change may still happen.
-    pub fn forget_change(&mut self, id: RequestId) {
-        self.pending.remove(&id);
-    }
-
-    pub(super) fn answer_fulfilled(&mut self, out: &mut Outbox) {
-        let Some(layout) = &self.layout else { return };
+    pub(super) fn answer_fulfilled(
+        &mut self,
+        layout: &Layout,
+        electorate: &Membership,
+        at: LogPosition,
+        out: &mut Outbox,
+    ) {
         let (mut begun, mut answers) = (Set::new(), Vec::new());
-        for (&id, (change, _)) in &self.pending {
-            match self.is_in_force(layout, change) {
-                true if self.is_done(layout, change) => answers.push((id, Ok(change.reply()))),
+        for (&id, (change, _)) in &self.waiting {
+            match change.is_in_force(layout, self.me) {
+                true if change.is_done(layout, self.me, electorate) => {
+                    answers.push((id, Ok(change.reply())))
+                }
                 true => drop(begun.insert(id)),
                 // If it were proposed again, two changes would take turns in undoing each other.
                 false if self.begun.contains(&id) => {
@@ -112,64 +192,33 @@ impl Cluster {
         }
         self.begun = begun;
         for (id, answer) in answers {
-            self.pending.remove(&id);
-            out.reply(id, self.layout_at, answer);
-        }
-    }
-
-    /// Whether the layout contains the requested change, so that the rest follows by itself.
-    pub(super) fn is_in_force(&self, layout: &Layout, change: &PendingChange) -> bool {
-        match change {
-            PendingChange::Merge(peer) => {
-                layout.members.contains_key(peer) && layout.members.contains_key(&self.me.node)
-            }
-            PendingChange::Remove { node, incarnation, force } => {
-                let member = layout.members.get(node);
-                member.is_none_or(|member| {
-                    member.incarnation != *incarnation || (member.leaving && !force)
-                })
-            }
-            PendingChange::Replicas(replicas) => layout.replicas == *replicas,
-            PendingChange::Auth(change) => layout.auth.is_after(change),
-            PendingChange::Recover { lost, since } => {
-                lost.iter().all(|it| since.0 < layout.era_of(it.shard).0)
-            }
-            PendingChange::Version(version) => *version <= layout.version,
-        }
-    }
-
-    /// Whether a change that is in force has also been completed.
-    fn is_done(&self, layout: &Layout, change: &PendingChange) -> bool {
-        match change {
-            // Two nodes are together once reads find the keys that either of them had stored.
-            PendingChange::Merge(_) => {
-                layout.moving.as_ref().is_none_or(|moving| moving.stage != Stage::Copy)
-            }
-            // A removed node no longer learns who votes, so it does not wait to lose its own vote.
-            &PendingChange::Remove { node, force, .. } => {
-                let is_free = layout.is_settled() && (node == self.me.node || !self.votes(node));
-                force || (!layout.members.contains_key(&node) && is_free)
-            }
-            PendingChange::Replicas(_) => layout.is_settled(),
-            PendingChange::Auth(_) | PendingChange::Version(_) | PendingChange::Recover { .. } => {
-                true
-            }
+            self.waiting.remove(&id);
+            out.reply(id, at, answer);
         }
     }
 
     /// Answers changes of users and roles that have become impossible because of later ones by others.
-    pub(super) fn refuse_auth_changes(&mut self, out: &mut Outbox) {
-        let Some(auth) = self.layout.as_ref().map(|layout| Arc::clone(&layout.auth)) else {
-            return;
-        };
+    pub(super) fn refuse_auth_changes(
+        &mut self,
+        layout: &Layout,
+        at: LogPosition,
+        out: &mut Outbox,
+    ) {
+        let auth = &layout.auth;
         let refusal = |change: &PendingChange| match change {
             PendingChange::Auth(change) if !auth.is_after(change) => auth.after(change).err(),
             _ => None,
         };
-        for (id, (change, _)) in self.pending.extract(|_, (change, _)| refusal(change).is_some()) {
+        for (id, (change, _)) in self.waiting.extract(|_, (change, _)| refusal(change).is_some()) {
             if let Some(error) = refusal(&change) {
-                out.reply(id, self.layout_at, Err(error));
+                out.reply(id, at, Err(error));
             }
         }
     }
+}
+
+/// Whether a node votes in the metadata group, according to the committed membership.
+pub(super) fn votes(electorate: &Membership, node: NodeId) -> bool {
+    let Membership { voters, outgoing, .. } = electorate;
+    voters.iter().chain(outgoing).any(|voter| voter.node == node)
 }

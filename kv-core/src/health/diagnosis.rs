@@ -1,4 +1,4 @@
-//! The verdict on a cluster: what works, what is wrong, and which members are safe to stop.
+//! The verdict on a cluster: what works, and what is wrong.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::observations::Observations;
 use super::quorums::{Quorum, Service};
-use super::{MemberReport, Topology, findings, words};
-use crate::collections::{Map, Set};
+use super::{MemberReport, Topology, findings, safe_to_stop};
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
 
@@ -147,7 +146,7 @@ pub fn diagnose(topology: &Topology, reports: &[MemberReport]) -> Diagnosis {
     let lacks_owner = |owners: &&Vec<u16>| !owners.iter().all(|owner| seen.works(*owner));
     let mut diagnosis = Diagnosis {
         services: services.into(),
-        members: members(seen, &existing, &lost),
+        members: safe_to_stop::verdicts(seen, &existing, &lost),
         cuts: seen.cuts().map(|(one, other)| [one, other].into()).collect(),
         under_replicated_partitions: topology.owners.iter().filter(lacks_owner).count() as u64,
         ..Diagnosis::default()
@@ -179,47 +178,6 @@ fn availability(
                 && seen.leader(it.shard).is_none()
         }),
     }
-}
-
-fn members(seen: &Observations<'_>, existing: &[Quorum], lost: &[Quorum]) -> Vec<MemberHealth> {
-    // How many quorums of reads and of writes need each member.
-    let mut needs: Map<u16, Map<Service, [u64; 2]>> = Map::new();
-    for quorum in existing {
-        for member in quorum.coordinators(seen).collect::<Set<_>>() {
-            if quorum.may_count(seen, member) && !quorum.can_spare(seen, member) {
-                let counts = needs.entry(member).or_default().entry(quorum.service).or_default();
-                counts[usize::from(quorum.writes)] += quorum.count;
-            }
-        }
-    }
-    let leaders: Vec<u16> =
-        (0..seen.topology.strong.len() as u32).filter_map(|it| seen.leader(Some(it))).collect();
-    let waiting: Set<u16> = lost
-        .iter()
-        .flat_map(|quorum| quorum.members().into_iter().filter(|it| quorum.may_count(seen, *it)))
-        .collect();
-    let verdict = |member| {
-        let needs = needs.remove(&member).unwrap_or_default().into_iter();
-        let mut needs: Vec<String> =
-            needs.map(|(service, [reads, writes])| service.parts(reads.max(writes))).collect();
-        if needs.is_empty() && waiting.contains(&member) {
-            needs.push("replicas that have lost their quorum".into());
-        }
-        // From the small side of a split network, the members that do all the work look silent.
-        if seen.presence(member) == Presence::Silent
-            && 2 * seen.reports().count() <= seen.members().len()
-        {
-            needs.push("the other silent members, if they are only cut off".into());
-        }
-        MemberHealth {
-            name: seen.name(member).into(),
-            presence: seen.presence(member),
-            safe_to_stop: needs.is_empty(),
-            needed_by: words::listed(&needs),
-            leads: leaders.iter().filter(|leader| **leader == member).count() as u64,
-        }
-    };
-    seen.members().map(verdict).collect()
 }
 
 fn headline(Diagnosis { services, findings, members, .. }: &Diagnosis) -> String {

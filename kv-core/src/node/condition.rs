@@ -6,15 +6,16 @@
 //!
 //! A node whose disk is merely behind stays at work, but asks the others to hold back new writes for a while.
 
-use super::{GIVE_UP_TIMER, Node, STALL_TIMER, STOP_TIMER};
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unknown;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::message::gossip::{Condition, GossipMessage};
-use crate::model::settings::Setting;
-use crate::model::time::{Micros, Now};
+use crate::model::message::gossip::Condition as Announced;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono};
+use crate::outbox::Outbox;
+use crate::timers::TimerTable;
 
 /// How often a stopping node asks the members that have not released it.
 const ASK_AGAIN: Micros = Micros::from_millis(20);
@@ -26,96 +27,176 @@ const GIVE_UP_AGAIN: Micros = Micros::from_millis(200);
 /// it, and it is repaired later.
 const BEHIND_MAX: Micros = Micros::from_millis(5_000);
 
-impl Node {
-    /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
-    /// This may never become true, for example if its disk hangs.
-    #[must_use]
-    pub fn has_handed_over(&self) -> bool {
-        let reachable = self.gossip.reachable();
-        let mut groups = self.groups.iter();
-        self.released_by.is_some()
-            && self.dependents().next().is_none()
-            && groups.all(|group| group.successor(|node| reachable.contains(&node)).is_none())
-            || is_injected(Bug::StopWithoutHandOver)
+/// What keeps a node from working as usual, if anything.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Condition {
+    phase: Phase,
+    sync: SyncState,
+    is_full: bool,
+    /// Since when the store has been behind, if it is.
+    behind_since: Option<Mono>,
+    timers: TimerTable<3, Timer>,
+}
+
+#[derive(Clone, Debug, Default)]
+enum Phase {
+    #[default]
+    Running,
+    /// With the members that no longer need this node.
+    Stopping(Set<NodeId>),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum SyncState {
+    #[default]
+    Idle,
+    Outstanding,
+    /// Outstanding for longer than an election timeout.
+    Stalled,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Timer {
+    /// The outstanding sync counts as hung.
+    Stall,
+    /// Clients no longer wait for it.
+    GiveUp,
+    /// A stopping node asks others to release it.
+    Ask,
+}
+
+impl From<Timer> for usize {
+    fn from(timer: Timer) -> Self {
+        timer as Self
+    }
+}
+
+impl Condition {
+    pub(super) fn is_stopping(&self) -> bool {
+        matches!(self.phase, Phase::Stopping(_))
     }
 
-    pub(super) fn begin_stop(&mut self, now: Now) {
-        if self.released_by.is_none() && !is_injected(Bug::StopWithoutHandOver) {
-            self.released_by = Some(Set::new());
-            self.timers.set(STOP_TIMER, now.mono + ASK_AGAIN);
+    pub(super) fn is_stalled(&self) -> bool {
+        self.sync == SyncState::Stalled
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    pub(super) fn begin_stop(&mut self, now: Mono) {
+        if !self.is_stopping() && !skips_hand_over() {
+            self.phase = Phase::Stopping(Set::new());
+            self.timers.set(Timer::Ask, now + ASK_AGAIN);
         }
     }
 
-    /// Starts to watch a sync that has just been requested.
-    pub(super) fn watch_sync(&mut self, now: Now) {
-        let stalls = now.mono + self.settings.span(Setting::ElectionTimeoutMs);
-        self.timers.set(STALL_TIMER, stalls);
-        self.timers.set(
-            GIVE_UP_TIMER,
-            stalls.max(now.mono + self.settings.span(Setting::RequestTimeoutMs)),
-        );
-    }
-
-    /// Records that the sync has ended.
-    pub(super) fn end_stall(&mut self) {
-        self.timers.stop(STALL_TIMER);
-        self.timers.stop(GIVE_UP_TIMER);
-        if core::mem::take(&mut self.stalled) {
-            self.out.event(EventKind::DiskResumed);
+    pub(super) fn on_released(&mut self, by: NodeId) {
+        if let Phase::Stopping(released_by) = &mut self.phase {
+            released_by.insert(by);
         }
     }
 
-    pub(super) fn on_condition_timers(&mut self, now: Now) {
-        if self.timers.take_due(STALL_TIMER, now.mono) && !is_injected(Bug::HungDiskIgnored) {
-            self.stalled = true;
-            self.out.event(EventKind::DiskStalled);
-        }
-        if self.timers.take_due(GIVE_UP_TIMER, now.mono) {
-            self.out.fail_held_replies(&Unknown::DiskStalled.into());
-            self.timers.set(GIVE_UP_TIMER, now.mono + GIVE_UP_AGAIN);
-        }
-        if self.timers.take_due(STOP_TIMER, now.mono) {
-            for node in self.dependents().collect::<Set<_>>() {
-                self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
-            }
-            self.timers.set(STOP_TIMER, now.mono + ASK_AGAIN);
+    pub(super) fn awaits_release(&self, by: NodeId) -> bool {
+        matches!(&self.phase, Phase::Stopping(released_by) if !released_by.contains(&by))
+    }
+
+    /// Requests a sync and watches it, unless one is outstanding.
+    pub(super) fn sync(
+        &mut self,
+        now: Mono,
+        upto: LogPosition,
+        settings: &Settings,
+        out: &mut Outbox,
+    ) {
+        if self.sync == SyncState::Idle {
+            self.sync = SyncState::Outstanding;
+            out.sync(upto);
+            let stalls = now + settings.span(Setting::ElectionTimeoutMs);
+            let times_out = now + settings.span(Setting::RequestTimeoutMs);
+            self.timers.set(Timer::Stall, stalls);
+            self.timers.set(Timer::GiveUp, stalls.max(times_out));
         }
     }
 
-    /// Tells the other members and the Raft groups if the condition has changed.
-    pub(super) fn announce_condition(&mut self, now: Now) {
-        self.behind_since = self.store.is_behind().then(|| self.behind_since.unwrap_or(now.mono));
-        let is_behind = self.behind_since.is_some_and(|since| now.mono < since + BEHIND_MAX);
-        let condition = match () {
-            () if self.released_by.is_some() => Condition::Stopping,
-            () if self.stalled => Condition::Stalled,
-            () if self.gossip.is_isolated() => Condition::Isolated,
-            () if self.full => Condition::Full,
-            () if is_behind => Condition::Behind,
-            () => Condition::Working,
-        };
-        // An isolated node cannot win an election anyway, and must be free to try as soon as it hears others.
-        self.groups.abstain(matches!(condition, Condition::Stopping | Condition::Stalled));
-        self.gossip.set_condition(now, condition, self.epoch(), &self.settings, &mut self.out);
-    }
-
-    /// Releases a member that is stopping, unless a request still waits for it.
-    pub(super) fn release(&mut self, node: NodeId) {
-        if self.gossip.condition(node) == Condition::Stopping
-            && !(self.eventual.awaits(node) || self.strong.awaits(node) || self.causal.awaits(node))
-        {
-            self.out.send(node, None, LogPosition::START, GossipMessage::Released);
+    pub(super) fn on_synced(&mut self, out: &mut Outbox) {
+        self.timers.stop(Timer::Stall);
+        self.timers.stop(Timer::GiveUp);
+        if core::mem::take(&mut self.sync) == SyncState::Stalled {
+            out.event(EventKind::DiskResumed);
         }
     }
 
-    /// The members that may still wait for an answer of this stopping node.
-    fn dependents(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let is_member = self.cluster.membership().is_some();
-        let me = self.cluster.hello().node;
-        self.gossip.reachable().iter().copied().filter(move |node| {
-            is_member
-                && *node != me
-                && self.released_by.as_ref().is_some_and(|by| !by.contains(node))
-        })
+    /// Returns whether this is a change.
+    pub(super) fn set_full(&mut self, is_full: bool, out: &mut Outbox) -> bool {
+        let changes = core::mem::replace(&mut self.is_full, is_full) != is_full;
+        if changes {
+            out.event(if is_full { EventKind::DiskFull } else { EventKind::DiskFreed });
+        }
+        changes
+    }
+
+    pub(super) fn set_behind(&mut self, now: Mono, is_behind: bool) {
+        self.behind_since = is_behind.then(|| self.behind_since.unwrap_or(now));
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.timers.next()
+    }
+
+    /// Returns whether it is time to ask the members that have not released this node.
+    pub(super) fn on_timer(&mut self, now: Mono, out: &mut Outbox) -> bool {
+        if self.timers.take_due(Timer::Stall, now) && notices_hung_disk() {
+            self.sync = SyncState::Stalled;
+            out.event(EventKind::DiskStalled);
+        }
+        if self.timers.take_due(Timer::GiveUp, now) {
+            out.fail_held_replies(&Unknown::DiskStalled.into());
+            self.timers.set(Timer::GiveUp, now + GIVE_UP_AGAIN);
+        }
+        let asks = self.timers.take_due(Timer::Ask, now);
+        if asks {
+            self.timers.set(Timer::Ask, now + ASK_AGAIN);
+        }
+        asks
+    }
+
+    /// What the heartbeats say.
+    pub(super) fn announced(&self, now: Mono, is_isolated: bool) -> Announced {
+        match self.behind_since {
+            _ if self.is_stopping() => Announced::Stopping,
+            _ if self.is_stalled() => Announced::Stalled,
+            _ if is_isolated => Announced::Isolated,
+            _ if self.is_full => Announced::Full,
+            Some(since) if now < since + BEHIND_MAX => Announced::Behind,
+            _ => Announced::Working,
+        }
+    }
+}
+
+pub(super) fn skips_hand_over() -> bool {
+    is_injected(Bug::StopWithoutHandOver)
+}
+
+fn notices_hung_disk() -> bool {
+    !is_injected(Bug::HungDiskIgnored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::Incarnation;
+    use crate::model::time::{Now, Wall};
+
+    #[test]
+    fn a_disk_counts_as_hung_until_its_sync_ends() {
+        let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now { mono: Mono(0), wall: Wall(0) });
+        let mut condition = Condition::default();
+        condition.sync(Mono(0), LogPosition::START, &Settings::default(), out);
+        let late = condition.next_deadline().unwrap();
+        condition.on_timer(late, out);
+        assert_eq!(condition.announced(late, false), Announced::Stalled);
+        condition.on_synced(out);
+        assert_eq!(condition.announced(late, false), Announced::Working);
     }
 }

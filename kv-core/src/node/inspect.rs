@@ -1,26 +1,280 @@
-//! Looks inside a node, for the simulator, the checkers and kv's own shells. Not part of the API.
+//! What can be read from a node without changing it: first by any shell, and then by the simulator, the checkers and
+//! kv's own shells. The second block is not part of the API.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Node;
+use super::metadata::METADATA;
+use super::{
+    Halt, Node, NodeView, NotReady, PeerView, Queue, REVIEW, condition, queues, readiness, report,
+};
+use crate::causal;
 use crate::collections::Set;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::gossip::HeartbeatView;
+use crate::health::MemberReport;
 use crate::model::Keyspace;
-use crate::model::id::{GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
+use crate::model::causality::Version;
+use crate::model::id::{Epoch, GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
+use crate::model::message::Hello;
 use crate::model::message::folder::Mark;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
-use crate::model::time::Mono;
+use crate::model::status::{Agreement, NodeStatus};
+use crate::model::time::{Micros, Mono};
 use crate::model::version::{Dot, Object};
 use crate::raft::Group;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::strong::Strong;
-use crate::{causal, strong};
+use crate::strong::{self, Strong};
+
+impl Node {
+    /// What this node sends first on every link.
+    #[must_use]
+    pub fn hello(&self) -> Hello {
+        self.cluster.hello().clone()
+    }
+
+    /// The other members and their addresses. The shell should keep a link to each of them.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<(NodeId, String)> {
+        let me = self.cluster.hello().node;
+        let members = self.cluster.membership().into_iter().flat_map(|layout| &layout.members);
+        members
+            .filter(|(node, _)| **node != me)
+            .map(|(node, member)| (*node, member.address.clone()))
+            .collect()
+    }
+
+    /// The epoch of the current layout, or zero without one. It grows whenever [`Self::addresses`] may
+    /// have changed.
+    #[must_use]
+    pub fn epoch(&self) -> Epoch {
+        self.cluster.layout().map_or(Epoch(0), |layout| layout.epoch)
+    }
+
+    /// What the node knows of itself and its cluster. It contains no secrets.
+    #[must_use]
+    pub fn status(&self, now: Mono) -> NodeStatus {
+        self.view(now).status()
+    }
+
+    /// Why the node has halted, if it has. The shell should then end the process.
+    #[must_use]
+    pub fn halted(&self) -> Option<&str> {
+        self.halted.as_ref().map(|(_, reason)| reason.as_str())
+    }
+
+    /// The kind of that reason.
+    #[must_use]
+    pub fn halt_cause(&self) -> Option<Halt> {
+        self.halted.as_ref().map(|(cause, _)| *cause)
+    }
+
+    /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
+    /// members, and that it has caught up.
+    pub fn readiness(&self) -> Result<(), NotReady> {
+        let Self { condition, halted, cluster, gossip, groups, checks, causal, .. } = self;
+        readiness::check(condition, halted.is_some(), cluster, gossip, groups, checks, causal)
+    }
+
+    /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
+    /// This may never become true, for example if its disk hangs.
+    #[must_use]
+    pub fn has_handed_over(&self) -> bool {
+        let reachable = self.gossip.reachable();
+        let mut groups = self.groups.iter();
+        self.condition.is_stopping()
+            && self.dependents().next().is_none()
+            && groups.all(|group| group.successor(|node| reachable.contains(&node)).is_none())
+            || condition::skips_hand_over()
+    }
+
+    /// Whether what [`Self::prepare_stop`] has begun is durable.
+    #[must_use]
+    pub fn has_recorded_stop(&self) -> bool {
+        !self.store.is_recording_end()
+    }
+
+    /// Until when the users and roles of this node are current, unless an input changes that: no member that it can
+    /// reach has later ones. `None` while they are in doubt, or while it has no layout. A shell that checks rights
+    /// then waits with [`CheckUsers`](crate::request::admin::AdminRequest::CheckUsers).
+    #[must_use]
+    pub fn users_current_until(&self) -> Option<Mono> {
+        self.cluster.layout()?;
+        self.known_users.current_until()
+    }
+
+    /// The members that may still wait for an answer of this stopping node.
+    pub(super) fn dependents(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let is_member = self.cluster.membership().is_some();
+        let me = self.cluster.hello().node;
+        self.gossip
+            .reachable()
+            .iter()
+            .copied()
+            .filter(move |node| is_member && *node != me && self.condition.awaits_release(*node))
+    }
+
+    /// Whether new layouts reach this node: it reaches most members, and the leader among them.
+    pub(super) fn is_in_touch(&self) -> bool {
+        let (reachable, layout) = (self.gossip.reachable(), self.cluster.layout());
+        let leader = self.groups.get(METADATA).and_then(Group::leader);
+        leader.is_some_and(|leader| reachable.contains(&leader.node))
+            && layout.is_some_and(|layout| layout.members.len() < 2 * reachable.len())
+    }
+
+    /// The time until the next review. It is urgent only for leaders, and most members of a large cluster lead
+    /// nothing.
+    pub(super) fn review_interval(&self) -> Micros {
+        let is_large = self.cluster.layout().is_some_and(|layout| layout.is_large(&self.settings));
+        if is_large && !self.groups.iter().any(Group::is_leader) {
+            Micros(10 * REVIEW.0)
+        } else {
+            REVIEW
+        }
+    }
+
+    /// Whether the Raft groups have no work of their own.
+    pub(super) fn groups_are_idle(&self) -> bool {
+        self.groups.is_idle()
+            && !self.cluster.has_proposals()
+            && !self.metadata.wants_review()
+            && !self.strong.wants_review()
+    }
+
+    /// This node with its data folder, as Raft groups identify it.
+    pub(super) fn replica(&self) -> Replica {
+        self.cluster.hello().replica()
+    }
+}
 
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 impl Node {
+    /// Returns the current state of the node.
+    #[must_use]
+    pub fn view(&self, now: Mono) -> NodeView {
+        let hello = self.cluster.hello();
+        let group_view = |group: &Group| {
+            let mut view = group.view();
+            view.applied.0 = view.applied.0.saturating_sub(self.groups.unapplied(group.id()));
+            view
+        };
+        NodeView {
+            node: hello.node,
+            disagreements: self
+                .groups
+                .iter()
+                .map(|group| (group.id(), self.checks.agreement(group.id())))
+                .filter(|(_, agreement)| *agreement != Agreement::Agrees)
+                .collect(),
+            name: hello.name.clone(),
+            address: hello.address.clone(),
+            incarnation: hello.incarnation,
+            boot: hello.boot,
+            layout: self.cluster.layout().cloned(),
+            peers: self
+                .gossip
+                .peers(now)
+                .map(|(node, linked, alive, silent)| PeerView {
+                    node,
+                    linked,
+                    alive,
+                    silent,
+                    condition: self.gossip.condition(node),
+                })
+                .collect(),
+            causal_view: self
+                .cluster
+                .layout()
+                .map(|layout| layout.view(self.gossip.reachable()))
+                .unwrap_or_default(),
+            settings: Settings::clone(&self.settings),
+            choices: self.gossip.document().clone(),
+            storage: self.store.view(),
+            repairs: self
+                .cluster
+                .membership()
+                .map(|layout| self.eventual.repairs(layout, self.gossip.reachable(), now))
+                .unwrap_or_default(),
+            requests_open: self.eventual.open_requests()
+                + self.strong.open_requests()
+                + self.causal.operations() as u64,
+            outputs_held: self.out.held(),
+            counters: self.out.counters(),
+            groups: self.groups.iter().map(group_view).collect(),
+            waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
+            halted: self.halted().map(Into::into),
+            not_ready: self.readiness().err(),
+            clock_error_ms: self.gossip.clock_error_ms(),
+            causal_lag: self.causal.lag(),
+        }
+    }
+
+    /// The node's view of itself and of its links, without vitals. `None` unless it is a member.
+    #[must_use]
+    pub fn report(&self, now: Mono) -> Option<MemberReport> {
+        let (layout, view) = (self.cluster.membership()?, self.view(now));
+        let votes = |group: &Group| group.membership().is_voter(group.me());
+        let groups = self.groups.iter().zip(&view.groups).filter(|(group, _)| votes(group));
+        let groups = groups.map(|(group, view)| {
+            report::group(view, layout, readiness::is_behind(group, &self.groups, &self.gossip))
+        });
+        let node = view.node;
+        let is_copying = layout.causal.shard_of(node).is_some()
+            && !layout.causal.is_settled()
+            && !layout.causal.progress.contains_key(&node);
+        let lags = is_copying || self.causal.is_behind(layout, |node| self.gossip.is_trusted(node));
+        Some(MemberReport {
+            stopping: self.condition.is_stopping() || self.halted.is_some(),
+            disk_hangs: self.condition.is_stalled(),
+            disk_full: self.condition.is_full(),
+            groups: groups.collect(),
+            causal_lag: lags.then_some(view.causal_lag),
+            namesakes: self.cluster.namesakes(now),
+            unadmitted: report::unadmitted(&self.cluster, layout),
+            ..report::member(&view, layout)
+        })
+    }
+
+    /// All queues of the node.
+    #[must_use]
+    pub fn queues(&self) -> [Queue; 7] {
+        queues::all(&self.eventual, &self.strong, &self.causal, &self.store, &self.out)
+    }
+
+    /// The number of Raft log entries that the node has in memory.
+    #[must_use]
+    pub fn log_entries(&self) -> u64 {
+        let logs = self.groups.iter().map(Group::log);
+        logs.map(|log| log.last().index.0 - log.base().index.0).sum()
+    }
+
+    /// The number of states that this node keeps for backups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pins(&self) -> usize {
+        self.pins.count()
+    }
+
+    /// Whether the node was refused because a member has its name. The shell should then end the process.
+    #[must_use]
+    pub fn is_namesake(&self) -> bool {
+        self.cluster.is_namesake()
+    }
+
+    /// The write that this node stores under a key of the causal keyspace.
+    #[must_use]
+    pub fn causal_version(&self, key: &[u8], disk: &impl Disk) -> Option<Version> {
+        causal::stored::peek(&self.store, disk, key)
+    }
+
+    /// The number of causal writes that this node holds back until it has what they depend on.
+    #[must_use]
+    pub fn causal_held(&self) -> usize {
+        self.causal.held()
+    }
+
     /// The newest batch of its log on which anything that the node has sent may depend.
     #[must_use]
     pub fn announced(&self) -> u64 {

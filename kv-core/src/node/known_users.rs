@@ -168,17 +168,17 @@ impl KnownUsers {
         }
     }
 
-    /// Begins a check. `patience` is how long the metadata group may take to confirm the users.
+    /// Begins a check. `timeout` is how long the metadata group may take to confirm the users.
     pub(super) fn check(
         &mut self,
         now: Mono,
         id: RequestId,
         certainty: Certainty,
-        patience: Micros,
+        timeout: Micros,
     ) {
         let deadline = match certainty {
             Certainty::Current => now + SLOW_WAIT + LINK_WAIT,
-            Certainty::Confirmed => now + patience,
+            Certainty::Confirmed => now + timeout,
         };
         if certainty == Certainty::Confirmed || self.checks.is_empty() {
             self.reads.next_at = now;

@@ -7,33 +7,32 @@
 //! The log of the founder begins after an entry that no log contains, so every node that joins first
 //! receives a snapshot. A node that joins another cluster deletes the log of its previous one.
 //!
-//! The layout contains the users, so this is also where [`known_users`](super::known_users) gets its facts.
+//! Left out: switching to a layout, which concerns all protocols. The node does that.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::Node;
-use crate::cluster::{Adoption, Cluster};
-use crate::format;
-use crate::format::keys::LAYOUT;
+use crate::checks::Checks;
+use crate::cluster::Cluster;
+use crate::collections::Set;
 use crate::format::node::Proposal;
-use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
-use crate::model::id::{GroupId, Index, LogPosition, Replica, Term};
+use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::limit::Limit;
-use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership, Payload};
-use crate::model::request::Reply;
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
 use crate::model::status::Agreement;
-use crate::model::time::{Mono, Now};
-use crate::raft::{Group, Limits, OpenError, Opened};
-use crate::storage::Batch;
+use crate::model::time::Mono;
+use crate::outbox::Outbox;
+use crate::raft::groups::Groups;
+use crate::raft::{Group, Limits, OpenError, Opened, ReadId};
 use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
+use crate::{format, hash};
 
 /// The id of the metadata group.
 pub const METADATA: GroupId = GroupId(0);
@@ -59,292 +58,276 @@ pub(super) fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
     }
 }
 
-impl Node {
-    /// Opens the metadata group of a node that knows a layout. The group applies its entries again: a
-    /// layout that came in a message says nothing about the node's own log, which may end in entries
-    /// that a later leader has replaced.
-    pub(super) fn open_metadata(&mut self, now: Now, disk: &impl Disk) -> Result<(), OpenError> {
-        let Some(era) = self.cluster.layout().map(Layout::era) else { return Ok(()) };
-        let opened = match Opened::read(METADATA, self.replica(), &self.store, disk)? {
-            Some(opened) => opened,
-            None => self.empty_group().in_era(era),
+/// What a node keeps beside its replica of the metadata group.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Metadata {
+    /// The latest snapshot, for replicas that lack entries.
+    snapshot: Option<(Manifest, Bytes)>,
+    /// Whether the leader must review who votes.
+    voters_due: bool,
+    /// The entry or snapshot that was last reported as undecodable.
+    undecodable_at: Option<Index>,
+}
+
+/// What a received snapshot means for the known layout.
+pub(super) enum Received {
+    /// The known one differs from those of the other replicas, so this one replaces it.
+    Correction(Layout),
+    Newer(Layout),
+    /// The known one covers it already.
+    Covered,
+}
+
+impl Metadata {
+    pub(super) fn request_review(&mut self) {
+        self.voters_due = true;
+    }
+
+    pub(super) fn wants_review(&self) -> bool {
+        self.voters_due
+    }
+
+    /// As the leader, makes sure that the right members vote.
+    pub(super) fn review_voters(
+        &mut self,
+        now: Mono,
+        groups: &mut Groups,
+        cluster: &Cluster,
+        reachable: &Set<NodeId>,
+    ) {
+        if !self.voters_due {
+            return;
+        }
+        let Some(group) = groups.get(METADATA).filter(|group| group.is_leader()) else {
+            self.voters_due = false;
+            return;
         };
-        let limits = limits(&self.settings, self.cluster.layout());
-        let group = Group::open(opened, limits, self.rng.any(), now.mono);
-        self.groups.insert(group);
-        Ok(())
-    }
-
-    /// Creates the metadata group of a cluster that this node has just founded or joined, or of a new
-    /// era. The batch removes the previous group, and writes the new one.
-    pub(super) fn begin_metadata(&mut self, now: Now, layout: &Layout, batch: &mut Batch) -> Group {
-        Group::remove(METADATA, batch);
-        let me = self.replica();
-        let founded = layout.at == FOUNDED_AT && layout.founder == me.node;
-        let mut opened = self.empty_group().in_era(layout.era());
-        if founded {
-            let first = EntryId { term: Term(1), index: FOUNDED_AT };
-            opened =
-                Opened::starting_after(METADATA, me, first, Membership::of([me]), self.store.end());
-        }
-        let mut group =
-            Group::open(opened, limits(&self.settings, Some(layout)), self.rng.any(), now.mono);
-        if founded {
-            group.campaign(now.mono);
-        }
-        group.write(batch);
-        group
-    }
-
-    fn empty_group(&self) -> Opened {
-        Opened::new(METADATA, self.replica(), Membership::default(), self.store.end())
-    }
-
-    /// Appends the commands of this node, and those that it was sent as the leader, to the log.
-    pub(super) fn propose_commands(&mut self, now: Now) {
-        for (epoch, command) in self.cluster.take_proposals() {
-            let proposal = Proposal { epoch, command };
-            if !self.checks.is_stopped(METADATA)
-                && let Some(group) = self.groups.touch(METADATA)
-            {
-                // If the command is refused, the member that needs it proposes it again.
-                let _ = group.propose(now.mono, Bytes::from(format::encode(&proposal)));
-            }
+        let membership = group.membership();
+        let (voters, learners) = cluster.voters(&membership.voters, reachable);
+        if !membership.is_joint() && membership.voters == voters && membership.learners == learners
+        {
+            self.voters_due = false;
+        } else if let Some(group) = groups.touch(METADATA)
+            && group.change(now, voters, learners).is_ok()
+        {
+            self.voters_due = false;
         }
     }
 
-    /// Applies all committed entries, and then switches to the resulting layout. If a hundred nodes join at
-    /// once, this avoids writing a hundred layouts. Returns whether anything was applied.
-    pub(super) fn apply_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+    /// Takes all committed entries, with the layout after the last if they change it. If a hundred nodes join at
+    /// once, this avoids writing a hundred layouts.
+    pub(super) fn take_committed(
+        &mut self,
+        now: Mono,
+        groups: &mut Groups,
+        known: Option<&Layout>,
+        out: &mut Outbox,
+    ) -> (Vec<Entry>, Option<Layout>) {
         let (mut entries, mut after) = (Vec::new(), None);
-        while let Some(entry) = self.groups.next_committed(METADATA) {
-            let before = after.as_ref().or_else(|| self.cluster.layout());
+        while let Some(entry) = groups.next_committed(METADATA) {
+            let before = after.as_ref().or(known);
             match before.map_or(Ok(None), |before| layout_after(before, &entry)) {
                 Ok(layout) => after = layout.or(after),
                 // Later entries wait until the leader has sent a layout that covers this one.
                 Err(fault) => {
-                    self.report_undecodable(entry.id.index, &fault);
-                    self.groups.put_back(now.mono, METADATA, entry);
+                    self.report_undecodable(entry.id.index, &fault, out);
+                    groups.put_back(now, METADATA, entry);
                     break;
                 }
             }
             entries.push(entry);
         }
-        let Some(layout) = after else { return !entries.is_empty() };
-        let adopted = self.adopt_committed(now, Adoption { layout, switched: false }, disk);
-        if !adopted {
-            for entry in entries.into_iter().rev() {
-                self.groups.put_back(now.mono, METADATA, entry);
-            }
-        }
-        adopted
+        (entries, after)
     }
 
-    /// Switches to a committed layout, or stores it if it only adds a report. Returns false if the disk is
-    /// full.
-    fn adopt_committed(&mut self, now: Now, adoption: Adoption, disk: &mut impl Disk) -> bool {
-        if self.epoch() < adoption.layout.epoch {
-            return self.adopt(now, adoption, disk);
-        }
-        let mut batch = Batch::default();
-        batch.put_record(LAYOUT, &adoption.layout);
-        let written = self.store.apply_always(&batch, disk);
-        if let Ok(at) = written {
-            self.cluster.layout_updated(adoption.layout, at, &mut self.out);
-            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
-        }
-        written.is_ok()
-    }
-
-    /// Installs a received snapshot. Returns whether there was one.
-    pub(super) fn install_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
-        let Some(group) = self.groups.get(METADATA) else { return false };
-        let Some(last) = group.to_install().map(|manifest| manifest.last.index) else {
-            return false;
-        };
+    /// The snapshot that waits to be installed, if it can be read.
+    pub(super) fn received(
+        &mut self,
+        group: &Group,
+        known: Option<&Layout>,
+        checks: &Checks,
+        store: &mut Store,
+        disk: &mut impl Disk,
+        out: &mut Outbox,
+    ) -> Option<Received> {
+        let last = group.to_install()?.last.index;
         // An unreadable chunk is read again with the next input. Until then, nothing is applied.
-        let Ok(chunk) = group.received_chunk(0, &mut self.store, disk) else { return false };
-        let known = self.cluster.layout().map(|layout| (layout.cluster, layout.at));
+        let chunk = group.received_chunk(0, store, disk).ok()?;
+        let differs = checks.agreement(METADATA) == Agreement::Differs;
+        let is_newer =
+            |new: &Layout| known.is_some_and(|it| it.cluster == new.cluster && it.at < new.at);
         match chunk.map(|bytes| format::decode::<Layout>(&bytes)) {
-            Some(Ok(layout)) if self.checks.agreement(METADATA) == Agreement::Differs => {
-                if !self.adopt(now, Adoption { layout, switched: false }, disk) {
-                    return false;
-                }
-                self.checks.on_replaced(now.mono, METADATA, &mut self.out);
-            }
-            Some(Ok(layout)) => {
-                let newer =
-                    known.is_some_and(|(cluster, at)| cluster == layout.cluster && at < layout.at);
-                if newer && !self.adopt_committed(now, Adoption { layout, switched: false }, disk) {
-                    return false;
-                }
-            }
-            Some(Err(_)) if known.is_none_or(|(_, at)| at < last) => {
+            Some(Ok(layout)) if differs => Some(Received::Correction(layout)),
+            Some(Ok(layout)) if is_newer(&layout) => Some(Received::Newer(layout)),
+            Some(Err(_)) if known.is_none_or(|known| known.at < last) => {
                 let fault = ReadFault::Undecodable("a snapshot of the metadata group");
-                self.report_undecodable(last, &fault);
-                return false;
+                self.report_undecodable(last, &fault, out);
+                None
             }
-            // The known layout already covers the snapshot.
-            Some(Err(_)) | None => {}
-        }
-        if let Some(group) = self.groups.touch(METADATA) {
-            group.installed();
-            group.forget_chunks();
-        }
-        true
-    }
-
-    /// Reports an entry or a snapshot that cannot be decoded, but only once.
-    fn report_undecodable(&mut self, at: Index, fault: &ReadFault) {
-        if self.undecodable_at.replace(at) != Some(at) {
-            self.out.event(fault.into());
+            _ => Some(Received::Covered),
         }
     }
 
     /// As the leader, makes a snapshot for replicas that lack entries, and sends it.
-    pub(super) fn send_metadata_snapshot(&mut self) {
-        let Some(layout) = self.cluster.layout() else { return };
-        let is_needed = self.groups.get(METADATA).is_some_and(Group::has_snapshot_requests);
-        if !is_needed || self.checks.is_stopped(METADATA) {
+    pub(super) fn send_snapshot(
+        &mut self,
+        groups: &mut Groups,
+        cluster: &Cluster,
+        checks: &Checks,
+    ) {
+        let Some(layout) = cluster.layout() else { return };
+        let is_needed = groups.get(METADATA).is_some_and(Group::has_snapshot_requests);
+        if !is_needed || checks.is_stopped(METADATA) {
             return;
         }
-        let Some(group) = self.groups.touch(METADATA) else { return };
+        let Some(group) = groups.touch(METADATA) else { return };
         if group.take_snapshot_request() {
             let bytes = Bytes::from(format::encode(layout));
-            self.metadata_snapshot = group
+            self.snapshot = group
                 .offer_snapshot(group.applied(), [hash::of(&bytes)].into())
                 .map(|made| (made, bytes));
         }
         while let Some((to, snapshot, number)) = group.next_chunk() {
             let made = |(manifest, _): &&(Manifest, Bytes)| manifest.id() == snapshot;
-            if let Some((_, bytes)) = self.metadata_snapshot.as_ref().filter(made) {
+            if let Some((_, bytes)) = self.snapshot.as_ref().filter(made) {
                 group.send_chunk(to, snapshot, number, bytes.clone());
             }
         }
     }
 
-    /// As the leader, makes sure that the right members vote.
-    pub(super) fn review_voters(&mut self, now: Now) {
-        if !self.voters_due {
-            return;
+    /// Reports an entry or a snapshot that cannot be decoded, but only once.
+    fn report_undecodable(&mut self, at: Index, fault: &ReadFault, out: &mut Outbox) {
+        if self.undecodable_at.replace(at) != Some(at) {
+            out.event(fault.into());
         }
-        let reachable = self.gossip.reachable();
-        let Some(group) = self.groups.get(METADATA).filter(|group| group.is_leader()) else {
-            self.voters_due = false;
-            return;
-        };
-        let membership = group.membership();
-        let (voters, learners) = self.cluster.voters(&membership.voters, reachable);
-        if !membership.is_joint() && membership.voters == voters && membership.learners == learners
+    }
+}
+
+/// Reads the metadata group of a node that knows a layout. The group applies its entries again: a
+/// layout that came in a message says nothing about the node's own log, which may end in entries
+/// that a later leader has replaced.
+pub(super) fn read(
+    me: Replica,
+    layout: &Layout,
+    store: &Store,
+    disk: &impl Disk,
+) -> Result<Opened, OpenError> {
+    Ok(Opened::read(METADATA, me, store, disk)?.unwrap_or_else(|| empty(me, layout, store.end())))
+}
+
+/// Creates the metadata group of a cluster that this node has just founded or joined, or of a new
+/// era. The batch removes the previous group, and writes the new one.
+pub(super) fn begin(
+    now: Mono,
+    me: Replica,
+    layout: &Layout,
+    settings: &Settings,
+    entropy: u64,
+    end: LogPosition,
+    batch: &mut Batch,
+) -> Group {
+    Group::remove(METADATA, batch);
+    let founded = layout.at == FOUNDED_AT && layout.founder == me.node;
+    let mut opened = empty(me, layout, end);
+    if founded {
+        let first = EntryId { term: Term(1), index: FOUNDED_AT };
+        opened = Opened::starting_after(METADATA, me, first, Membership::of([me]), end);
+    }
+    let mut group = Group::open(opened, limits(settings, Some(layout)), entropy, now);
+    if founded {
+        group.campaign(now);
+    }
+    group.write(batch);
+    group
+}
+
+fn empty(me: Replica, layout: &Layout, end: LogPosition) -> Opened {
+    Opened::new(METADATA, me, Membership::default(), end).in_era(layout.era())
+}
+
+pub(super) fn is_leader(groups: &Groups) -> bool {
+    groups.get(METADATA).is_some_and(Group::is_leader)
+}
+
+/// Appends the commands of this node, and those that it was sent as the leader, to the log.
+pub(super) fn propose(now: Mono, groups: &mut Groups, cluster: &mut Cluster, checks: &Checks) {
+    for (epoch, command) in cluster.take_proposals() {
+        let proposal = Proposal { epoch, command };
+        if !checks.is_stopped(METADATA)
+            && let Some(group) = groups.touch(METADATA)
         {
-            self.voters_due = false;
-        } else if let Some(group) = self.groups.touch(METADATA)
-            && group.change(now.mono, voters, learners).is_ok()
-        {
-            self.voters_due = false;
+            // If the command is refused, the member that needs it proposes it again.
+            let _ = group.propose(now, Bytes::from(format::encode(&proposal)));
         }
     }
+}
 
-    /// If this node has founded the cluster instead of the first listed node, transfers the leadership of
-    /// each group to that node as soon as it votes there, unless another leader was elected since.
-    pub(super) fn transfer_to_first_listed(&mut self, now: Now) {
-        let Some(first) = self.cluster.founded_instead_of() else { return };
-        let founded =
-            self.groups.iter().filter(|group| group.is_leader() && group.term() == FOUNDING_TERM);
-        let voter = |group: &Group| {
-            let mut voters = group.membership().voters.iter();
-            Some((group.id(), *voters.find(|voter| voter.node == first)?))
-        };
-        for (group, first) in founded.filter_map(voter).collect::<Vec<_>>() {
-            if let Some(group) = self.groups.touch(group) {
-                // A failed transfer is repeated.
-                let _ = group.transfer(now.mono, first);
-            }
+/// If this node has founded the cluster instead of the first listed node, transfers the leadership of
+/// each group to that node as soon as it votes there, unless another leader was elected since.
+pub(super) fn transfer_to_first_listed(now: Mono, groups: &mut Groups, cluster: &Cluster) {
+    let Some(first) = cluster.founded_instead_of() else { return };
+    let founded = groups.iter().filter(|group| group.is_leader() && group.term() == FOUNDING_TERM);
+    let voter = |group: &Group| {
+        let mut voters = group.membership().voters.iter();
+        Some((group.id(), *voters.find(|voter| voter.node == first)?))
+    };
+    for (group, first) in founded.filter_map(voter).collect::<Vec<_>>() {
+        if let Some(group) = groups.touch(group) {
+            // A failed transfer is repeated.
+            let _ = group.transfer(now, first);
         }
     }
+}
 
-    pub(super) fn compact_metadata(&mut self, now: Now) {
-        let Some(group) = self.groups.get(METADATA) else { return };
-        if group.log_is_long()
-            && let Some(group) = self.groups.touch(METADATA)
-        {
-            // The layout was written before these entries are removed, so it never lacks them.
-            group.compact(now.mono, Index(u64::MAX), false);
+pub(super) fn compact(now: Mono, groups: &mut Groups) {
+    let Some(group) = groups.get(METADATA) else { return };
+    if group.log_is_long()
+        && let Some(group) = groups.touch(METADATA)
+    {
+        // The layout was written before these entries are removed, so it never lacks them.
+        group.compact(now, Index(u64::MAX), false);
+    }
+}
+
+/// Gives a check the digest of the layout, and replaces a layout that differs.
+pub(super) fn check(
+    now: Mono,
+    groups: &mut Groups,
+    cluster: &Cluster,
+    checks: &mut Checks,
+    reachable: &Set<NodeId>,
+) {
+    let (Some(group), Some(layout)) = (groups.get(METADATA), cluster.layout()) else {
+        return;
+    };
+    let is_settled = groups.unapplied(METADATA) == 0 && group.to_install().is_none();
+    if let Some(at) = checks.wanted_at(METADATA)
+        && is_settled
+        && at <= group.applied()
+    {
+        // A layout that came in a message may be ahead of the log.
+        let is_there = at == group.applied() && layout.at <= at;
+        checks.digest_value(group, is_there.then(|| hash::of_value(layout)));
+    }
+    if checks.agreement(METADATA) != Agreement::Differs {
+        return;
+    }
+    if !group.awaits_snapshot() && group.to_install().is_none() {
+        groups.request_snapshot(METADATA);
+    } else if let Some(successor) = checks.successor(group, reachable)
+        && let Some(group) = groups.touch(METADATA).filter(|it| !it.is_handing_over())
+    {
+        group.hand_over(now, successor);
+    }
+}
+
+/// Takes the finished reads. They count only if the layout contains all that the group has handed out.
+pub(super) fn finish_reads(groups: &mut Groups, mut on_read: impl FnMut(ReadId)) {
+    let is_applied = groups.unapplied(METADATA) == 0;
+    while let Some((read, result)) = groups.next_read_of(METADATA) {
+        if is_applied && result.is_ok() {
+            on_read(read);
         }
-    }
-
-    /// Until when the users and roles of this node are current, unless an input changes that: no member that it can
-    /// reach has later ones. `None` while they are in doubt, or while it has no layout. A shell that checks rights
-    /// then waits with [`CheckUsers`](crate::request::admin::AdminRequest::CheckUsers).
-    #[must_use]
-    pub fn users_current_until(&self) -> Option<Mono> {
-        self.cluster.layout()?;
-        self.known_users.current_until()
-    }
-
-    /// Takes note of the users and members of a new layout, which may be the first since a start or a join.
-    pub(super) fn note_users(&mut self, now: Now, is_first: bool) {
-        let Some(layout) = self.cluster.layout() else { return };
-        let me = self.cluster.hello().node;
-        let members = self.cluster.membership().into_iter().flat_map(|it| it.members.keys());
-        let others = members.copied().filter(|node| *node != me).collect();
-        match is_first {
-            true => self.known_users.begin(now.mono, layout.epoch, others),
-            false => self.known_users.adopt(now.mono, layout.epoch, others),
-        }
-    }
-
-    /// Whether new layouts reach this node: it reaches most members, and the leader among them.
-    pub(super) fn is_in_touch(&self) -> bool {
-        let (reachable, layout) = (self.gossip.reachable(), self.cluster.layout());
-        let leader = self.groups.get(METADATA).and_then(Group::leader);
-        leader.is_some_and(|leader| reachable.contains(&leader.node))
-            && layout.is_some_and(|layout| layout.members.len() < 2 * reachable.len())
-    }
-
-    /// Handles the change of a link, before gossip knows of it.
-    pub(super) fn doubt_users_at_link(&mut self, now: Now, peer: &Hello, up: bool) {
-        match up {
-            false => self.known_users.on_link_down(now.mono, peer.node),
-            true if peer.cluster != self.cluster.hello().cluster => {
-                self.known_users.give_up(peer.node)
-            }
-            true => self.known_users.on_link_up(now.mono, peer.node, self.is_in_touch()),
-        }
-    }
-
-    /// Begins a read, if a check of the users waits for one.
-    pub(super) fn confirm_users(&mut self, now: Now) {
-        if let Some(read) = self.known_users.next_read(now.mono)
-            && let Some(group) = self.groups.touch(METADATA)
-        {
-            group.read(now.mono, read);
-        }
-    }
-
-    /// Takes the finished reads. They count only if the layout contains all that the group has handed out.
-    pub(super) fn finish_metadata_reads(&mut self) {
-        let is_applied = self.groups.unapplied(METADATA) == 0;
-        while let Some((read, result)) = self.groups.next_read_of(METADATA) {
-            if is_applied && result.is_ok() {
-                self.known_users.on_read(read);
-            }
-        }
-    }
-
-    pub(super) fn answer_user_checks(&mut self, now: Now) {
-        for (id, result) in self.known_users.take_answers(now.mono) {
-            self.out.reply(
-                id,
-                LogPosition::START,
-                result.map(|()| Reply::Done).map_err(Into::into),
-            );
-        }
-    }
-
-    /// This node with its data folder, as Raft groups identify it.
-    pub(super) fn replica(&self) -> Replica {
-        self.cluster.hello().replica()
     }
 }
 
@@ -357,8 +340,12 @@ pub(super) fn layout_after(before: &Layout, entry: &Entry) -> Result<Option<Layo
     let Proposal { epoch, command } = format::decode(command)
         .map_err(|_| ReadFault::Undecodable("a command of the metadata group"))?;
     let after = Cluster::apply(before, entry.id.index, epoch, &command);
-    if is_injected(Bug::AuthChangeSkipped) && matches!(command, ClusterCommand::ChangeAuth(_)) {
+    if skips(&command) {
         return Ok(after.map(|after| Layout { auth: before.auth.clone(), ..after }));
     }
     Ok(after)
+}
+
+fn skips(command: &ClusterCommand) -> bool {
+    is_injected(Bug::AuthChangeSkipped) && matches!(command, ClusterCommand::ChangeAuth(_))
 }

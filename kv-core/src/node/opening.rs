@@ -4,20 +4,20 @@
 //! document. Before there is a layout, it also contains the node's promise to let another one found the
 //! cluster.
 
-use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt;
 
 use serde::de::DeserializeOwned;
 
-use super::Node;
-use super::known_users::KnownUsers;
+use super::metadata::{self, Metadata};
+use super::{
+    Condition, EarlyRequests, Exports, KnownUsers, Node, SettingsInForce, Surveys, Upkeep,
+};
 use crate::causal::Causal;
 use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
-use crate::collections::{Map, Set};
 use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::format;
 use crate::format::backup::Description;
@@ -43,7 +43,6 @@ use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
 use crate::strong::Strong;
-use crate::timers::TimerTable;
 use crate::witness::{self, Record, Witness};
 
 /// Why a node cannot be opened.
@@ -205,7 +204,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
     let correlation = hash::of_value(&(incarnation, count)) >> 1;
     let mut node = Node {
         witness: Witness::new(record, now.mono, &hello, layout.as_ref()),
-        early_requests: VecDeque::new(),
+        early_requests: EarlyRequests::default(),
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, boot, rng.any(), layout),
         eventual: Eventual::new(me, incarnation, count, counters, clocks),
@@ -213,25 +212,19 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
         causal: Causal::new(me, incarnation, count),
         groups: Groups::default(),
         checks: Checks::new(correlation),
-        metadata_snapshot: None,
-        voters_due: false,
+        metadata: Metadata::default(),
         known_users: KnownUsers::default(),
         store,
         out,
         clock: HybridClock::default(),
         rng,
-        settings,
-        timers: TimerTable::default(),
-        sync_outstanding: false,
-        full: false,
-        stalled: false,
-        behind_since: None,
-        released_by: None,
-        undecodable_at: None,
-        compactions: Set::new(),
+        settings: SettingsInForce::new(settings),
+        review_at: now.mono,
+        condition: Condition::default(),
+        upkeep: Upkeep::new(now.mono),
         pins: Pins::new(me, correlation),
-        exports: Map::new(),
-        surveys: Map::new(),
+        exports: Exports::default(),
+        surveys: Surveys::default(),
         correlation,
         halted: None,
     };
@@ -239,9 +232,8 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
         node.cluster.restore(description, *has_causal_keys);
     }
     open_groups(&mut node, now, disk)?;
-    node.timers.set(super::SCRUB_TIMER, now.mono + super::SCRUB);
     node.set_review_timer(now.mono + super::REVIEW);
-    node.resume(now, at, disk).map(|()| node)
+    resume(&mut node, now, at, disk).map(|()| node)
 }
 
 /// Writes the identity and this start to the log. Returns the position from which on they are durable.
@@ -317,10 +309,12 @@ fn restored(store: &mut Store, disk: &impl Disk) -> Result<Option<(Description, 
 
 /// Opens the metadata group and the shards of which the node has a replica.
 fn open_groups(node: &mut Node, now: Now, disk: &mut impl Disk) -> Result<(), OpenError> {
-    let opened = node.open_metadata(now, &*disk).and_then(|()| {
-        node.with_strong(now, disk, |strong, env| strong.open(env)).unwrap_or(Ok(()))
-    });
-    opened?;
+    if let Some(layout) = node.cluster.layout() {
+        let opened = metadata::read(node.replica(), layout, &node.store, &*disk)?;
+        let limits = metadata::limits(&node.settings, Some(layout));
+        node.groups.insert(raft::Group::open(opened, limits, node.rng.any(), now.mono));
+    }
+    node.with_strong(now, disk, |strong, env| strong.open(env)).transpose()?;
     Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }
 
@@ -333,32 +327,34 @@ impl From<raft::OpenError> for OpenError {
     }
 }
 
-impl Node {
-    /// Continues as a member, or takes the first step towards becoming one.
-    fn resume(&mut self, now: Now, at: LogPosition, disk: &mut impl Disk) -> Result<(), OpenError> {
-        self.store.set_level_0_tables(self.settings.get(Setting::CompactionTables));
-        let promise =
-            read(&mut self.store, &*disk, PROMISE, "the promise made to a founding node")?;
-        self.cluster.promise_read(promise, at);
-        self.cluster.layout_read(at);
-        self.gossip.document_written(at);
-        self.note_users(now, true);
-        if let Some(layout) = self.cluster.membership().cloned() {
-            self.gossip.adopt(now, &layout, &self.settings);
-            self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
-            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
-            self.with_strong(now, disk, |strong, env| strong.follow_layout(env));
-        } else {
-            let entropy = self.rng.any();
-            let replicas = self.settings.get(Setting::Replicas);
-            let adoption = self.cluster.seek_membership(now, entropy, replicas, &mut self.out);
-            if let Some(adoption) = adoption {
-                self.adopt(now, adoption, disk);
-            }
+/// Continues as a member, or takes the first step towards becoming one.
+fn resume(
+    node: &mut Node,
+    now: Now,
+    at: LogPosition,
+    disk: &mut impl Disk,
+) -> Result<(), OpenError> {
+    node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
+    let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
+    node.cluster.promise_read(promise, at);
+    node.cluster.layout_read(at);
+    node.gossip.document_written(at);
+    node.note_users(now, true);
+    if let Some(layout) = node.cluster.membership().cloned() {
+        node.gossip.adopt(now, &layout, &node.settings);
+        node.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
+        node.with_causal(now, disk, |causal, env| causal.on_layout(env));
+        node.with_strong(now, disk, |strong, env| strong.follow_layout(env));
+    } else {
+        let entropy = node.rng.any();
+        let replicas = node.settings.get(Setting::Replicas);
+        let adoption = node.cluster.seek_membership(now, entropy, replicas, &mut node.out);
+        if let Some(adoption) = adoption {
+            node.adopt(now, adoption, disk);
         }
-        self.settle(now, true, disk);
-        Ok(())
     }
+    node.settle(now, true, disk);
+    Ok(())
 }
 
 fn check(boot: &Boot) -> Result<(), OpenError> {

@@ -1,4 +1,4 @@
-//! Readiness: whether this node should get clients, and whether the next node of a rolling restart may stop.
+//! Readiness: whether this node should get clients.
 //!
 //! Readiness is about this node alone. If other members are down, some keys may be unavailable, but no node would
 //! serve them better. A load balancer that dropped all nodes would turn a partial outage into a total one.
@@ -7,10 +7,15 @@ use alloc::boxed::Box;
 
 use thiserror::Error;
 
-use super::Node;
+use super::condition::Condition;
+use crate::causal::Causal;
+use crate::checks::Checks;
+use crate::cluster::Cluster;
+use crate::gossip::Gossip;
 use crate::model::error::Code;
 use crate::model::id::{GroupId, ShardId};
 use crate::raft::Group;
+use crate::raft::groups::Groups;
 
 /// Why a node is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -56,53 +61,58 @@ impl NotReady {
     }
 }
 
-impl Node {
-    /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
-    /// members, and that it has caught up.
-    pub fn readiness(&self) -> Result<(), NotReady> {
-        let Some(layout) = self.cluster.membership() else {
-            return Err(match self.cluster.layout() {
-                None => NotReady::Joining { waits_for: self.cluster.waits_for().into() },
-                Some(_) => NotReady::Removed,
-            });
-        };
-        // Requests that are open when the removal ends will fail, so clients must go elsewhere before that.
-        if layout.leaving().any(|node| node == self.cluster.hello().node) {
-            return Err(NotReady::Leaving);
-        }
-        if self.released_by.is_some() || self.halted.is_some() {
-            return Err(NotReady::Stopping);
-        }
-        if self.stalled {
-            return Err(NotReady::DiskStalled);
-        }
-        let reachable = self.gossip.reachable();
-        let (reached, members) = (reachable.len(), layout.members.len());
-        if 2 * reached < members {
-            return Err(NotReady::Disconnected { reached, members });
-        }
-        if let Some(group) = self.groups.iter().find(|it| self.checks.agreement(it.id()).is_wrong())
-        {
-            return Err(NotReady::ReplicaDiffers(group.id()));
-        }
-        if let Some(group) = self.groups.iter().find(|group| self.is_behind(group)) {
-            return Err(ShardId::of_group(group.id())
-                .map_or(NotReady::MetadataBehind, NotReady::ShardBehind));
-        }
-        if self.causal.is_behind(layout, |node| self.gossip.is_trusted(node)) {
-            return Err(NotReady::CausalBehind);
-        }
-        Ok(())
+/// Finds the first reason why a node is not ready.
+pub(super) fn check(
+    condition: &Condition,
+    is_halted: bool,
+    cluster: &Cluster,
+    gossip: &Gossip,
+    groups: &Groups,
+    checks: &Checks,
+    causal: &Causal,
+) -> Result<(), NotReady> {
+    let Some(layout) = cluster.membership() else {
+        return Err(match cluster.layout() {
+            None => NotReady::Joining { waits_for: cluster.waits_for().into() },
+            Some(_) => NotReady::Removed,
+        });
+    };
+    // Requests that are open when the removal ends will fail, so clients must go elsewhere before that.
+    if layout.leaving().any(|node| node == cluster.hello().node) {
+        return Err(NotReady::Leaving);
     }
+    if condition.is_stopping() || is_halted {
+        return Err(NotReady::Stopping);
+    }
+    if condition.is_stalled() {
+        return Err(NotReady::DiskStalled);
+    }
+    let reachable = gossip.reachable();
+    let (reached, members) = (reachable.len(), layout.members.len());
+    if 2 * reached < members {
+        return Err(NotReady::Disconnected { reached, members });
+    }
+    if let Some(group) = groups.iter().find(|it| checks.agreement(it.id()).is_wrong()) {
+        return Err(NotReady::ReplicaDiffers(group.id()));
+    }
+    if let Some(group) = groups.iter().find(|group| is_behind(group, groups, gossip)) {
+        return Err(
+            ShardId::of_group(group.id()).map_or(NotReady::MetadataBehind, NotReady::ShardBehind)
+        );
+    }
+    if causal.is_behind(layout, |node| gossip.is_trusted(node)) {
+        return Err(NotReady::CausalBehind);
+    }
+    Ok(())
+}
 
-    /// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica
-    /// without a vote does not count: the nodes of a growing cluster may all be copying some shard.
-    pub(super) fn is_behind(&self, group: &Group) -> bool {
-        let voters = &group.membership().voters;
-        // After a start, the links come up one by one. So a member counts until it is suspected.
-        let up = voters.iter().filter(|voter| self.gossip.is_trusted(voter.node));
-        let may_have_leader = group.leader().is_some() || 2 * up.count() > voters.len();
-        let is_held_up = !group.is_leader() && self.groups.unapplied(group.id()) > 0;
-        (!group.is_caught_up() || is_held_up) && voters.contains(&group.me()) && may_have_leader
-    }
+/// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica
+/// without a vote does not count: the nodes of a growing cluster may all be copying some shard.
+pub(super) fn is_behind(group: &Group, groups: &Groups, gossip: &Gossip) -> bool {
+    let voters = &group.membership().voters;
+    // After a start, the links come up one by one. So a member counts until it is suspected.
+    let up = voters.iter().filter(|voter| gossip.is_trusted(voter.node));
+    let may_have_leader = group.leader().is_some() || 2 * up.count() > voters.len();
+    let is_held_up = !group.is_leader() && groups.unapplied(group.id()) > 0;
+    (!group.is_caught_up() || is_held_up) && voters.contains(&group.me()) && may_have_leader
 }

@@ -6,20 +6,17 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Node, NotReady};
-use crate::causal;
+use super::NotReady;
 use crate::collections::{Map, Set};
 use crate::eventual::RepairView;
-use crate::model::causality::Version;
 use crate::model::id::{BootCount, GroupId, Incarnation, NodeId};
 use crate::model::message::gossip::Condition;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Settings, SettingsDocument};
 use crate::model::status::Agreement;
-use crate::model::time::{Micros, Mono};
-use crate::raft::{Group, GroupView};
+use crate::model::time::Micros;
+use crate::raft::GroupView;
 use crate::storage::StoreView;
-use crate::storage::disk::Disk;
 
 /// The current state of a node.
 #[derive(Clone, Debug)]
@@ -94,80 +91,5 @@ impl NodeView {
             .iter()
             .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
         peers.map(|peer| peer.node).chain([self.node]).collect()
-    }
-}
-
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-impl Node {
-    /// Returns the current state of the node.
-    #[must_use]
-    pub fn view(&self, now: Mono) -> NodeView {
-        let hello = self.cluster.hello();
-        let group_view = |group: &Group| {
-            let mut view = group.view();
-            view.applied.0 = view.applied.0.saturating_sub(self.groups.unapplied(group.id()));
-            view
-        };
-        NodeView {
-            node: hello.node,
-            disagreements: self
-                .groups
-                .iter()
-                .map(|group| (group.id(), self.checks.agreement(group.id())))
-                .filter(|(_, agreement)| *agreement != Agreement::Agrees)
-                .collect(),
-            name: hello.name.clone(),
-            address: hello.address.clone(),
-            incarnation: hello.incarnation,
-            boot: hello.boot,
-            layout: self.cluster.layout().cloned(),
-            peers: self
-                .gossip
-                .peers(now)
-                .map(|(node, linked, alive, silent)| PeerView {
-                    node,
-                    linked,
-                    alive,
-                    silent,
-                    condition: self.gossip.condition(node),
-                })
-                .collect(),
-            causal_view: self
-                .cluster
-                .layout()
-                .map(|layout| layout.view(self.gossip.reachable()))
-                .unwrap_or_default(),
-            settings: self.settings.clone(),
-            choices: self.gossip.document().clone(),
-            storage: self.store.view(),
-            repairs: self
-                .cluster
-                .membership()
-                .map(|layout| self.eventual.repairs(layout, self.gossip.reachable(), now))
-                .unwrap_or_default(),
-            requests_open: self.eventual.open_requests()
-                + self.strong.open_requests()
-                + self.causal.operations() as u64,
-            outputs_held: self.out.held(),
-            counters: self.out.counters(),
-            groups: self.groups.iter().map(group_view).collect(),
-            waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
-            halted: self.halted().map(Into::into),
-            not_ready: self.readiness().err(),
-            clock_error_ms: self.gossip.clock_error_ms(),
-            causal_lag: self.causal.lag(),
-        }
-    }
-
-    /// The write that this node stores under a key of the causal keyspace.
-    #[must_use]
-    pub fn causal_version(&self, key: &[u8], disk: &impl Disk) -> Option<Version> {
-        causal::stored::peek(&self.store, disk, key)
-    }
-
-    /// The number of causal writes that this node holds back until it has what they depend on.
-    #[must_use]
-    pub fn causal_held(&self) -> usize {
-        self.causal.held()
     }
 }

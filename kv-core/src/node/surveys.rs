@@ -5,30 +5,44 @@
 
 use alloc::vec::Vec;
 
-use super::Node;
-use super::metadata::METADATA;
-use crate::cluster::PendingChange;
+use super::removal;
+use crate::cluster::{Cluster, PendingChange};
 use crate::collections::{Map, Set};
+use crate::gossip::Gossip;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable};
-use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::model::id::{Epoch, LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ReplicaReport};
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Shard};
-use crate::model::settings::Setting;
+use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
-use crate::raft::{Group, is_quorum};
-use crate::storage::disk::Disk;
+use crate::outbox::Outbox;
+use crate::raft::is_quorum;
 
 /// How long a survey waits for answers, besides the time after which a silent member is suspected.
-const PATIENCE: Micros = Micros::from_millis(10_000);
+const TIMEOUT: Micros = Micros::from_millis(10_000);
 
-/// A survey that waits for answers.
+/// The surveys of this node that wait for answers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Surveys {
+    open: Map<CorrelationId, Survey>,
+}
+
+/// What surveys borrow from the node.
+pub(super) struct Env<'a> {
+    pub now: Now,
+    pub settings: &'a Settings,
+    pub gossip: &'a Gossip,
+    pub cluster: &'a mut Cluster,
+    pub out: &'a mut Outbox,
+}
+
 #[derive(Clone, Debug)]
-pub(super) struct Survey {
+struct Survey {
     purpose: Purpose,
     deadline: Mono,
     reports: Reports,
@@ -50,15 +64,8 @@ pub(super) enum Purpose {
     Finish,
 }
 
-impl Survey {
-    /// Whether this client waits for the survey.
-    pub(super) fn is_for(&self, client: RequestId) -> bool {
-        self.purpose.client() == Some(client)
-    }
-}
-
 impl Purpose {
-    fn client(&self) -> Option<RequestId> {
+    pub(super) fn client(&self) -> Option<RequestId> {
         match self {
             Self::Find(id) | Self::Recover(id, _) | Self::Remove(id, _) => Some(*id),
             Self::Finish => None,
@@ -66,95 +73,63 @@ impl Purpose {
     }
 }
 
-impl Node {
-    /// Whether only a survey can show that all shards have a majority.
-    pub(super) fn may_have_lost_shards(&self) -> bool {
-        let is_healthy = |shard: &Shard| {
-            let up = shard.replicas.iter().filter(|node| self.gossip.reachable().contains(node));
-            shard.settled && up.count() > shard.replicas.len() / 2
-        };
-        self.can_survey()
-            && self.cluster.membership().is_some_and(|layout| !layout.shards.iter().all(is_healthy))
-    }
-
-    pub(super) fn survey(&mut self, now: Now, purpose: Purpose, disk: &mut impl Disk) {
-        if let Some(id) = purpose.client().filter(|_| !self.can_survey()) {
-            let error = Conflict::NotFinalized { version: ClusterVersion::RECOVERY };
-            return self.out.reply(id, LogPosition::START, Err(error.into()));
-        }
-        let reports = [(self.replica(), self.own_reports(now, disk))].into();
-        let deadline = now.mono + self.settings.span(Setting::GossipAllowedMs) + PATIENCE;
-        self.correlation += 1;
-        self.surveys.insert(self.correlation, Survey { purpose, deadline, reports });
-        self.continue_survey(now, self.correlation, true);
-    }
-
-    pub(super) fn answer_survey(
+impl Surveys {
+    /// Begins a survey, with the reports of this node's `own` replicas.
+    pub(super) fn begin(
         &mut self,
-        now: Now,
-        to: NodeId,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
-        disk: &mut impl Disk,
+        purpose: Purpose,
+        own: Vec<ReplicaReport>,
     ) {
-        let reports = self.own_reports(now, disk);
-        self.out.send(
-            to,
-            None,
-            self.store.end(),
-            ClusterMessage::Replicas { correlation, reports },
-        );
+        let reports = [(env.cluster.hello().replica(), own)].into();
+        let deadline = env.now.mono + env.settings.span(Setting::GossipAllowedMs) + TIMEOUT;
+        self.open.insert(correlation, Survey { purpose, deadline, reports });
+        self.advance(env, correlation, true);
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        self.open.retain(|_, survey| survey.purpose.client() != Some(id));
     }
 
     pub(super) fn on_reports(
         &mut self,
-        now: Now,
+        env: &mut Env<'_>,
         from: Replica,
         correlation: CorrelationId,
         reports: Vec<ReplicaReport>,
     ) {
-        if let Some(survey) = self.surveys.get_mut(&correlation) {
+        if let Some(survey) = self.open.get_mut(&correlation) {
             survey.reports.insert(from, reports);
-            self.continue_survey(now, correlation, false);
+            self.advance(env, correlation, false);
         }
     }
 
-    /// Repeats unanswered requests. As the leader of a recovered metadata group, begins to recover the shards.
-    pub(super) fn review_surveys(&mut self, now: Now, disk: &mut impl Disk) {
-        let is_due = self.cluster.membership().is_some_and(|layout| layout.recovers_shards)
-            && self.groups.get(METADATA).is_some_and(Group::is_leader);
-        self.surveys.retain(|_, survey| is_due || survey.purpose != Purpose::Finish);
-        for correlation in self.surveys.keys().copied().collect::<Vec<_>>() {
-            self.continue_survey(now, correlation, true);
+    /// Repeats unanswered requests. Returns whether to begin a survey for [`Purpose::Finish`], which is up to the
+    /// node that `leads` the metadata group.
+    pub(super) fn review(&mut self, env: &mut Env<'_>, leads: bool) -> bool {
+        let is_due = env.cluster.membership().is_some_and(|layout| layout.recovers_shards) && leads;
+        self.open.retain(|_, survey| is_due || survey.purpose != Purpose::Finish);
+        for correlation in self.open.keys().copied().collect::<Vec<_>>() {
+            self.advance(env, correlation, true);
         }
-        if is_due
-            && !self.cluster.has_proposals()
-            && self.surveys.values().all(|survey| survey.purpose != Purpose::Finish)
-        {
-            self.survey(now, Purpose::Finish, disk);
-        }
-    }
-
-    fn can_survey(&self) -> bool {
-        self.cluster.membership().is_some_and(|layout| ClusterVersion::RECOVERY <= layout.version)
-            || is_injected(Bug::VersionIgnored)
-    }
-
-    fn own_reports(&mut self, now: Now, disk: &mut impl Disk) -> Vec<ReplicaReport> {
-        self.with_strong(now, disk, |strong, env| strong.report_replicas(env)).unwrap_or_default()
+        is_due
+            && !env.cluster.has_proposals()
+            && self.open.values().all(|survey| survey.purpose != Purpose::Finish)
     }
 
     /// Ends a survey if all answers are there or the time is up. Otherwise, `asks` the members that are missing.
-    fn continue_survey(&mut self, now: Now, correlation: CorrelationId, asks: bool) {
-        let (Some(survey), Some(layout)) = (self.surveys.get(&correlation), self.cluster.layout())
+    fn advance(&mut self, env: &mut Env<'_>, correlation: CorrelationId, asks: bool) {
+        let (Some(survey), Some(layout)) = (self.open.get(&correlation), env.cluster.layout())
         else {
             return;
         };
         let is_needed = |node: NodeId| match survey.purpose {
             Purpose::Finish => true,
             Purpose::Remove(_, removed) if removed == node => {
-                self.gossip.reachable().contains(&node)
+                env.gossip.reachable().contains(&node)
             }
-            _ => self.gossip.is_trusted(node),
+            _ => env.gossip.is_trusted(node),
         };
         let silent = layout.members.iter().filter(|(node, member)| {
             is_needed(**node)
@@ -164,12 +139,12 @@ impl Node {
         });
         let result = match silent.clone().next() {
             None => Ok(lost_shards(layout, &survey.reports)),
-            Some((_, member)) if survey.deadline <= now.mono => {
+            Some((_, member)) if survey.deadline <= env.now.mono => {
                 Err(Unavailable::SurveyUnanswered { member: member.name.as_str().into() }.into())
             }
             Some(_) => {
                 for (node, _) in silent.filter(|_| asks) {
-                    self.out.send(
+                    env.out.send(
                         *node,
                         None,
                         LogPosition::START,
@@ -179,56 +154,73 @@ impl Node {
                 return;
             }
         };
-        if let Some(survey) = self.surveys.remove(&correlation) {
-            self.end_survey(now, survey.purpose, result);
+        if let Some(survey) = self.open.remove(&correlation) {
+            end(env, survey.purpose, result);
         }
     }
+}
 
-    fn end_survey(
-        &mut self,
-        now: Now,
-        purpose: Purpose,
-        result: Result<Vec<LostShard>, RequestError>,
-    ) {
-        // Only the metadata group can recover a shard, so it must be recovered first.
-        let result = result.and_then(|lost| match lost.is_empty() || self.cluster.has_leader() {
-            true => Ok(lost),
-            false => Err(Unavailable::NoMetadataLeader.into()),
-        });
-        match (purpose, result) {
-            (Purpose::Finish, Ok(lost)) => {
-                // If this fails, the next review tries again.
-                let shards = lost.iter().map(|lost| (lost.shard, lost.survivor)).collect();
-                let _ = self.cluster.propose(ClusterCommand::RecoverShards(shards), &mut self.out);
+fn end(env: &mut Env<'_>, purpose: Purpose, result: Result<Vec<LostShard>, RequestError>) {
+    // Only the metadata group can recover a shard, so it must be recovered first.
+    let result = result.and_then(|lost| match lost.is_empty() || env.cluster.has_leader() {
+        true => Ok(lost),
+        false => Err(Unavailable::NoMetadataLeader.into()),
+    });
+    match (purpose, result) {
+        (Purpose::Finish, Ok(lost)) => {
+            // If this fails, the next review tries again.
+            let shards = lost.iter().map(|lost| (lost.shard, lost.survivor)).collect();
+            let _ = env.cluster.propose(ClusterCommand::RecoverShards(shards), env.out);
+        }
+        (Purpose::Finish, Err(_)) => {}
+        (Purpose::Recover(id, accepted), Ok(mut lost)) => {
+            lost.retain(|lost| accepted.contains_key(&lost.shard));
+            if let Some(changed) = lost.iter().find(|lost| accepted[&lost.shard] != lost.source()) {
+                let error = Conflict::SurvivorChanged { shard: changed.shard };
+                return env.out.reply(id, LogPosition::START, Err(error.into()));
             }
-            (Purpose::Finish, Err(_)) => {}
-            (Purpose::Recover(id, accepted), Ok(mut lost)) => {
-                lost.retain(|lost| accepted.contains_key(&lost.shard));
-                if let Some(changed) =
-                    lost.iter().find(|lost| accepted[&lost.shard] != lost.source())
-                {
-                    let error = Conflict::SurvivorChanged { shard: changed.shard };
-                    return self.out.reply(id, LogPosition::START, Err(error.into()));
+            let since = env.cluster.layout().map_or(Epoch(0), |layout| layout.epoch);
+            env.cluster.request_change(
+                env.now,
+                id,
+                PendingChange::Recover { lost, since },
+                env.out,
+            );
+        }
+        (Purpose::Remove(id, node), Ok(lost)) => {
+            match lost.iter().find(|lost| lost.missing.contains(&node)) {
+                Some(&LostShard { shard, .. }) => {
+                    env.out.reply(
+                        id,
+                        LogPosition::START,
+                        Err(Conflict::MajorityLost { shard }.into()),
+                    );
                 }
-                self.request_change(now, id, PendingChange::Recover { lost, since: self.epoch() });
-            }
-            (Purpose::Remove(id, node), Ok(lost)) => {
-                match lost.iter().find(|lost| lost.missing.contains(&node)) {
-                    Some(&LostShard { shard, .. }) => {
-                        self.out.reply(
-                            id,
-                            LogPosition::START,
-                            Err(Conflict::MajorityLost { shard }.into()),
-                        );
-                    }
-                    None => self.remove_member(now, id, node, true),
+                None => {
+                    let change = removal::change(env.cluster.membership(), node, true);
+                    env.cluster.request_change(env.now, id, change, env.out);
                 }
-            }
-            (Purpose::Find(id) | Purpose::Recover(id, _) | Purpose::Remove(id, _), result) => {
-                self.out.reply(id, LogPosition::START, result.map(Reply::LostShards));
             }
         }
+        (Purpose::Find(id) | Purpose::Recover(id, _) | Purpose::Remove(id, _), result) => {
+            env.out.reply(id, LogPosition::START, result.map(Reply::LostShards));
+        }
     }
+}
+
+/// Whether only a survey can show that all shards have a majority.
+pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &Set<NodeId>) -> bool {
+    let is_healthy = |shard: &Shard| {
+        let up = shard.replicas.iter().filter(|node| reachable.contains(node));
+        shard.settled && up.count() > shard.replicas.len() / 2
+    };
+    are_supported(layout) && layout.is_some_and(|layout| !layout.shards.iter().all(is_healthy))
+}
+
+/// Whether the version of the cluster has surveys.
+pub(super) fn are_supported(layout: Option<&Layout>) -> bool {
+    layout.is_some_and(|layout| ClusterVersion::RECOVERY <= layout.version)
+        || is_injected(Bug::VersionIgnored)
 }
 
 fn lost_shards(layout: &Layout, reports: &Reports) -> Vec<LostShard> {
@@ -258,12 +250,7 @@ fn lost(
     answering: &[Replica],
 ) -> Option<LostShard> {
     let candidates = || replicas.iter().filter(|(_, report)| report.has_state);
-    let rank =
-        |(_, report): &(&Replica, &&ReplicaReport)| (report.era, !report.is_damaged, report.last);
-    let best = match is_injected(Bug::WorstSurvivorChosen) {
-        true => candidates().min_by_key(rank),
-        false => candidates().max_by_key(rank),
-    };
+    let best = best_survivor(candidates().map(|(replica, report)| (replica, *report)));
     let takes_part = |report: &ReplicaReport| !report.has_state || report.membership.is_valid();
     let can_win = |(_, own): (_, &&ReplicaReport)| {
         let supports =
@@ -301,4 +288,14 @@ fn lost(
         is_empty: best.is_none(),
         missing: missing.into_iter().collect(),
     })
+}
+
+fn best_survivor<'a>(
+    candidates: impl Iterator<Item = (&'a Replica, &'a ReplicaReport)>,
+) -> Option<(&'a Replica, &'a ReplicaReport)> {
+    let rank = |(_, report): &(_, &ReplicaReport)| (report.era, !report.is_damaged, report.last);
+    match is_injected(Bug::WorstSurvivorChosen) {
+        true => candidates.min_by_key(rank),
+        false => candidates.max_by_key(rank),
+    }
 }

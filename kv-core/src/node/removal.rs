@@ -1,0 +1,42 @@
+//! When a member may be removed. Without force, it must be reachable to hand over what it holds, and no shard may be
+//! left without a majority of reachable replicas.
+
+use crate::cluster::{PendingChange, change};
+use crate::collections::Set;
+use crate::model::error::Conflict;
+use crate::model::id::{NodeId, ShardId};
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::ring::layout::{Layout, Shard};
+
+/// The change that removes a member with its present data folder.
+pub(super) fn change(layout: Option<&Layout>, node: NodeId, force: bool) -> PendingChange {
+    let member = layout.and_then(|layout| layout.members.get(&node));
+    let incarnation = member.map(|member| member.incarnation).unwrap_or_default();
+    PendingChange::Remove { node, incarnation, force }
+}
+
+pub(super) fn obstacle(layout: &Layout, reachable: &Set<NodeId>, node: NodeId) -> Option<Conflict> {
+    let member = layout.members.get(&node)?;
+    if member.leaving {
+        return None; // The removal has already begun. A repeated request waits for its end.
+    }
+    if !reachable.contains(&node) {
+        return Some(Conflict::CannotHandOver { member: member.name.as_str().into() });
+    }
+    let shard = stuck_without(layout, reachable, node)?;
+    Some(Conflict::NeededForMajority { member: member.name.as_str().into(), shard })
+}
+
+/// A shard that cannot be moved off a member that is to be removed, or that would have no majority of
+/// reachable replicas afterwards.
+fn stuck_without(layout: &Layout, reachable: &Set<NodeId>, leaving: NodeId) -> Option<ShardId> {
+    let removal = ClusterCommand::RemoveMember { node: leaving, force: false };
+    let after = change::apply(layout, &removal).ok()??;
+    let has_majority = |shard: &Shard| {
+        let up = shard.replicas.iter().filter(|node| reachable.contains(node)).count();
+        up > shard.replicas.len() / 2
+    };
+    let mut pairs = layout.shards.iter().zip(&after.shards);
+    let stuck = pairs.position(|(now, then)| !has_majority(now) || !has_majority(then))?;
+    u32::try_from(stuck).ok().map(ShardId)
+}

@@ -1,0 +1,143 @@
+//! The settings in force on a node, and how a change reaches the log, the store, gossip and the Raft groups.
+//!
+//! They follow from the settings document, which gossip spreads, and from N, which is in the layout.
+
+use core::ops::Deref;
+
+use super::metadata;
+use crate::cluster::{Cluster, PendingChange};
+use crate::format::keys::SETTINGS;
+use crate::gossip::Gossip;
+use crate::model::error::{Invalid, RequestError};
+use crate::model::event::EventKind;
+use crate::model::id::{LogPosition, RequestId};
+use crate::model::message::cluster::ClusterCommand;
+use crate::model::request::Reply;
+use crate::model::settings::{Setting, Settings, SettingsDocument};
+use crate::model::time::{Now, Stamp};
+use crate::outbox::Outbox;
+use crate::raft::groups::Groups;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store, StoreError};
+use crate::strong;
+
+/// Anyone may read them as [`Settings`]. They change only together with the limits that depend on them.
+#[derive(Clone, Debug)]
+pub(super) struct SettingsInForce(Settings);
+
+/// What a change of settings borrows from the node.
+pub(super) struct Env<'a> {
+    pub now: Now,
+    pub cluster: &'a mut Cluster,
+    pub gossip: &'a mut Gossip,
+    pub groups: &'a mut Groups,
+    pub store: &'a mut Store,
+    pub out: &'a mut Outbox,
+}
+
+impl Deref for SettingsInForce {
+    type Target = Settings;
+
+    fn deref(&self) -> &Settings {
+        &self.0
+    }
+}
+
+impl SettingsInForce {
+    pub(super) fn new(settings: Settings) -> Self {
+        Self(settings)
+    }
+
+    /// Changes settings, all or none. N is changed by a command of the cluster. The caller answers an error.
+    pub(super) fn set(
+        &mut self,
+        env: &mut Env<'_>,
+        id: RequestId,
+        changes: &[(Setting, u64)],
+        disk: &mut impl Disk,
+    ) -> Result<(), RequestError> {
+        self.0.with(changes).map_err(Invalid::Setting)?;
+        let current = self.0.get(Setting::Replicas);
+        let replicas = changes.iter().rev().find(|(setting, _)| *setting == Setting::Replicas);
+        // Setting the same number again waits until there are that many copies.
+        let moving = env.cluster.layout().is_some_and(|layout| !layout.is_settled());
+        let change = replicas.filter(|(_, value)| *value != current || moving);
+        if let Some(&(_, replicas)) = change {
+            env.cluster.check(&ClusterCommand::SetReplicas(replicas))?;
+        }
+        let at = self.choose(env, changes, disk)?;
+        match change {
+            Some(&(_, replicas)) => {
+                env.cluster.request_change(env.now, id, PendingChange::Replicas(replicas), env.out)
+            }
+            None => env.out.reply(id, at, Ok(Reply::Done)),
+        }
+        Ok(())
+    }
+
+    /// Writes the settings document to the log after it has changed.
+    pub(super) fn write(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+        // If the disk is full, the change stays in memory until a later document can be written.
+        let document = env.gossip.document().clone();
+        if let Ok(at) = log(env.store, &document, disk) {
+            env.gossip.document_written(at);
+        }
+        self.refresh(env);
+    }
+
+    /// Takes in a new document or layout.
+    pub(super) fn refresh(&mut self, env: &mut Env<'_>) {
+        let default = self.0.get(Setting::Replicas);
+        let replicas = env.cluster.layout().map_or(default, |layout| layout.replicas);
+        self.0 = env.gossip.document().values(replicas).scaled(self.0.scale());
+        env.store.set_level_0_tables(self.0.get(Setting::CompactionTables));
+        env.gossip.settings_changed(env.now, &self.0);
+        let settings = &self.0;
+        let layout = env.cluster.layout();
+        env.groups.set_limits(|group| match group {
+            metadata::METADATA => metadata::limits(settings, layout),
+            _ => strong::limits(settings, layout),
+        });
+    }
+
+    fn choose(
+        &mut self,
+        env: &mut Env<'_>,
+        changes: &[(Setting, u64)],
+        disk: &mut impl Disk,
+    ) -> Result<LogPosition, RequestError> {
+        let me = env.cluster.hello().node;
+        let mut document = env.gossip.document().clone();
+        // A new choice is later than those it replaces, even if the clock was set back.
+        let stamp =
+            Stamp::at(env.gossip.agreed_time(env.now).earliest).max(document.latest().next());
+        document.choose(changes, stamp, me);
+        if document == *env.gossip.document() {
+            return Ok(LogPosition::START);
+        }
+        let at = log(env.store, &document, disk)?;
+        env.gossip.replace_document(document);
+        env.gossip.document_written(at);
+        self.refresh(env);
+        for &(setting, value) in changes.iter().filter(|(setting, _)| *setting != Setting::Replicas)
+        {
+            env.out.event(EventKind::SettingChanged { setting, value, author: me });
+        }
+        env.gossip.spread_settings(env.out);
+        Ok(at)
+    }
+}
+
+fn log(
+    store: &mut Store,
+    document: &SettingsDocument,
+    disk: &mut impl Disk,
+) -> Result<LogPosition, RequestError> {
+    let mut batch = Batch::default();
+    batch.put_record(SETTINGS, document);
+    store.apply(&batch, disk).map_err(|error| match error {
+        StoreError::Busy => RequestError::Busy,
+        // After a failed write the node halts, so this answer never leaves.
+        StoreError::Full | StoreError::Failed(_) => RequestError::Full,
+    })
+}
