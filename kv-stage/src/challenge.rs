@@ -6,7 +6,6 @@
 mod board;
 mod game;
 mod grading;
-pub(crate) mod moves;
 mod rule;
 
 use kv_sim::ActionRefused;
@@ -16,10 +15,11 @@ use kv_sim::config::refuse;
 pub use self::board::{Board, MadeMove, Status};
 pub use self::game::Game;
 pub use self::grading::{Grade, Solution, grade, verify};
-pub use self::moves::Move;
 pub use self::rule::Core;
 use self::rule::Rule;
 use crate::lesson::{Lesson, LessonError, Line, Step, lines, with_condition};
+use crate::moves::Allowed;
+pub use crate::moves::Move;
 use crate::words::first_word;
 
 /// The most moves of a solution.
@@ -37,10 +37,9 @@ pub(crate) struct Challenge {
     step: Step,
     goal: String,
     /// What the moves must bring about; `None` if settings are attacked.
-    pub(crate) condition: Option<Line>,
+    condition: Option<Line>,
     attacks: u32,
-    /// The kinds of moves that are allowed, and how many of each.
-    allowed: Vec<(String, usize)>,
+    allowed: Allowed,
     /// The rule of the core that is switched off.
     without: Option<&'static Rule>,
     par: usize,
@@ -82,21 +81,13 @@ impl Challenge {
         refuse(mistake)?
     }
 
-    /// Whether messages wait for the player.
-    pub(crate) fn stops_messages(&self) -> bool {
-        ["deliver", "hold", "drop"].iter().any(|kind| self.allows(kind))
-    }
-
     /// Why a move cannot follow these, if its kind is used up.
     fn exhausted(&self, command: &str, made: &[MadeMove]) -> Option<String> {
-        let (kind, most) = self.allowed.iter().find(|(kind, _)| kind == first_word(command).0)?;
+        let kind = first_word(command).0;
+        let most = self.allowed.most(kind)?;
         let used = made.iter().filter(|it| first_word(&it.command).0 == kind).count();
-        let times = if *most == 1 { "once".into() } else { format!("{most} times") };
-        (used >= *most).then(|| format!("this challenge allows “{kind}” only {times}"))
-    }
-
-    fn allows(&self, kind: &str) -> bool {
-        self.allowed.iter().any(|(allowed, _)| allowed == kind)
+        let times = if most == 1 { "once".into() } else { format!("{most} times") };
+        (used >= most).then(|| format!("this challenge allows “{kind}” only {times}"))
     }
 
     /// The lesson that prepares the cluster: with its own seed, or with that of an attack.
@@ -123,7 +114,7 @@ impl Challenge {
             },
             ("allow", kinds) => {
                 for word in kinds.split_whitespace() {
-                    self.allowed.push(moves::allowance(word)?);
+                    self.allowed.add(word)?;
                 }
             }
             ("solution", moves) => {

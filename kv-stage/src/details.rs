@@ -7,12 +7,15 @@ use kv_core::model::id::FileKind;
 use kv_core::model::settings::Setting;
 use kv_core::model::status::NodeStatus;
 use kv_core::storage::disk::Disk;
-use kv_sim::checker::{self, Property, Verdict};
+use kv_sim::checker;
+use kv_sim::checker::{Property, Verdict};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
+use crate::parts::cluster::Cluster;
+use crate::parts::faults::{FAULTS, written_bytes};
 use crate::scene::Word;
-use crate::stage::{FAULTS, Stage, written_bytes};
+use crate::sight::Sight;
 use crate::words::{joined, moment, name, span, text};
 
 /// The most lines of a list.
@@ -99,12 +102,12 @@ pub struct Check {
 impl Check {
     /// `None` if no operation was checked.
     pub(crate) fn of(
-        stage: &Stage,
+        cluster: &Cluster,
         property: Property,
         (verdict, checked): (Verdict, usize),
     ) -> Option<Self> {
         let settings =
-            stage.nodes().find_map(|node| stage.world.node(node)).map(|node| node.settings());
+            cluster.nodes().find_map(|node| cluster.world.node(node)).map(|node| node.settings());
         let overlap = settings.is_none_or(|it| {
             checker::quorums_overlap(it.get(Setting::ReadQuorum), it.get(Setting::WriteQuorum), it)
         });
@@ -116,7 +119,7 @@ impl Check {
             Verdict::Holds if checked == 0 => return None,
             Verdict::Holds => ("holds", String::new()),
             Verdict::Undecided(reason) => ("undecided", reason),
-            Verdict::Wrong(it) => ("broken", stage.with_names(it.description)),
+            Verdict::Wrong(it) => ("broken", with_names(cluster, it.description)),
         };
         Some(Self {
             property: property.name(),
@@ -129,82 +132,73 @@ impl Check {
     }
 }
 
-impl Stage {
-    pub(crate) fn machine(&self, node: u16) -> Box<Machine> {
-        let files = self.world.disk(node).into_iter().flat_map(|disk| {
-            let files = disk.list().unwrap_or_default().into_iter();
-            files.filter(|file| {
-                file.kind() != Some(FileKind::Reserve) && written_bytes(disk, *file) > Some(0)
-            })
-        });
-        let keyspace: Keyspace = self.setup.keyspace;
-        let copies =
-            self.known_keys(keyspace).into_iter().map(|key| (text(&key), self.copy(node, &key)));
-        Box::new(Machine {
-            node,
-            status: self.world.view(node).map(|view| view.status()),
-            failure: self.world.failure(node).map(String::from),
-            faults: FAULTS.iter().map(|fault| (fault.name, fault.label)).collect(),
-            files: files.map(|file| (file.0, file.to_string())).collect(),
-            keys: copies
-                .filter(|(_, values)| !values.is_empty())
-                .take(20)
-                .map(|(key, values)| (key, joined(values)))
-                .collect(),
+pub(crate) fn machine(cluster: &Cluster, node: u16) -> Box<Machine> {
+    let files = cluster.world.disk(node).into_iter().flat_map(|disk| {
+        let files = disk.list().unwrap_or_default().into_iter();
+        files.filter(|file| {
+            file.kind() != Some(FileKind::Reserve) && written_bytes(disk, *file) > Some(0)
         })
-    }
+    });
+    let keyspace: Keyspace = cluster.setup.keyspace;
+    let copies =
+        cluster.known_keys(keyspace).into_iter().map(|key| (text(&key), cluster.copy(node, &key)));
+    Box::new(Machine {
+        node,
+        status: cluster.world.view(node).map(|view| view.status()),
+        failure: cluster.world.failure(node).map(String::from),
+        faults: FAULTS.iter().map(|fault| (fault.name, fault.label)).collect(),
+        files: files.map(|file| (file.0, file.to_string())).collect(),
+        keys: copies
+            .filter(|(_, values)| !values.is_empty())
+            .take(20)
+            .map(|(key, values)| (key, joined(values)))
+            .collect(),
+    })
+}
 
-    pub(crate) fn message_lines(&self) -> Vec<MessageLine> {
-        let now = self.world.now();
-        let word = |number| self.messages.under_way.iter().find(|(info, _)| info.number == number);
-        let mut flights: Vec<_> =
-            self.world.in_flight().filter(|it| !it.lost && it.arrives > now).collect();
-        flights.sort_by_key(|info| (word(info.number).is_none(), info.arrives));
-        let lines = flights.into_iter().take(LINES_MAX).map(|info| {
-            let says = word(info.number).map_or_else(
-                || info.kind.replace('_', " "),
-                |(_, word)| format!("“{}”", word.text),
-            );
-            let text = format!("{} → {} {says}", name(info.from), name(info.to));
-            MessageLine { number: info.number, text, left: span(info.arrives - now) }
-        });
-        lines.collect()
-    }
+pub(crate) fn message_lines(sight: &Sight<'_>) -> Vec<MessageLine> {
+    let now = sight.world.now();
+    let word = |number| sight.messages.under_way().iter().find(|(info, _)| info.number == number);
+    let mut flights: Vec<_> =
+        sight.world.in_flight().filter(|it| !it.lost && it.arrives > now).collect();
+    flights.sort_by_key(|info| (word(info.number).is_none(), info.arrives));
+    let lines = flights.into_iter().take(LINES_MAX).map(|info| {
+        let says = word(info.number)
+            .map_or_else(|| info.kind.replace('_', " "), |(_, word)| format!("“{}”", word.text));
+        let text = format!("{} → {} {says}", name(info.from), name(info.to));
+        MessageLine { number: info.number, text, left: span(info.arrives - now) }
+    });
+    lines.collect()
+}
 
-    pub(crate) fn event_lines(&self) -> Vec<(String, String, bool)> {
-        let notable: Vec<_> = self
-            .world
-            .trace_since(0)
-            .filter(|it| it.event.kind.severity() > Severity::Trace)
-            .collect();
-        let events = notable.into_iter().rev().take(LINES_MAX).map(|entry| {
-            let described = self.with_names(entry.event.kind.describe(|id| self.name_of(id)));
-            (
-                entry.at,
-                format!("{}: {described}", name(entry.node)),
-                entry.event.kind.severity() > Severity::Info,
-            )
-        });
-        let actions = self
-            .world
-            .actions()
-            .iter()
-            .rev()
-            .take(LINES_MAX)
-            .map(|it| (it.at, format!("> {}", it.action), false));
-        let mut lines: Vec<_> = events.chain(actions).collect();
-        lines.sort_by_key(|(at, ..)| std::cmp::Reverse(*at));
-        lines
-            .into_iter()
-            .take(LINES_MAX)
-            .map(|(at, text, warns)| (moment(at), text, warns))
-            .collect()
-    }
+pub(crate) fn event_lines(cluster: &Cluster) -> Vec<(String, String, bool)> {
+    let notable: Vec<_> = cluster
+        .world
+        .trace_since(0)
+        .filter(|it| it.event.kind.severity() > Severity::Trace)
+        .collect();
+    let events = notable.into_iter().rev().take(LINES_MAX).map(|entry| {
+        let described = with_names(cluster, entry.event.kind.describe(|id| cluster.name_of(id)));
+        (
+            entry.at,
+            format!("{}: {described}", name(entry.node)),
+            entry.event.kind.severity() > Severity::Info,
+        )
+    });
+    let actions = cluster
+        .world
+        .actions()
+        .iter()
+        .rev()
+        .take(LINES_MAX)
+        .map(|it| (it.at, format!("> {}", it.action), false));
+    let mut lines: Vec<_> = events.chain(actions).collect();
+    lines.sort_by_key(|(at, ..)| std::cmp::Reverse(*at));
+    lines.into_iter().take(LINES_MAX).map(|(at, text, warns)| (moment(at), text, warns)).collect()
+}
 
-    /// Replaces the ids of data folders in a text with the names of their nodes.
-    fn with_names(&self, text: String) -> String {
-        let members = self.world.layout().into_iter().flat_map(|layout| layout.members.values());
-        members
-            .fold(text, |text, member| text.replace(&member.incarnation.to_string(), &member.name))
-    }
+/// Replaces the ids of data folders in a text with the names of their nodes.
+fn with_names(cluster: &Cluster, text: String) -> String {
+    let members = cluster.world.layout().into_iter().flat_map(|layout| layout.members.values());
+    members.fold(text, |text, member| text.replace(&member.incarnation.to_string(), &member.name))
 }

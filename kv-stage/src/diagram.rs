@@ -8,27 +8,12 @@ pub mod space_time;
 pub mod storage;
 pub mod versions;
 
-use kv_sim::ActionRefused;
-use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-pub(crate) use self::log::Logs;
-use crate::stage::Stage;
-
-/// A kind of diagram.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Tsify)]
-#[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "each is described in `Diagram`")]
-pub enum View {
-    Log,
-    SpaceTime,
-    Versions,
-    Storage,
-    Ring,
-    Merkle,
-    Gossip,
-}
+use self::log::Logs;
+pub use crate::scene::View;
+use crate::sight::Sight;
 
 /// Which diagram the reader looks at, and which part of it.
 #[derive(Clone, Copy, Debug, Deserialize, Tsify)]
@@ -68,32 +53,15 @@ pub enum Diagram {
     Gossip(gossip::Gossip),
 }
 
-impl View {
-    pub(crate) fn parse(name: &str) -> Result<Self, ActionRefused> {
-        Ok(match name {
-            "log" => Self::Log,
-            "space_time" => Self::SpaceTime,
-            "versions" => Self::Versions,
-            "storage" => Self::Storage,
-            "ring" => Self::Ring,
-            "merkle" => Self::Merkle,
-            "gossip" => Self::Gossip,
-            _ => return refuse(format!("there is no view named {name}")),
-        })
-    }
-}
-
-impl Stage {
-    pub(crate) fn diagram(&self, focus: &Focus) -> Diagram {
-        let focus = Focus { node: focus.node.min(self.world.nodes() - 1), ..*focus };
-        match focus.view {
-            View::Log => Diagram::Log(self.raft_log()),
-            View::SpaceTime => Diagram::SpaceTime(self.space_time()),
-            View::Versions => Diagram::Versions(self.versions()),
-            View::Storage => Diagram::Storage(self.storage(focus.node)),
-            View::Ring => Diagram::Ring(self.ring()),
-            View::Merkle => Diagram::Merkle(self.merkle(&focus)),
-            View::Gossip => Diagram::Gossip(self.gossip(focus.node)),
-        }
+pub(crate) fn draw(sight: &Sight<'_>, logs: &Logs, focus: &Focus) -> Diagram {
+    let focus = Focus { node: focus.node.min(sight.world.nodes() - 1), ..*focus };
+    match focus.view {
+        View::Log => Diagram::Log(logs.raft_log(sight.cluster)),
+        View::SpaceTime => Diagram::SpaceTime(space_time::space_time(sight)),
+        View::Versions => Diagram::Versions(versions::versions(sight)),
+        View::Storage => Diagram::Storage(storage::storage(sight, focus.node)),
+        View::Ring => Diagram::Ring(ring::ring(sight)),
+        View::Merkle => Diagram::Merkle(merkle::merkle(sight.cluster, &focus)),
+        View::Gossip => Diagram::Gossip(gossip::gossip(sight.cluster, focus.node)),
     }
 }

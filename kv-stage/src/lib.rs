@@ -22,9 +22,19 @@ pub mod diagram;
 pub mod lesson;
 pub mod scene;
 
+mod command;
+mod condition;
+mod measure;
+mod moves;
+mod news;
+mod parts;
+mod picture;
 mod player;
+mod reasons;
+mod sight;
 mod stage;
 mod tape;
+mod twin;
 mod why;
 mod words;
 

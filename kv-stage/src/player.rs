@@ -6,6 +6,9 @@ mod attack;
 mod command;
 mod contest;
 mod ending;
+mod instruction;
+mod queue;
+mod roles;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -16,10 +19,15 @@ use kv_sim::config::refuse;
 
 use self::attack::Attack;
 use self::contest::Contest;
-pub(crate) use self::ending::Ending;
+use self::ending::Ending;
+use self::queue::Queue;
+use self::roles::Roles;
 use crate::lesson::{Lesson, LessonError, Line, Step};
+use crate::moves::Allowed;
+use crate::parts::knobs::Pin;
 use crate::scene::Phase;
-use crate::stage::{Extra, FRAME, Pin, Stage};
+use crate::stage::Stage;
+use crate::why;
 use crate::words::first_word;
 
 /// The command that presses the button of the step.
@@ -30,35 +38,31 @@ const TAKE_OVER: &str = "take over";
 /// For how many frames time goes on after the reader has done something.
 const AFTERMATH: u32 = 360;
 /// For how many frames a command may wait for a condition.
-const PATIENCE: u32 = 3_600;
+const WAIT_FRAMES: u32 = 3_600;
 /// The same once the reader has changed the run, which may have made the condition impossible.
-pub(crate) const PATIENCE_IF_CHANGED: u32 = 900;
+pub(crate) const WAIT_FRAMES_IF_CHANGED: u32 = 900;
 
 /// A script at one frame. Clone it to be able to return to that frame.
 #[derive(Clone, Debug)]
 pub(crate) struct Player {
     lesson: Rc<Lesson>,
     step: usize,
-    pub(crate) phase: Phase,
-    pub(crate) stage: Stage,
-    /// The commands that are still to be carried out.
-    queue: VecDeque<Line>,
-    /// The frame and the time at which the first of them began to wait.
-    waiting_since: Option<(u32, Mono)>,
-    /// Placeholders such as `{leader}`, and what they stand for, the latest first.
-    roles: Vec<(String, String)>,
-    pub(crate) attack: Option<Rc<Attack>>,
+    phase: Phase,
+    stage: Stage,
+    queue: Queue,
+    roles: Roles,
+    attack: Option<Rc<Attack>>,
     /// An attack that has found nothing, while the reader watches a part of it.
     survived: Option<Attack>,
     /// The frame at which the reader last changed the run.
     changed_at: Option<u32>,
     /// How many commands the reader has given in this step.
-    pub(crate) given: usize,
+    given: usize,
     /// The numbers of those that changed the run before its ending, each with a clause on what it did.
-    pub(crate) changes: Vec<(usize, String)>,
+    changes: Vec<(usize, String)>,
     /// Whether a `check` of the script has failed because of them.
     is_derailed: bool,
-    pub(crate) ending: Option<Rc<Ending>>,
+    ending: Option<Rc<Ending>>,
     /// Only a challenge has one, once it is prepared.
     contest: Option<Contest>,
 }
@@ -91,9 +95,8 @@ impl Player {
             lesson: Rc::new(lesson),
             step: 0,
             phase: Phase::Asking,
-            queue: VecDeque::new(),
-            waiting_since: None,
-            roles: Vec::new(),
+            queue: Queue::default(),
+            roles: Roles::default(),
             attack: None,
             survived: None,
             changed_at: None,
@@ -138,8 +141,8 @@ impl Player {
 
     /// Plays one frame. Fails if the script does not go as its text says.
     pub(crate) fn advance(&mut self) -> Result<(), LessonError> {
-        if self.is_in_turn() {
-            return self.advance_turn();
+        if let Some(contest) = self.contest.as_mut().filter(|it| it.is_in_turn()) {
+            return contest.advance_turn(&mut self.stage, &self.roles);
         }
         if self.phase != Phase::Playing {
             self.stage.repeat_requests();
@@ -148,7 +151,7 @@ impl Player {
             (false, _) => {}
             (true, Phase::Playing) => {
                 self.phase = Phase::Done;
-                self.stage.frame += 1;
+                self.stage.stand_still();
                 self.ending = Some(self.conclude()?.into());
             }
             (true, _) => self.stage.advance(None),
@@ -159,22 +162,25 @@ impl Player {
     /// Carries out a command of the reader. If it fails, a part of it may have been carried out.
     pub(crate) fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
         self.given += 1;
-        match command {
-            GO => {
+        match (command, &mut self.contest) {
+            (GO, _) => {
                 self.go();
                 return Ok(());
             }
-            _ if self.contest.is_some() => return self.begin_turn(command),
-            TAKE_OVER => return self.take_over(),
+            (_, Some(contest)) => return contest.begin_turn(&mut self.stage, command),
+            (TAKE_OVER, None) => return self.take_over(),
             _ => {}
         }
-        let (marks, actions) =
-            (self.stage.story.entries.last().cloned(), self.stage.world.actions().len());
+        let (marks, actions) = (
+            self.stage.sight().story.entries().last().cloned(),
+            self.stage.world().actions().len(),
+        );
         let mut lines = VecDeque::from([String::from(command)]);
-        while let Some(line) =
-            lines.front().filter(|line| *line == command || !self.stage.is_held())
+        while let Some(line) = lines
+            .front()
+            .filter(|line| *line == command || !self.stage.sight().clients.have_message())
         {
-            let replacement = match self.carry_out(&line.clone(), self.stage.world.now())? {
+            let replacement = match self.carry_out(&line.clone(), self.stage.world().now())? {
                 Progress::Done => Vec::new(),
                 Progress::Becomes(commands) => commands,
                 Progress::Waits | Progress::WaitsUntil(_) | Progress::Works => break,
@@ -182,31 +188,30 @@ impl Player {
             lines.pop_front();
             replacement.into_iter().rev().for_each(|line| lines.push_front(line));
         }
-        for text in lines.into_iter().rev() {
-            self.queue.push_front(Line { number: 0, text });
-            self.waiting_since = None;
-        }
-        self.changed_at = Some(self.stage.frame);
+        self.queue.prepend(0, lines.into());
+        self.changed_at = Some(self.stage.frame());
         if matches!(self.phase, Phase::Asking | Phase::Playing) {
             let told = self
                 .stage
+                .sight()
                 .story
-                .entries
+                .entries()
                 .last()
                 .filter(|it| marks.as_ref().is_none_or(|old| !Rc::ptr_eq(old, it)));
             let clause = match (
                 first_word(command).0.strip_suffix(':'),
                 told,
-                self.stage.world.actions().get(actions),
+                self.stage.world().actions().get(actions),
             ) {
                 (Some(client), ..) => format!(
                     "you sent a request from {}",
-                    self.stage.clients[self.stage.client_index(client)?].called()
+                    self.stage.sight().clients[self.stage.sight().clients.index_of(client)?]
+                        .called()
                 ),
                 (None, Some(told), _) if command.starts_with("toggle") => {
                     told.mark.sentence.replacen("The ", "the ", 1)
                 }
-                (None, _, Some(timed)) => crate::why::clause(&timed.action),
+                (None, _, Some(timed)) => why::clause(&timed.action),
                 (None, _, None) => format!("you gave the command “{command}”"),
             };
             self.changes.push((self.given - 1, clause.trim_end_matches('.').into()));
@@ -216,54 +221,39 @@ impl Player {
 
     /// Whether time passes. It stands still while the reader thinks, unless there is something to watch.
     pub(crate) fn is_moving(&self) -> bool {
-        let Stage { clients, frame, .. } = &self.stage;
+        let (clients, frame) = (self.stage.sight().clients, self.stage.frame());
         matches!(self.phase, Phase::Playing | Phase::Free)
-            || !self.queue.is_empty()
+            || self.queue.first().is_some()
             || self.is_in_turn()
             || clients.iter().any(|client| client.repeats)
-            || self.changed_at.is_some_and(|at| *frame < at + AFTERMATH || !self.stage.is_quiet())
+            || self
+                .changed_at
+                .is_some_and(|at| frame < at + AFTERMATH || !self.stage.sight().is_quiet())
     }
 
     /// Whether everything that the reader has set in motion is over.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.stage.is_quiet() && (self.phase == Phase::Playing || self.queue.is_empty())
+        self.stage.sight().is_quiet()
+            && (self.phase == Phase::Playing || self.queue.first().is_none())
     }
 
     /// Whether the script's claims may no longer hold.
     fn is_changed(&self) -> bool {
-        let is_pinned = !self.stage.pins.is_empty() && self.contest.is_none();
+        let is_pinned = !self.stage.pins().is_empty() && self.contest.is_none();
         self.changed_at.is_some() || is_pinned || self.phase == Phase::Free
     }
 
     fn go(&mut self) {
         if self.phase == Phase::Asking {
             self.phase = Phase::Playing;
-            self.queue.extend(self.current().commands.clone());
+            self.queue.append(self.current().commands.clone());
         }
     }
 
     fn take_over(&mut self) -> Result<(), ActionRefused> {
-        (self.phase, self.attack, self.ending, self.waiting_since) =
-            (Phase::Free, None, None, None);
-        self.queue.clear();
-        self.stage.pins.clear();
-        self.stage.story.forget_headline();
-        self.stage.clients.iter_mut().for_each(|client| client.repeats = false);
-        let setup = &mut self.stage.setup;
-        (setup.quiet_pace, setup.clients_stay) = (FRAME, false);
-        setup.extras.retain(|extra| *extra != Extra::Comparisons);
-        setup.extras.extend([Extra::Elections, Extra::Hints, Extra::Suspicions]);
-        setup.keys.extend(setup.keys.is_empty().then(|| "cart".into()));
-        self.stage.complete_cast()
-    }
-
-    /// From now on, `{role}` stands for this text.
-    fn assign(&mut self, role: &str, text: String) {
-        self.roles.insert(0, (format!("{{{role}}}"), text));
-    }
-
-    pub(crate) fn fill_in(&self, text: &str) -> String {
-        self.roles.iter().fold(text.into(), |text: String, (role, name)| text.replace(role, name))
+        (self.phase, self.attack, self.ending) = (Phase::Free, None, None);
+        self.queue = Queue::default();
+        self.stage.take_over()
     }
 
     fn current(&self) -> &Step {
@@ -271,7 +261,8 @@ impl Player {
     }
 
     fn prepare(&mut self) -> Result<(), LessonError> {
-        (self.phase, self.queue) = (Phase::Asking, self.current().preparation.clone().into());
+        (self.phase, self.queue) = (Phase::Asking, Queue::default());
+        self.queue.append(self.current().preparation.clone());
         while !self.follow_commands()? {}
         self.phase = if self.current().is_free { Phase::Free } else { Phase::Asking };
         self.ending = None;
@@ -282,13 +273,13 @@ impl Player {
     /// Carries out commands until one has to wait, and then plays a frame. Returns whether all are done instead.
     fn follow_commands(&mut self) -> Result<bool, LessonError> {
         let mut limit = None;
-        while !self.stage.is_held() {
-            let Some(line) = self.queue.front().cloned() else { return Ok(true) };
+        while !self.stage.sight().clients.have_message() {
+            let Some(line) = self.queue.first().cloned() else { return Ok(true) };
             let replacement = match self.attempt(&line) {
                 Ok(Progress::Done) => Vec::new(),
                 Ok(Progress::Becomes(commands)) => commands,
                 Ok(Progress::Works) => {
-                    self.stage.frame += 1;
+                    self.stage.stand_still();
                     return Ok(false);
                 }
                 Ok(Progress::Waits) => break,
@@ -303,28 +294,84 @@ impl Player {
                 }
                 Err(error) => return Err(line.blame(&error)),
             };
-            self.queue.pop_front();
-            self.waiting_since = None;
-            for text in replacement.into_iter().rev() {
-                self.queue.push_front(Line { number: line.number, text });
-            }
+            self.queue.finish_first();
+            self.queue.prepend(line.number, replacement);
         }
         self.stage.advance(limit);
         Ok(false)
     }
 
     fn attempt(&mut self, line: &Line) -> Result<Progress, ActionRefused> {
-        let now = (self.stage.frame, self.stage.world.now());
-        let (frame, since) = *self.waiting_since.get_or_insert(now);
+        let now = (self.stage.frame(), self.stage.world().now());
+        let (frame, since) = self.queue.waiting_since(now);
         let command = self.fill_in(&line.text);
         // An answer comes at the latest with its timeout, however slowly that is shown.
-        let is_hopeless = self.is_changed() && !self.stage.clients.iter().any(|it| it.is_busy());
-        let patience = if is_hopeless { PATIENCE_IF_CHANGED } else { PATIENCE };
+        let is_hopeless =
+            self.is_changed() && !self.stage.sight().clients.iter().any(|it| it.is_busy());
+        let timeout = if is_hopeless { WAIT_FRAMES_IF_CHANGED } else { WAIT_FRAMES };
         match self.carry_out(&command, since)? {
-            Progress::Waits if self.stage.frame > frame + patience => {
+            Progress::Waits if self.stage.frame() > frame + timeout => {
                 refuse(format!("`{command}` still waits after a minute"))
             }
             progress => Ok(progress),
         }
+    }
+
+    pub(crate) fn fill_in(&self, text: &str) -> String {
+        self.roles.fill_in(text)
+    }
+
+    pub(crate) fn stage(&self) -> &Stage {
+        &self.stage
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    pub(crate) fn given(&self) -> usize {
+        self.given
+    }
+
+    pub(crate) fn changes(&self) -> &[(usize, String)] {
+        &self.changes
+    }
+
+    pub(crate) fn is_attacking(&self) -> bool {
+        self.attack.is_some()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ending.is_some()
+    }
+
+    /// Turns a prepared step into a challenge. Messages that are under way stop, if the player may handle them.
+    pub(crate) fn begin_contest(
+        &mut self,
+        allowed: Allowed,
+        goal: Option<Line>,
+    ) -> Result<(), LessonError> {
+        self.stage.begin_contest();
+        self.contest = Some(Contest::new(allowed, goal, &self.stage));
+        self.play_out()?;
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Plays the rest of a turn or of an attack.
+    pub(crate) fn play_out(&mut self) -> Result<(), LessonError> {
+        while self.is_in_turn() || self.phase == Phase::Playing {
+            self.advance()?;
+        }
+        Ok(())
+    }
+
+    /// A sentence on how the goal was reached, or how the attack has succeeded.
+    pub(crate) fn result(&self) -> Option<&String> {
+        self.contest.as_ref()?.result()
+    }
+
+    fn is_in_turn(&self) -> bool {
+        self.contest.as_ref().is_some_and(Contest::is_in_turn)
     }
 }

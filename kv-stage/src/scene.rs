@@ -2,10 +2,10 @@
 //!
 //! Nothing in a [`Picture`] presumes a simulation. Nodes are referred to by their positions in [`Picture::servers`].
 
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
-
-use crate::diagram::View;
 
 /// One frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
@@ -378,5 +378,34 @@ impl Tone {
 
     pub(crate) fn is_wrong(self) -> bool {
         matches!(self, Self::Old | Self::Failed)
+    }
+}
+
+/// A kind of diagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each is described in `Diagram`")]
+pub enum View {
+    Log,
+    SpaceTime,
+    Versions,
+    Storage,
+    Ring,
+    Merkle,
+    Gossip,
+}
+
+impl View {
+    pub(crate) fn parse(name: &str) -> Result<Self, ActionRefused> {
+        Ok(match name {
+            "log" => Self::Log,
+            "space_time" => Self::SpaceTime,
+            "versions" => Self::Versions,
+            "storage" => Self::Storage,
+            "ring" => Self::Ring,
+            "merkle" => Self::Merkle,
+            "gossip" => Self::Gossip,
+            _ => return refuse(format!("there is no view named {name}")),
+        })
     }
 }

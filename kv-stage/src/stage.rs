@@ -2,144 +2,83 @@
 //!
 //! Time slows down while a message that matters is under way, and stands still while a request or an answer
 //! travels between a client and its node, which takes no simulated time.
+//!
+//! The state is in the [`crate::parts`], which the stage calls in order: this file plays frames, [`act`] carries out
+//! commands, and [`observe`] tells what has happened. Everything else reads a [`Sight`].
 
-mod answer;
-mod checkers;
-mod client;
-mod command;
-mod condition;
-mod copies;
-mod faults;
-mod gate;
-mod labels;
-mod members;
-mod messages;
-mod meter;
-mod news;
-mod picture;
-mod sliders;
-mod story;
-mod twin;
+mod act;
+mod observe;
 
-use kv_core::model::Keyspace;
 use kv_core::model::time::{Micros, Mono};
-use kv_sim::config::refuse;
-use kv_sim::{ActionRefused, SimConfig, World};
+use kv_sim::{Action, ActionRefused, SimConfig, World};
 
-pub(crate) use self::answer::{cause, outcome_word, request_word};
-pub(crate) use self::checkers::Checkers;
-pub(crate) use self::client::{CLIENTS_MAX, Client};
-pub(crate) use self::faults::{FAULTS, written_bytes};
-use self::members::Members;
-use self::messages::Messages;
-use self::meter::Meter;
-pub(crate) use self::meter::merged;
-pub(crate) use self::sliders::{Knob, Pin};
-use self::story::Story;
-use self::twin::Twin;
-use crate::diagram::{Logs, View};
-use crate::scene::Offer;
-
-/// How long a frame is on the screen.
-pub(crate) const FRAME: Micros = Micros(16_667);
-/// The most nodes whose links are all drawn.
-pub(crate) const SMALL: u16 = 9;
-/// For how many frames slow motion outlasts its last message. This bridges the sync before an answer.
-const LINGER: u32 = 12;
+use crate::condition::Conditions;
+use crate::diagram::log::Logs;
+use crate::parts::checkers::Checkers;
+use crate::parts::clients::{Activity, Clients};
+use crate::parts::cluster::Cluster;
+use crate::parts::faults;
+use crate::parts::gate::Handling;
+use crate::parts::knobs::{Knob, Pin};
+use crate::parts::members::Members;
+use crate::parts::messages::Messages;
+use crate::parts::meter::Meter;
+use crate::parts::pace::Pace;
+use crate::parts::story::Story;
+use crate::scene::{Offer, Tone};
+use crate::sight::Sight;
+use crate::twin::Twins;
+use crate::words::name;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stage {
-    pub(crate) world: World,
-    pub(crate) setup: Setup,
-    pub(crate) clients: Vec<Client>,
-    pub(crate) messages: Messages,
-    pub(crate) story: Story,
-    pub(crate) meter: Meter,
-    pub(crate) logs: Logs,
-    pub(crate) members: Members,
+    cluster: Cluster,
+    clients: Clients,
+    messages: Messages,
+    story: Story,
+    meter: Meter,
+    logs: Logs,
+    members: Members,
     /// Only challenges have them.
-    pub(crate) checkers: Option<Checkers>,
-    pub(crate) twin: Option<Box<Twin>>,
+    checkers: Option<Checkers>,
+    twin: Option<Box<Twin>>,
+    /// Whether it is itself a twin, whose story nobody reads.
+    is_twin: bool,
     /// The sliders that the reader holds in place. Commands do not move them.
-    pub(crate) pins: Vec<Pin>,
+    pins: Vec<Pin>,
     /// The button that provokes the latest fault, until it is pressed.
     provocation: Option<Offer>,
     /// How many keys `load` has tried.
     loaded: u32,
     /// The number of frames since the step began.
-    pub(crate) frame: u32,
-    /// The simulated time that passes in this frame.
-    pub(crate) pace: Micros,
-    /// For how many more frames the pace stays slow.
-    lingering: u32,
+    frame: u32,
+    pace: Pace,
 }
 
-/// What a script has chosen to show.
 #[derive(Clone, Debug)]
-pub(crate) struct Setup {
-    pub(crate) keyspace: Keyspace,
-    /// The keys whose values are shown.
-    pub(crate) keys: Vec<String>,
-    pub(crate) extras: Vec<Extra>,
-    pub(crate) sliders: Vec<String>,
-    pub(crate) view: Option<(View, u16)>,
-    /// The pace while no message is shown.
-    pub(crate) quiet_pace: Micros,
-    /// Whether a client keeps asking a node that is down.
-    pub(crate) clients_stay: bool,
+struct Twin {
+    stage: Stage,
+    knob: &'static Knob,
+    /// What is measured in both clusters.
+    quantity: Option<String>,
 }
 
-/// Something that is hidden unless a script asks for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Extra {
-    Quorums,
-    Heartbeats,
-    Suspicions,
-    Elections,
-    Entries,
-    Hints,
-    Comparisons,
-    Tables,
-    Filters,
-    Diagram,
-}
-
-impl Extra {
-    fn parse(name: &str) -> Result<Self, ActionRefused> {
-        Ok(match name {
-            "quorums" => Self::Quorums,
-            "heartbeats" => Self::Heartbeats,
-            "suspicions" => Self::Suspicions,
-            "elections" => Self::Elections,
-            "entries" => Self::Entries,
-            "hints" => Self::Hints,
-            "comparisons" => Self::Comparisons,
-            "tables" => Self::Tables,
-            "filters" => Self::Filters,
-            "diagram" => Self::Diagram,
-            _ => return refuse(format!("the stage cannot show {name}")),
-        })
+impl Twin {
+    /// Plays up to the frame and the time of the original.
+    fn follow(&mut self, frame: u32, now: Mono) {
+        self.stage.frame = frame;
+        self.stage.move_client_messages();
+        self.stage.run_until(now, false);
+        self.stage.end_frame();
     }
 }
 
 impl Stage {
-    /// Starts a cluster. Unless the pairs say otherwise, all messages take equally long, so that a lesson
-    /// does not change if the core sends one more.
-    pub(crate) fn new(text: &str) -> Result<Self, ActionRefused> {
-        let defaults = [("nodes", "3"), ("partitions", "8"), ("latency", "20ms")];
-        let config = SimConfig::default().with_pairs(&defaults)?.with_pairs(&pairs(text)?)?;
+    /// Starts a cluster from pairs such as `nodes=3`.
+    pub(crate) fn new(pairs: &str) -> Result<Self, ActionRefused> {
         Ok(Self {
-            world: World::new(config)?,
-            setup: Setup {
-                keyspace: Keyspace::Eventual,
-                keys: Vec::new(),
-                extras: Vec::new(),
-                sliders: Vec::new(),
-                view: None,
-                quiet_pace: FRAME,
-                clients_stay: false,
-            },
-            clients: Vec::new(),
+            cluster: Cluster::new(pairs)?,
+            clients: Clients::default(),
             messages: Messages::default(),
             story: Story::default(),
             meter: Meter::default(),
@@ -147,71 +86,108 @@ impl Stage {
             members: Members::default(),
             checkers: None,
             twin: None,
+            is_twin: false,
             pins: Vec::new(),
             provocation: None,
             loaded: 0,
             frame: 0,
-            pace: FRAME,
-            lingering: 0,
+            pace: Pace::REAL_TIME,
         })
     }
 
-    /// The first key that is shown; empty if none is.
-    pub(crate) fn key(&self) -> &[u8] {
-        self.setup.keys.first().map_or(&[], String::as_bytes)
+    /// Starts another cluster in this frame, with the same sliders held.
+    pub(crate) fn replace(&mut self, pairs: &str) -> Result<(), ActionRefused> {
+        let pins = std::mem::take(&mut self.pins);
+        *self = Self { frame: self.frame, pins, ..Self::new(pairs)? };
+        Ok(())
     }
 
-    pub(crate) fn shows(&self, key: &[u8]) -> bool {
-        self.setup.keys.iter().any(|shown| shown.as_bytes() == key)
+    pub(crate) fn sight(&self) -> Sight<'_> {
+        let Self { cluster, clients, messages, story, meter, members, pace, .. } = self;
+        let (world, checkers) = (&cluster.world, self.checkers.as_ref());
+        Sight { cluster, world, clients, messages, story, meter, members, pace, checkers }
     }
 
-    pub(crate) fn has(&self, extra: Extra) -> bool {
-        self.setup.extras.contains(&extra)
+    pub(crate) fn twins(&self) -> Option<Twins<'_>> {
+        let Twin { stage, knob, quantity } = self.twin.as_deref()?;
+        let quantity = quantity.as_deref();
+        Some(Twins { original: self.sight(), twin: stage.sight(), knob, quantity })
     }
 
-    pub(crate) fn nodes(&self) -> std::ops::Range<u16> {
-        0..self.world.nodes()
+    pub(crate) fn conditions(&self) -> Conditions<'_> {
+        Conditions::new(self.sight(), self.twins())
+    }
+
+    pub(crate) fn world(&self) -> &World {
+        &self.cluster.world
+    }
+
+    pub(crate) fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    pub(crate) fn logs(&self) -> &Logs {
+        &self.logs
+    }
+
+    pub(crate) fn pins(&self) -> &[Pin] {
+        &self.pins
+    }
+
+    pub(crate) fn frame(&self) -> u32 {
+        self.frame
+    }
+
+    /// What the reader could try next. Provoking the latest fault comes first.
+    pub(crate) fn offer(&self) -> Option<Offer> {
+        self.provocation.clone().or_else(|| faults::offer(&self.cluster))
+    }
+
+    /// Leaves the cluster to the reader.
+    pub(crate) fn take_over(&mut self) -> Result<(), ActionRefused> {
+        self.pins.clear();
+        self.story.forget_headline();
+        self.clients.stop_repeating();
+        self.cluster.setup.take_over();
+        self.complete_cast()
+    }
+
+    pub(crate) fn begin_contest(&mut self) {
+        (self.checkers, self.twin) = (Some(Checkers::default()), None);
+        self.cluster.setup.clients_stay = true;
+    }
+
+    /// Leaves out what would disturb or slow down an attack that nobody watches.
+    pub(crate) fn begin_trial(&mut self) {
+        self.twin = None;
+        self.clients.stop_repeating();
+    }
+
+    /// Counts a frame in which no time passes.
+    pub(crate) fn stand_still(&mut self) {
+        self.frame += 1;
     }
 
     /// Forgets what has happened so far.
     pub(crate) fn begin_step(&mut self) {
         self.frame = 0;
         self.messages.begin_step();
-        self.story.begin_step(&self.world);
-        self.meter = Meter::beginning(self.world.now());
+        self.story.begin_step(&self.cluster.world);
+        self.meter = Meter::beginning(self.world().now());
         if let Some(twin) = &mut self.twin {
             twin.stage.begin_step();
         }
     }
 
-    /// Whether simulated time stands still.
-    pub(crate) fn is_held(&self) -> bool {
-        self.clients.iter().any(Client::has_message)
-    }
-
-    /// Whether all clients have their answers, and all messages that matter have arrived.
-    pub(crate) fn is_quiet(&self) -> bool {
-        self.is_still() && !self.clients.iter().any(Client::is_busy)
-    }
-
-    /// Whether no message is moving.
-    pub(crate) fn is_still(&self) -> bool {
-        self.lingering == 0 && self.slow_pace().is_none() && !self.is_held()
-    }
-
     /// Plays one frame, but not beyond `limit`.
     pub(crate) fn advance(&mut self, limit: Option<Mono>) {
         self.frame += 1;
-        if self.is_held() {
+        if self.clients.have_message() {
             self.move_client_messages();
             self.observe();
         } else {
-            match self.slow_pace() {
-                Some(pace) => (self.pace, self.lingering) = (pace, LINGER),
-                None if self.lingering > 0 => self.lingering -= 1,
-                None => self.pace = self.setup.quiet_pace,
-            }
-            let end = self.world.now() + self.pace;
+            self.pace.adapt(self.messages.pace(&self.cluster), self.cluster.setup.quiet_pace);
+            let end = self.world().now() + self.pace.current();
             // The frame ends early if something appears, which would otherwise be over before it is seen.
             self.run_until(limit.map_or(end, |limit| limit.min(end)), true);
         }
@@ -220,55 +196,108 @@ impl Stage {
 
     /// Lets time pass at once, however much happens.
     pub(crate) fn skip(&mut self, span: Micros) {
-        self.run_until(self.world.now() + span, false);
+        self.run_until(self.world().now() + span, false);
         self.end_frame();
     }
 
     fn run_until(&mut self, end: Mono, ends_early: bool) {
-        while let Some(due) = self.world.next_due().filter(|due| *due <= end) {
-            self.world.run_until(due, u64::MAX);
+        while let Some(due) = self.world().next_due().filter(|due| *due <= end) {
+            self.cluster.world.run_until(due, u64::MAX);
             if self.observe() && ends_early {
                 return;
             }
         }
-        self.world.run_until(end, u64::MAX);
+        self.cluster.world.run_until(end, u64::MAX);
     }
 
-    /// Takes note of what has happened. Returns whether a message has appeared that slows time down.
-    fn observe(&mut self) -> bool {
-        self.observe_events();
-        self.observe_answers();
-        (self.observe_messages() && !self.shows_generated_key()) || self.is_held()
+    pub(crate) fn repeat_requests(&mut self) {
+        self.clients.repeat_requests(&self.cluster, self.frame);
     }
 
-    fn end_frame(&mut self) {
-        self.take_sample();
-        self.observe_members();
-        self.run_checkers();
-        if let Some(group) = self.group_id() {
-            self.logs.follow(&self.world, group, &self.setup.keys);
-        }
-        let (frame, now) = (self.frame, self.world.now());
-        if let Some(twin) = &mut self.twin {
-            twin.follow(frame, now);
+    /// Moves requests and answers on by one frame, and delivers those that arrive.
+    fn move_client_messages(&mut self) {
+        self.clients.leave_dead_nodes(&self.cluster);
+        for index in 0..self.clients.len() {
+            match self.clients.tick(index) {
+                Some(Activity::Receiving(answer)) => self.receive(index, &answer),
+                Some(Activity::Sending) => self.send(index),
+                _ => {}
+            }
         }
     }
 
-    fn slow_pace(&self) -> Option<Micros> {
-        self.messages.pace(self.world.now()).filter(|_| !self.shows_generated_key())
+    fn send(&mut self, index: usize) {
+        if let Some(Twin { stage, .. }) = self.twin.as_deref_mut()
+            && stage.clients.imitate(&stage.cluster, &self.clients[index])
+        {
+            stage.send(index);
+            stage.observe();
+        }
+        self.clients.send(index, &mut self.cluster.world);
     }
 
-    /// Whether generated clients use the key. Its messages then never end, so they do not slow time down.
-    fn shows_generated_key(&self) -> bool {
-        self.world.workload().per_second > 0
-            && matches!(self.key(), [b'k', digits @ ..] if digits.iter().all(u8::is_ascii_digit))
+    pub(crate) fn set_gate_closed(&mut self, is_closed: bool) {
+        self.messages.gate.set_closed(is_closed);
     }
-}
 
-/// Splits a text of `name=value` pairs.
-pub(crate) fn pairs(text: &str) -> Result<Vec<(&str, &str)>, ActionRefused> {
-    let not_a_pair = |word| ActionRefused(format!("{word} is not a pair such as nodes=3"));
-    text.split_whitespace()
-        .map(|word| word.split_once('=').ok_or_else(|| not_a_pair(word)))
-        .collect()
+    pub(crate) fn deliver_message(&mut self, number: u64) -> Result<(), ActionRefused> {
+        self.tell_of_message(number, "delivered");
+        self.release(number)
+    }
+
+    pub(crate) fn hold_message(&mut self, number: u64) {
+        self.tell_of_message(number, "held");
+        self.messages.gate.hold(number);
+    }
+
+    pub(crate) fn drop_message(&mut self, number: u64) -> Result<(), ActionRefused> {
+        self.tell_of_message(number, "dropped");
+        self.discard(number)
+    }
+
+    /// Stops the messages that have reached the gate, and lets those go that no longer have to wait.
+    pub(crate) fn operate_gate(&mut self) -> Result<(), ActionRefused> {
+        let now = self.world().now();
+        let under_way = self.messages.under_way().iter().map(|(info, _)| info.clone());
+        let movable = under_way.filter(|it| it.arrives > now && it.kind != "heartbeats");
+        for info in movable.collect::<Vec<_>>() {
+            let (message, world) = (info.number, &mut self.cluster.world);
+            match self.messages.gate.check(&info, world) {
+                None => {}
+                Some(Handling::Postpone) => {
+                    world.act(Action::Reschedule { message, after: SimConfig::DELAY_MAX })?;
+                }
+                Some(Handling::Release) => self.release(message)?,
+                Some(Handling::Discard) => self.discard(message)?,
+                Some(Handling::Forget) => self.messages.forget(message),
+                Some(Handling::LeaveOut) => {
+                    self.messages.forget(message);
+                    world.act(Action::Lose { message })?;
+                }
+            }
+        }
+        self.observe();
+        Ok(())
+    }
+
+    fn release(&mut self, message: u64) -> Result<(), ActionRefused> {
+        let after = self.messages.gate.release(message);
+        self.cluster.world.act(Action::Reschedule { message, after })?;
+        self.observe();
+        Ok(())
+    }
+
+    fn discard(&mut self, message: u64) -> Result<(), ActionRefused> {
+        self.release(message)?;
+        self.cluster.world.act(Action::Lose { message })
+    }
+
+    fn tell_of_message(&mut self, number: u64, participle: &str) {
+        let Some((info, word)) = self.messages.standing().find(|it| it.0.number == number) else {
+            return;
+        };
+        let (from, to) = (name(info.from), name(info.to));
+        let sentence = format!("“{}” from {from} to {to} was {participle}.", word.text);
+        self.tell_plainly(Tone::Plain.word(participle), sentence);
+    }
 }

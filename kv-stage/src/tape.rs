@@ -16,9 +16,9 @@ use tsify::Tsify;
 
 use self::branch::Branch;
 use crate::lesson::{Lesson, LessonError};
-use crate::player::{GO, PATIENCE_IF_CHANGED, Player};
+use crate::parts::knobs::Pin;
+use crate::player::{GO, Player, WAIT_FRAMES_IF_CHANGED};
 use crate::scene::Phase;
-use crate::stage::Pin;
 
 /// The most branches. One more replaces the oldest.
 const BRANCHES_MAX: usize = 8;
@@ -128,7 +128,7 @@ impl Tape {
             step: self.step,
             pins: self.pins.clone(),
             twin: self.twin.clone(),
-            inputs: self.current().inputs[..self.player.given].to_vec(),
+            inputs: self.current().inputs[..self.player.given()].to_vec(),
             length: self.frame(),
         }
     }
@@ -136,13 +136,13 @@ impl Tape {
     /// The same as a run of the simulator, without what the page adds.
     #[must_use]
     pub fn run(&self) -> Run {
-        self.player.stage.world.run()
+        self.player.stage().world().run()
     }
 
     /// The simulated cluster.
     #[must_use]
     pub fn world(&self) -> &kv_sim::World {
-        &self.player.stage.world
+        self.player.stage().world()
     }
 
     /// Carries out a command of the reader. `go` presses the button, and `take over` ends the script.
@@ -153,7 +153,7 @@ impl Tape {
         player.act(command)?;
         if self.frame() < self.current().length {
             let fork = self.current().fork(&self.player);
-            if player.phase == Phase::Free {
+            if player.phase() == Phase::Free {
                 self.branches[self.branch].keep(&self.player);
                 self.branches.drain(..(self.branches.len() + 1).saturating_sub(BRANCHES_MAX));
                 self.branches.push(fork);
@@ -175,7 +175,7 @@ impl Tape {
         let branch = self.current();
         let (mut inputs, mut length) =
             self.unpinned.clone().unwrap_or_else(|| (branch.inputs.clone(), branch.length));
-        if self.beginnings[self.step].phase == Phase::Asking {
+        if self.beginnings[self.step].phase() == Phase::Asking {
             // However long the reader thought, only what they did matters.
             if inputs.iter().all(|input| input.command == GO) {
                 inputs.clear();
@@ -219,7 +219,7 @@ impl Tape {
             self.branches[self.branch].keep(&self.player);
         }
         let checkpoint = self.current().checkpoint(frame);
-        if !(checkpoint.stage.frame..=frame).contains(&self.frame()) {
+        if !(checkpoint.stage().frame()..=frame).contains(&self.frame()) {
             self.player = checkpoint.clone();
         }
         self.goal = Some(Goal::Frame(frame));
@@ -233,10 +233,10 @@ impl Tape {
             Some(Goal::Frame(frame)) => self.frame() >= frame,
             Some(Goal::Outcome(waited)) => {
                 let (player, branch) = (&self.player, self.current());
-                let has_ended = player.phase != Phase::Playing && self.frame() >= branch.length;
-                let is_calm = player.is_quiet() || waited >= PATIENCE_IF_CHANGED;
+                let has_ended = player.phase() != Phase::Playing && self.frame() >= branch.length;
+                let is_calm = player.is_quiet() || waited >= WAIT_FRAMES_IF_CHANGED;
                 self.goal = Some(Goal::Outcome(waited + u32::from(has_ended)));
-                has_ended && is_calm && self.player.given == self.current().inputs.len()
+                has_ended && is_calm && self.player.given() == self.current().inputs.len()
             }
         };
         if is_reached {
@@ -260,20 +260,20 @@ impl Tape {
     /// The current frame.
     #[must_use]
     pub fn frame(&self) -> u32 {
-        self.player.stage.frame
+        self.player.stage().frame()
     }
 
     /// How far the step has come.
     #[must_use]
     pub fn phase(&self) -> Phase {
-        self.player.phase
+        self.player.phase()
     }
 
     /// Shows frames that were played before. Each command was given to one of the players, and led to the next. The
     /// tape stands at the last command.
     pub(crate) fn showing(players: &[Rc<Player>], commands: &[String]) -> Self {
         let input = |(player, command): (&Rc<Player>, &String)| Input {
-            frame: player.stage.frame,
+            frame: player.stage().frame(),
             command: command.clone(),
             waited: false,
         };
@@ -330,13 +330,13 @@ impl Tape {
     }
 
     fn advance(&mut self) -> Result<(), LessonError> {
-        let was_attacking = self.player.attack.is_some();
+        let was_attacking = self.player.is_attacking();
         self.player.advance()?;
         self.give_inputs();
         let branch = &mut self.branches[self.branch];
         branch.follow(&self.player);
         // An attack takes long to repeat.
-        if branch.is_due(&self.player) || (was_attacking && self.player.attack.is_none()) {
+        if branch.is_due(&self.player) || (was_attacking && !self.player.is_attacking()) {
             branch.keep(&self.player);
             branch::thin_out(&mut self.branches);
         }
@@ -346,13 +346,15 @@ impl Tape {
     /// Repeats the commands that the reader gave in this frame.
     fn give_inputs(&mut self) {
         let branch = &mut self.branches[self.branch];
-        while let Some(input) =
-            branch.inputs.get(self.player.given).filter(|it| it.frame <= self.player.stage.frame)
+        while let Some(input) = branch
+            .inputs
+            .get(self.player.given())
+            .filter(|it| it.frame <= self.player.stage().frame())
         {
             if let Some(Goal::Outcome(waited)) = &mut self.goal {
-                if input.waited && !self.player.is_quiet() && *waited < PATIENCE_IF_CHANGED {
+                if input.waited && !self.player.is_quiet() && *waited < WAIT_FRAMES_IF_CHANGED {
                     *waited += 1;
-                    return branch.postpone(self.player.given);
+                    return branch.postpone(self.player.given());
                 }
                 *waited = 0;
             }

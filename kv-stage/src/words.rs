@@ -2,9 +2,11 @@
 
 use kv_core::model::message::raft::Membership;
 use kv_core::model::time::{Micros, Mono};
-pub(crate) use kv_sim::action::command::name;
+use kv_sim::ActionRefused;
 
 use crate::scene::{Tone, Word};
+
+pub(crate) use kv_sim::action::command::name;
 
 /// The most characters of a key or value that are shown.
 const TEXT_MAX: usize = 12;
@@ -89,4 +91,12 @@ pub(crate) fn joined(values: Vec<Word>) -> Word {
 /// Splits a text into its first word and the rest.
 pub(crate) fn first_word(text: &str) -> (&str, &str) {
     text.split_once(' ').map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
+}
+
+/// Splits a text of `name=value` pairs.
+pub(crate) fn pairs(text: &str) -> Result<Vec<(&str, &str)>, ActionRefused> {
+    let not_a_pair = |word| ActionRefused(format!("{word} is not a pair such as nodes=3"));
+    text.split_whitespace()
+        .map(|word| word.split_once('=').ok_or_else(|| not_a_pair(word)))
+        .collect()
 }

@@ -8,12 +8,15 @@ use kv_sim::action::command::number;
 use kv_sim::config::refuse;
 
 use super::rule::with_bug;
-use super::{Board, Challenge, Core, MOVES_MAX, MadeMove, Status, moves};
-use crate::Tape;
+use super::{Board, Challenge, Core, MOVES_MAX, MadeMove, Status};
 use crate::lesson::LessonError;
+use crate::moves;
+use crate::parts::cluster::SMALL;
+use crate::parts::knobs::{Knob, Pin};
 use crate::player::{GO, Player};
 use crate::scene::{Slider, Tone};
-use crate::stage::{Knob, Pin, SMALL, Stage};
+use crate::stage::Stage;
+use crate::tape::Tape;
 use crate::words::{count, shortened};
 
 /// How many effects of a move are listed.
@@ -51,7 +54,7 @@ impl Game {
         }
         // The preparation runs with all rules, so both cores begin in the same state.
         let player = Rc::new(prepare(&challenge, None, &[])?);
-        if player.stage.world.nodes() > SMALL {
+        if player.stage().world().nodes() > SMALL {
             return refuse(format!("a challenge can have at most {SMALL} nodes"))?;
         }
         if let Some(goal) = challenge.condition.as_ref().filter(|_| player.result().is_some()) {
@@ -113,7 +116,7 @@ impl Game {
         if self.challenge.attacks == 0 || self.status() != Status::Open {
             return Ok(false);
         }
-        let pins = &self.position().player.stage.pins;
+        let pins = self.position().player.stage().pins();
         let beginning = prepare(&self.challenge, Some(self.attacks.0 + 1), pins)?;
         let mut end = beginning.clone();
         end.act(GO)?;
@@ -137,8 +140,11 @@ impl Game {
         let (challenge, Position { player, made }, status) =
             (&self.challenge, self.position(), self.status());
         let can_move = status == Status::Open && challenge.attacks == 0;
-        let mut offered =
-            if can_move { moves::offered(challenge, &player.stage) } else { Vec::new() };
+        let mut offered = if can_move {
+            moves::offered(&challenge.allowed, &player.stage().sight())
+        } else {
+            Vec::new()
+        };
         for offer in offered.iter_mut().filter(|it| it.obstacle.is_empty()) {
             offer.obstacle = challenge.exhausted(&offer.command, made).unwrap_or_default();
         }
@@ -149,8 +155,8 @@ impl Game {
             hints: challenge.hints.iter().map(|hint| player.fill_in(hint)).collect(),
             made: made.clone(),
             offered,
-            sliders: if challenge.attacks > 0 { exposed(&player.stage) } else { Vec::new() },
-            stops_messages: challenge.stops_messages(),
+            sliders: if challenge.attacks > 0 { exposed(player.stage()) } else { Vec::new() },
+            stops_messages: challenge.allowed.stops_messages(),
             attacks: (self.attacks.0, challenge.attacks),
             status,
             verdict: match (&self.attacks, status) {
@@ -193,7 +199,7 @@ impl Game {
 
     fn after_move(&self, command: &str) -> Result<Position, LessonError> {
         let Position { player: before, mut made } = self.position().clone();
-        let chosen = moves::find(&self.challenge, &before.stage, command)?;
+        let chosen = moves::find(&self.challenge.allowed, &before.stage().sight(), command)?;
         if before.result().is_some() {
             return refuse("the goal is already reached")?;
         }
@@ -206,9 +212,11 @@ impl Game {
         let mut player = Player::clone(&before);
         player.act(&chosen.command)?;
         player.play_out()?;
-        let marks = player.stage.story.entries.iter().map(|entry| &entry.mark);
-        let mut effects: Vec<_> =
-            marks.filter(|it| it.frame > before.stage.frame).map(|it| it.label.clone()).collect();
+        let marks = player.stage().sight().story.entries().iter().map(|entry| &entry.mark);
+        let mut effects: Vec<_> = marks
+            .filter(|it| it.frame > before.stage().frame())
+            .map(|it| it.label.clone())
+            .collect();
         effects.drain(..effects.len().saturating_sub(EFFECTS_MAX));
         made.push(MadeMove { command: chosen.command, description: chosen.description, effects });
         Ok(Position { player: player.into(), made })
@@ -216,9 +224,9 @@ impl Game {
 
     /// Only the final values count, so the same settings get the same verdict however the player came by them.
     fn after_setting(&self, command: &str) -> Result<Position, LessonError> {
-        let (first, current) = (&self.positions[0].player, &self.position().player.stage);
+        let (first, current) = (&self.positions[0].player, self.position().player.stage());
         let (name, value) = match command.split(' ').collect::<Vec<_>>().as_slice() {
-            ["set", name, value] if current.setup.sliders.iter().any(|it| it == name) => {
+            ["set", name, value] if current.cluster().setup.sliders.iter().any(|it| it == name) => {
                 (*name, number(value)?)
             }
             _ => return refuse(moves::forbidden(command))?,
@@ -226,15 +234,16 @@ impl Game {
         let (mut player, mut made) = (Player::clone(first), Vec::new());
         for slider in exposed(current).iter().map(|it| it.name) {
             let knob = Knob::named(slider)?;
-            let wanted = if slider == name { value } else { current.value(knob) };
+            let wanted = if slider == name { value } else { current.sight().sliders().value(knob) };
             // The range of a slider may depend on the earlier ones, as that of a quorum on the number of copies.
-            let offered = player.stage.sliders().into_iter().filter(|it| it.name == slider);
+            let offered =
+                player.stage().sight().sliders().all().into_iter().filter(|it| it.name == slider);
             let values = offered.flat_map(|it| it.values).map(|(value, _)| value);
             let nearest = values.min_by_key(|value| value.abs_diff(wanted)).unwrap_or(wanted);
             if slider == name && nearest != wanted {
                 return refuse(moves::forbidden(command))?;
             }
-            if nearest != player.stage.value(knob) {
+            if nearest != player.stage().sight().sliders().value(knob) {
                 player.suppose(&[(slider.into(), nearest)], None)?;
                 let (command, description) = (format!("set {slider} {nearest}"), knob.at(nearest));
                 made.push(MadeMove { command, description, effects: Vec::new() });
@@ -256,18 +265,14 @@ impl Game {
 
 /// The sliders that the challenge names.
 fn exposed(stage: &Stage) -> Vec<Slider> {
-    let mut sliders = stage.sliders();
-    sliders.retain(|slider| stage.setup.sliders.iter().any(|name| name == slider.name));
+    let mut sliders = stage.sight().sliders().all();
+    sliders.retain(|slider| stage.cluster().setup.sliders.iter().any(|name| name == slider.name));
     sliders
 }
 
-fn prepare(
-    challenge: &Rc<Challenge>,
-    seed: Option<u32>,
-    pins: &[Pin],
-) -> Result<Player, LessonError> {
+fn prepare(challenge: &Challenge, seed: Option<u32>, pins: &[Pin]) -> Result<Player, LessonError> {
     let mut player = Player::new(challenge.lesson(seed))?;
     player.suppose(pins, None)?;
-    player.begin_contest(challenge.clone())?;
+    player.begin_contest(challenge.allowed.clone(), challenge.condition.clone())?;
     Ok(player)
 }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::stage::{SMALL, Stage};
+use crate::parts::cluster::{Cluster, SMALL};
 
 /// The tables of all nodes or, in a large cluster, of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
@@ -25,25 +25,24 @@ pub struct Heartbeat {
     pub suspected: bool,
 }
 
-impl Stage {
-    pub(super) fn gossip(&self, chosen: u16) -> Gossip {
-        let table = |observer: u16| {
-            let rows = self.gossip_table(observer).filter_map(|row| {
-                let silence_ms = (row.silent.as_millis(), row.allowed.as_millis());
-                Some(Heartbeat {
-                    node: self.world.index_of(row.node)?,
-                    count: row.version,
-                    silence_ms,
-                    suspected: !row.alive,
-                })
-            });
-            let mut rows: Vec<Heartbeat> = rows.collect();
-            rows.sort_by_key(|row| row.node);
-            (observer, rows)
-        };
-        let observers = self.nodes().filter(|node| *node == chosen || self.world.nodes() <= SMALL);
-        Gossip {
-            tables: observers.filter(|node| !self.world.is_removed(*node)).map(table).collect(),
-        }
+pub(super) fn gossip(cluster: &Cluster, chosen: u16) -> Gossip {
+    let table = |observer: u16| {
+        let rows = cluster.gossip_table(observer).filter_map(|row| {
+            let silence_ms = (row.silent.as_millis(), row.allowed.as_millis());
+            Some(Heartbeat {
+                node: cluster.world.index_of(row.node)?,
+                count: row.version,
+                silence_ms,
+                suspected: !row.alive,
+            })
+        });
+        let mut rows: Vec<Heartbeat> = rows.collect();
+        rows.sort_by_key(|row| row.node);
+        (observer, rows)
+    };
+    let observers =
+        cluster.nodes().filter(|node| *node == chosen || cluster.world.nodes() <= SMALL);
+    Gossip {
+        tables: observers.filter(|node| !cluster.world.is_removed(*node)).map(table).collect(),
     }
 }

@@ -9,8 +9,8 @@ use kv_sim::World;
 use serde::Serialize;
 use tsify::Tsify;
 
+use crate::parts::cluster::Cluster;
 use crate::scene::State;
-use crate::stage::Stage;
 use crate::words::{membership, text};
 
 /// How many indices are shown.
@@ -88,37 +88,38 @@ impl Logs {
         }
         self.replaced.drain(..self.replaced.len().saturating_sub(20));
     }
-}
 
-impl Stage {
     /// Notes the durable entries of a node that an action is about to stop, so that they stay in view.
-    pub(crate) fn remember_log(&mut self, action: &kv_sim::Action) {
+    pub(crate) fn remember(&mut self, cluster: &Cluster, action: &kv_sim::Action) {
         let (kv_sim::Action::Crash { node } | kv_sim::Action::Wipe { node }) = *action else {
             return;
         };
-        let durable = self.group(node).filter(|_| *action == kv_sim::Action::Crash { node });
-        let row = self.raft_log().rows.into_iter().find(|row| row.node == node);
-        self.logs.stored.retain(|row| row.node != node);
+        let durable = cluster.group(node).filter(|_| *action == kv_sim::Action::Crash { node });
+        let row = self.raft_log(cluster).rows.into_iter().find(|row| row.node == node);
+        self.stored.retain(|row| row.node != node);
         if let Some((mut row, view)) = row.zip(durable) {
             row.cells.retain(|cell| cell.index <= view.durable.0);
-            self.logs.stored.push(LogRow { role: "no power".into(), ..row });
+            self.stored.push(LogRow { role: "no power".into(), ..row });
         }
     }
 
-    pub(super) fn raft_log(&self) -> RaftLog {
-        let Some(id) = self.group_id() else { return RaftLog { first: 1, rows: Vec::new() } };
-        let last =
-            self.nodes().filter_map(|node| self.group(node)).map(|group| group.last.index.0).max();
+    pub(super) fn raft_log(&self, cluster: &Cluster) -> RaftLog {
+        let Some(id) = cluster.group_id() else { return RaftLog { first: 1, rows: Vec::new() } };
+        let last = cluster
+            .nodes()
+            .filter_map(|node| cluster.group(node))
+            .map(|group| group.last.index.0)
+            .max();
         let first = (last.unwrap_or(0) + 1).saturating_sub(WIDTH).max(1);
-        let owners = self.owners();
+        let owners = cluster.owners();
         let nodes =
-            self.nodes().filter(|node| owners.contains(node) || self.group(*node).is_some());
+            cluster.nodes().filter(|node| owners.contains(node) || cluster.group(*node).is_some());
         let row = |node: u16| {
             let Some((group, view)) =
-                self.world.node(node).and_then(|it| it.raft_group(id)).zip(self.group(node))
+                cluster.world.node(node).and_then(|it| it.raft_group(id)).zip(cluster.group(node))
             else {
-                let is_down = self.state(node) == State::Down;
-                let stored = self.logs.stored.iter().find(|row| is_down && row.node == node);
+                let is_down = cluster.state(node) == State::Down;
+                let stored = self.stored.iter().find(|row| is_down && row.node == node);
                 let role = if is_down { "no power" } else { "no replica" }.into();
                 return stored.cloned().unwrap_or(LogRow {
                     node,
@@ -128,9 +129,9 @@ impl Stage {
                 });
             };
             let cell = |entry: &Entry| {
-                let (label, matters) = label(entry, &self.setup.keys);
+                let (label, matters) = label(entry, &cluster.setup.keys);
                 let replaced =
-                    self.logs.replaced.iter().rfind(|it| (it.0, it.1) == (node, entry.id.index));
+                    self.replaced.iter().rfind(|it| (it.0, it.1) == (node, entry.id.index));
                 let (index, term, committed) =
                     (entry.id.index.0, entry.id.term.0, entry.id.index <= view.commit);
                 LogCell {

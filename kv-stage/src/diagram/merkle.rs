@@ -8,7 +8,7 @@ use serde::Serialize;
 use tsify::Tsify;
 
 use super::Focus;
-use crate::stage::Stage;
+use crate::parts::cluster::Cluster;
 use crate::words::text;
 
 /// How many branches of a level are shown.
@@ -38,74 +38,70 @@ pub struct Level {
     pub open: u16,
 }
 
-impl Stage {
-    pub(super) fn merkle(&self, focus: &Focus) -> Merkle {
-        let (node, Some(layout)) = (focus.node, self.world.layout()) else {
-            return Merkle::default();
-        };
-        let (partitions, me) = (layout.ring.partitions(), self.world.node_id(node));
-        let owned: Vec<(u16, Vec<u16>)> = (0..partitions)
-            .map(|partition| (partition, layout.owners(PartitionId(partition))))
-            .filter_map(|(partition, owners)| {
-                owners.contains(&me).then(|| (partition, self.indices(&owners)))
-            })
-            .collect();
-        let tree = |node: u16, partition: u16, buckets| {
-            self.world
-                .node(node)
-                .and_then(|it| it.merkle_tree(PartitionId(partition), buckets))
-                .unwrap_or_default()
-        };
-        let roots = |peer: u16| -> Vec<(u16, u64, u64)> {
-            let shared = owned.iter().filter(|(_, owners)| owners.contains(&peer));
-            shared.map(|(it, _)| (*it, tree(node, *it, 1).root, tree(peer, *it, 1).root)).collect()
-        };
-        let is_peer = |peer: &u16| {
-            *peer != node && self.world.is_up(*peer) && owned.iter().any(|it| it.1.contains(peer))
-        };
-        let peers: Vec<u16> = self.nodes().filter(is_peer).collect();
-        let differing =
-            || peers.iter().copied().find(|peer| roots(*peer).iter().any(|it| it.1 != it.2));
-        let peer = focus
-            .peer
-            .filter(|it| peers.contains(it))
-            .or_else(differing)
-            .or_else(|| peers.first().copied());
-        let Some((peer, running)) = peer.zip(self.world.node(node)) else {
-            return Merkle { nodes: (node, node), ..Merkle::default() };
-        };
-        let buckets = running.settings().get(Setting::MerkleBuckets) as usize;
-        let place = |key: &[u8]| {
-            (
-                ring::partition_of(key, partitions),
-                TreeView::bucket_of(key, partitions, buckets) as u16,
-            )
-        };
-        let upper = level(roots(peer), focus.partition, place(self.key()).0);
-        let [own, other] = [node, peer].map(|it| tree(it, upper.open, buckets).buckets);
-        let hashes = (0..buckets).map(|it| {
-            (it as u16, own.get(it).copied().unwrap_or(0), other.get(it).copied().unwrap_or(0))
-        });
-        let lower = level(hashes.collect(), focus.bucket, place(self.key()).1);
-        let value = |node, key: &[u8]| {
-            let object = self.world.object(node, key);
-            let values = object
-                .iter()
-                .flat_map(|it| it.siblings())
-                .filter_map(|(_, it)| it.value.as_deref().map(text));
-            values.collect::<Vec<_>>().join(" + ")
-        };
-        let inside = self
-            .known_keys(Keyspace::Eventual)
-            .into_iter()
-            .filter(|key| place(key) == (upper.open, lower.open));
-        let mut keys: Vec<_> =
-            inside.map(|key| (text(&key), value(node, &key), value(peer, &key))).collect();
-        keys.retain(|(_, own, other)| !own.is_empty() || !other.is_empty());
-        keys.sort_by_key(|(_, own, other)| own == other);
-        keys.truncate(WIDTH - 1);
-        Merkle { nodes: (node, peer), peers, levels: vec![upper, lower], keys }
-    }
+pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
+    let (node, Some(layout)) = (focus.node, cluster.world.layout()) else {
+        return Merkle::default();
+    };
+    let (partitions, me) = (layout.ring.partitions(), cluster.world.node_id(node));
+    let owned: Vec<(u16, Vec<u16>)> = (0..partitions)
+        .map(|partition| (partition, layout.owners(PartitionId(partition))))
+        .filter_map(|(partition, owners)| {
+            owners.contains(&me).then(|| (partition, cluster.indices(&owners)))
+        })
+        .collect();
+    let tree = |node: u16, partition: u16, buckets| {
+        cluster
+            .world
+            .node(node)
+            .and_then(|it| it.merkle_tree(PartitionId(partition), buckets))
+            .unwrap_or_default()
+    };
+    let roots = |peer: u16| -> Vec<(u16, u64, u64)> {
+        let shared = owned.iter().filter(|(_, owners)| owners.contains(&peer));
+        shared.map(|(it, _)| (*it, tree(node, *it, 1).root, tree(peer, *it, 1).root)).collect()
+    };
+    let is_peer = |peer: &u16| {
+        *peer != node && cluster.world.is_up(*peer) && owned.iter().any(|it| it.1.contains(peer))
+    };
+    let peers: Vec<u16> = cluster.nodes().filter(is_peer).collect();
+    let differing =
+        || peers.iter().copied().find(|peer| roots(*peer).iter().any(|it| it.1 != it.2));
+    let peer = focus
+        .peer
+        .filter(|it| peers.contains(it))
+        .or_else(differing)
+        .or_else(|| peers.first().copied());
+    let Some((peer, running)) = peer.zip(cluster.world.node(node)) else {
+        return Merkle { nodes: (node, node), ..Merkle::default() };
+    };
+    let buckets = running.settings().get(Setting::MerkleBuckets) as usize;
+    let place = |key: &[u8]| {
+        (ring::partition_of(key, partitions), TreeView::bucket_of(key, partitions, buckets) as u16)
+    };
+    let upper = level(roots(peer), focus.partition, place(cluster.key()).0);
+    let [own, other] = [node, peer].map(|it| tree(it, upper.open, buckets).buckets);
+    let hashes = (0..buckets).map(|it| {
+        (it as u16, own.get(it).copied().unwrap_or(0), other.get(it).copied().unwrap_or(0))
+    });
+    let lower = level(hashes.collect(), focus.bucket, place(cluster.key()).1);
+    let value = |node, key: &[u8]| {
+        let object = cluster.world.object(node, key);
+        let values = object
+            .iter()
+            .flat_map(|it| it.siblings())
+            .filter_map(|(_, it)| it.value.as_deref().map(text));
+        values.collect::<Vec<_>>().join(" + ")
+    };
+    let inside = cluster
+        .known_keys(Keyspace::Eventual)
+        .into_iter()
+        .filter(|key| place(key) == (upper.open, lower.open));
+    let mut keys: Vec<_> =
+        inside.map(|key| (text(&key), value(node, &key), value(peer, &key))).collect();
+    keys.retain(|(_, own, other)| !own.is_empty() || !other.is_empty());
+    keys.sort_by_key(|(_, own, other)| own == other);
+    keys.truncate(WIDTH - 1);
+    Merkle { nodes: (node, peer), peers, levels: vec![upper, lower], keys }
 }
 
 /// Opens the branch that the reader has chosen, or else one that differs, or else that of the key.

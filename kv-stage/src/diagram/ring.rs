@@ -6,7 +6,8 @@ use kv_core::model::{Keyspace, causality, ring};
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::stage::Stage;
+use crate::parts::cluster::Cluster;
+use crate::sight::Sight;
 
 /// Positions on the ring go from 0 up to this.
 const TURN: u16 = causality::PARTITIONS;
@@ -39,74 +40,74 @@ pub struct RingArc {
     pub moved: bool,
 }
 
-impl Stage {
-    pub(crate) fn ring(&self) -> Ring {
-        let Some(layout) = self.world.layout() else { return Ring::default() };
-        let keyspace = self.setup.keyspace;
-        let has_moved = |position: u16| {
-            let sorted = |layout: &Layout| self.indices(&owners(layout, keyspace, position));
-            self.members.before.as_deref().is_some_and(|before| {
-                !sorted(before).is_empty() && sorted(before) != sorted(layout)
-            })
-        };
-        let parts = match keyspace {
-            Keyspace::Eventual => usize::from(layout.ring.partitions()),
-            Keyspace::Causal => layout.causal.shards.len().max(1),
-            Keyspace::Strong => layout.shards.len().max(1),
-        };
-        let bound = |part: usize| (part * usize::from(TURN)).div_ceil(parts) as u16;
-        let arc = |part| {
-            let mut nodes: Vec<u16> = owners(layout, keyspace, bound(part))
-                .iter()
-                .filter_map(|id| self.world.index_of(*id))
-                .collect();
-            if nodes.is_empty() {
-                nodes = self.owners();
-            }
-            RingArc {
-                span: (bound(part), bound(part + 1)),
-                owners: nodes,
-                moved: has_moved(bound(part)),
-            }
-        };
-        let arcs: Vec<RingArc> = (0..parts).map(arc).collect();
-        // The number of keys at some positions.
-        let keys: Vec<(u16, u64)> = match keyspace {
-            Keyspace::Eventual => {
-                let most = |part: usize| {
-                    self.nodes().map(|node| self.keys_in(node, PartitionId(part as u16))).max()
-                };
-                (0..parts).map(|part| (bound(part), most(part).unwrap_or(0))).collect()
-            }
-            Keyspace::Causal | Keyspace::Strong => {
-                let known = self.known_keys(keyspace).into_iter().filter(|key| self.exists(key));
-                known.map(|key| (position(keyspace, &key), 1)).collect()
-            }
-        };
-        Ring {
-            arcs,
-            position: position(keyspace, self.key()),
-            keys: keys.iter().map(|(_, keys)| keys).sum(),
-            moved_keys: keys.iter().filter(|(at, _)| has_moved(*at)).map(|(_, keys)| keys).sum(),
-            members: self.indices(&layout.staying().collect::<Vec<_>>()),
-            moving: !layout.is_settled()
-                || !layout.causal.is_settled()
-                || layout.unsettled().is_some(),
+pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
+    let Some(layout) = sight.world.layout() else { return Ring::default() };
+    let keyspace = sight.cluster.setup.keyspace;
+    let has_moved = |position: u16| {
+        let sorted = |layout: &Layout| sight.cluster.indices(&owners(layout, keyspace, position));
+        sight
+            .members
+            .earlier_layout()
+            .is_some_and(|before| !sorted(before).is_empty() && sorted(before) != sorted(layout))
+    };
+    let parts = match keyspace {
+        Keyspace::Eventual => usize::from(layout.ring.partitions()),
+        Keyspace::Causal => layout.causal.shards.len().max(1),
+        Keyspace::Strong => layout.shards.len().max(1),
+    };
+    let bound = |part: usize| (part * usize::from(TURN)).div_ceil(parts) as u16;
+    let arc = |part| {
+        let mut nodes: Vec<u16> = owners(layout, keyspace, bound(part))
+            .iter()
+            .filter_map(|id| sight.world.index_of(*id))
+            .collect();
+        if nodes.is_empty() {
+            nodes = sight.cluster.owners();
         }
+        RingArc {
+            span: (bound(part), bound(part + 1)),
+            owners: nodes,
+            moved: has_moved(bound(part)),
+        }
+    };
+    let arcs: Vec<RingArc> = (0..parts).map(arc).collect();
+    // The number of keys at some positions.
+    let keys: Vec<(u16, u64)> = match keyspace {
+        Keyspace::Eventual => {
+            let most = |part: usize| {
+                sight
+                    .cluster
+                    .nodes()
+                    .map(|node| sight.cluster.keys_in(node, PartitionId(part as u16)))
+                    .max()
+            };
+            (0..parts).map(|part| (bound(part), most(part).unwrap_or(0))).collect()
+        }
+        Keyspace::Causal | Keyspace::Strong => {
+            let known = sight
+                .cluster
+                .known_keys(keyspace)
+                .into_iter()
+                .filter(|key| exists(sight.cluster, key));
+            known.map(|key| (position(keyspace, &key), 1)).collect()
+        }
+    };
+    Ring {
+        arcs,
+        position: position(keyspace, sight.cluster.key()),
+        keys: keys.iter().map(|(_, keys)| keys).sum(),
+        moved_keys: keys.iter().filter(|(at, _)| has_moved(*at)).map(|(_, keys)| keys).sum(),
+        members: sight.cluster.indices(&layout.staying().collect::<Vec<_>>()),
+        moving: !layout.is_settled() || !layout.causal.is_settled() || layout.unsettled().is_some(),
     }
+}
 
-    /// The number of live eventual keys that a node stores in a partition.
-    pub(crate) fn keys_in(&self, node: u16, partition: PartitionId) -> u64 {
-        self.world.node(node).map_or(0, |node| node.live_keys(partition))
-    }
-
-    /// Whether a running node has a value for a causal or strong key.
-    fn exists(&self, key: &[u8]) -> bool {
-        self.nodes().any(|node| match self.setup.keyspace {
-            Keyspace::Strong => self.world.strong_value(node, key).is_some(),
-            _ => self.world.causal_value(node, key).is_some(),
-        })
-    }
+/// Whether a running node has a value for a causal or strong key.
+fn exists(cluster: &Cluster, key: &[u8]) -> bool {
+    cluster.nodes().any(|node| match cluster.setup.keyspace {
+        Keyspace::Strong => cluster.world.strong_value(node, key).is_some(),
+        _ => cluster.world.causal_value(node, key).is_some(),
+    })
 }
 
 fn position(keyspace: Keyspace, key: &[u8]) -> u16 {

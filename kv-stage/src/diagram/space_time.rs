@@ -7,8 +7,10 @@ use kv_sim::{Action, OperationRecord};
 use serde::Serialize;
 use tsify::Tsify;
 
+use crate::parts::answer::request_word;
+use crate::parts::cluster::{Cluster, SMALL};
 use crate::scene::Word;
-use crate::stage::{SMALL, Stage, request_word};
+use crate::sight::Sight;
 
 /// How many of each client's latest requests are shown.
 const REQUESTS_MAX: usize = 6;
@@ -67,95 +69,88 @@ pub struct Band {
     pub label: &'static str,
 }
 
-impl Stage {
-    pub(super) fn space_time(&self) -> SpaceTime {
-        let messages = self.messages.past.iter().chain(&self.messages.under_way);
-        let mut arrows: Vec<Arrow> = messages
-            .filter(|(info, _)| info.sent >= self.story.began)
-            .map(|(info, word)| Arrow {
-                from: (info.from, info.sent.0),
-                to: (info.to, info.arrives.0),
-                word: word.clone(),
-                lost: info.lost,
-            })
-            .collect();
-        arrows.sort_by_key(|arrow| arrow.from.1);
-        // Requests whose messages have been forgotten would look as if they had needed none.
-        let since = arrows
-            .first()
-            .filter(|_| self.messages.is_forgetting())
-            .map_or(self.story.began, |it| Mono(it.from.1));
-        let bars = self.bars(since);
-        let owners = self.owners();
-        let is_involved = |node: &u16| {
-            (owners.contains(node) && owners.len() <= SMALL.into())
-                || bars.iter().any(|bar| bar.node == *node)
-                || arrows.iter().any(|arrow| [arrow.from.0, arrow.to.0].contains(node))
-        };
-        let nodes: Vec<u16> = self.nodes().filter(is_involved).collect();
-        let mut bands = self.bands(&nodes);
-        bands.retain(|band| band.until.is_none_or(|until| until > since.0));
-        bands.iter_mut().for_each(|band| band.from = band.from.max(since.0));
-        SpaceTime { nodes, bars, arrows, bands, now: self.world.now().0 }
-    }
+pub(super) fn space_time(sight: &Sight<'_>) -> SpaceTime {
+    let messages = sight.messages.past().iter().chain(sight.messages.under_way());
+    let mut arrows: Vec<Arrow> = messages
+        .filter(|(info, _)| info.sent >= sight.story.began())
+        .map(|(info, word)| Arrow {
+            from: (info.from, info.sent.0),
+            to: (info.to, info.arrives.0),
+            word: word.clone(),
+            lost: info.lost,
+        })
+        .collect();
+    arrows.sort_by_key(|arrow| arrow.from.1);
+    // Requests whose messages have been forgotten would look as if they had needed none.
+    let since = arrows
+        .first()
+        .filter(|_| sight.messages.is_forgetting())
+        .map_or_else(|| sight.story.began(), |it| Mono(it.from.1));
+    let bars = bars(sight, since);
+    let owners = sight.cluster.owners();
+    let is_involved = |node: &u16| {
+        (owners.contains(node) && owners.len() <= SMALL.into())
+            || bars.iter().any(|bar| bar.node == *node)
+            || arrows.iter().any(|arrow| [arrow.from.0, arrow.to.0].contains(node))
+    };
+    let nodes: Vec<u16> = sight.cluster.nodes().filter(is_involved).collect();
+    let mut bands = bands(sight.cluster, &nodes);
+    bands.retain(|band| band.until.is_none_or(|until| until > since.0));
+    bands.iter_mut().for_each(|band| band.from = band.from.max(since.0));
+    SpaceTime { nodes, bars, arrows, bands, now: sight.world.now().0 }
+}
 
-    fn bars(&self, since: Mono) -> Vec<Bar> {
-        let mut bars = Vec::new();
-        for (index, client) in self.clients.iter().enumerate() {
-            let bar = |record: &OperationRecord, answer| Bar {
-                client: index,
-                node: record.node,
-                request: (record.called.0, request_word(&record.operation)),
-                answer,
-            };
-            let answers = client.answers.iter().rev().take(REQUESTS_MAX).rev();
-            let answers =
-                answers.filter(|it| self.story.has_answer(it) && it.record.called >= since);
-            bars.extend(answers.map(|it| bar(&it.record, Some((it.ended.0, it.word.clone())))));
-            bars.extend(client.awaited(&self.world).map(|record| bar(record, None)));
-        }
-        bars
-    }
-
-    fn bands(&self, nodes: &[u16]) -> Vec<Band> {
-        let mut bands: Vec<Band> = Vec::new();
-        let pairs = || {
-            nodes.iter().flat_map(|a| nodes.iter().filter(move |b| a < *b).map(move |b| (*a, *b)))
+fn bars(sight: &Sight<'_>, since: Mono) -> Vec<Bar> {
+    let mut bars = Vec::new();
+    for (index, client) in sight.clients.iter().enumerate() {
+        let bar = |record: &OperationRecord, answer| Bar {
+            client: index,
+            node: record.node,
+            request: (record.called.0, request_word(&record.operation)),
+            answer,
         };
-        for timed in self.world.actions() {
-            let (ends, begins, label): (&dyn Fn(&Band) -> bool, Vec<_>, _) = match &timed.action {
-                Action::Crash { node } | Action::Wipe { node } => {
-                    (&move |it| it.nodes == (*node, *node), vec![(*node, *node)], "off")
-                }
-                Action::Pause { node } => (&|_| false, vec![(*node, *node)], "frozen"),
-                Action::Restart { node } | Action::Resume { node } => {
-                    (&move |it| it.nodes == (*node, *node), Vec::new(), "")
-                }
-                Action::Cut { from, to } => {
-                    (&|_| false, vec![(*from.min(to), *from.max(to))], "cut")
-                }
-                Action::Reconnect { from, to } => {
-                    (&move |it| it.nodes == (*from.min(to), *from.max(to)), Vec::new(), "")
-                }
-                Action::Heal => (&|it| it.label == "cut", Vec::new(), ""),
-                Action::Partition { groups } => {
-                    let apart = pairs().filter(|(a, b)| {
-                        groups.get(usize::from(*a)) != groups.get(usize::from(*b))
-                    });
-                    (&|_| false, apart.collect(), "cut")
-                }
-                _ => continue,
-            };
-            bands
-                .iter_mut()
-                .filter(|it| it.until.is_none() && ends(it))
-                .for_each(|it| it.until = Some(timed.at.0));
-            for ends in begins.into_iter().filter(|(a, b)| nodes.contains(a) && nodes.contains(b)) {
-                if !bands.iter().any(|band| band.nodes == ends && band.until.is_none()) {
-                    bands.push(Band { nodes: ends, from: timed.at.0, until: None, label });
-                }
+        let answers = client.answers.iter().rev().take(REQUESTS_MAX).rev();
+        let answers = answers.filter(|it| sight.story.has_answer(it) && it.record.called >= since);
+        bars.extend(answers.map(|it| bar(&it.record, Some((it.ended.0, it.word.clone())))));
+        bars.extend(client.awaited(sight.world).map(|record| bar(record, None)));
+    }
+    bars
+}
+
+fn bands(cluster: &Cluster, nodes: &[u16]) -> Vec<Band> {
+    let mut bands: Vec<Band> = Vec::new();
+    let pairs =
+        || nodes.iter().flat_map(|a| nodes.iter().filter(move |b| a < *b).map(move |b| (*a, *b)));
+    for timed in cluster.world.actions() {
+        let (ends, begins, label): (&dyn Fn(&Band) -> bool, Vec<_>, _) = match &timed.action {
+            Action::Crash { node } | Action::Wipe { node } => {
+                (&move |it| it.nodes == (*node, *node), vec![(*node, *node)], "off")
+            }
+            Action::Pause { node } => (&|_| false, vec![(*node, *node)], "frozen"),
+            Action::Restart { node } | Action::Resume { node } => {
+                (&move |it| it.nodes == (*node, *node), Vec::new(), "")
+            }
+            Action::Cut { from, to } => (&|_| false, vec![(*from.min(to), *from.max(to))], "cut"),
+            Action::Reconnect { from, to } => {
+                (&move |it| it.nodes == (*from.min(to), *from.max(to)), Vec::new(), "")
+            }
+            Action::Heal => (&|it| it.label == "cut", Vec::new(), ""),
+            Action::Partition { groups } => {
+                let apart = pairs()
+                    .filter(|(a, b)| groups.get(usize::from(*a)) != groups.get(usize::from(*b)));
+                (&|_| false, apart.collect(), "cut")
+            }
+            _ => continue,
+        };
+        bands
+            .iter_mut()
+            .filter(|it| it.until.is_none() && ends(it))
+            .for_each(|it| it.until = Some(timed.at.0));
+        for ends in begins.into_iter().filter(|(a, b)| nodes.contains(a) && nodes.contains(b)) {
+            if !bands.iter().any(|band| band.nodes == ends && band.until.is_none()) {
+                bands.push(Band { nodes: ends, from: timed.at.0, until: None, label });
             }
         }
-        bands
     }
+    bands
 }

@@ -8,7 +8,8 @@ use kv_sim::config::refuse;
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::stage::{Stage, written_bytes};
+use crate::parts::faults::written_bytes;
+use crate::sight::Sight;
 use crate::words::{count, name};
 
 /// The most bytes of a Bloom filter that are shown. Those of simulated tables are smaller.
@@ -88,77 +89,76 @@ impl Lookup {
     }
 }
 
-impl Stage {
-    /// Says where a running node finds the key that is shown.
-    pub(crate) fn lookup_sentence(&self, node: u16) -> Option<String> {
-        let (Storage { memory, tables, .. }, key) = (self.storage(node), self.setup.keys.first()?);
-        let number = |lookup| tables.iter().filter(|it| it.lookup == lookup).count() as u64;
-        let (node, found) = (name(node), number(Lookup::Found));
-        Some(match (memory?.has_key, found) {
-            (true, 0) => format!("{node} has {key} in its memtable."),
-            (true, _) => {
-                format!("{node} has {key} in its memtable, and in {}.", count(found, "table"))
-            }
-            (false, 0) => format!(
-                "To see that it has no {key}, {node} must read {} of its {}.",
-                number(Lookup::FalsePositive),
-                count(tables.len() as u64, "table")
-            ),
-            (false, _) => format!("{node} has {key} in {} on its disk.", count(found, "table")),
-        })
-    }
+/// Says where a running node finds the key that is shown.
+pub(crate) fn lookup_sentence(sight: &Sight<'_>, node: u16) -> Option<String> {
+    let (Storage { memory, tables, .. }, key) =
+        (storage(sight, node), sight.cluster.setup.keys.first()?);
+    let number = |lookup| tables.iter().filter(|it| it.lookup == lookup).count() as u64;
+    let (node, found) = (name(node), number(Lookup::Found));
+    Some(match (memory?.has_key, found) {
+        (true, 0) => format!("{node} has {key} in its memtable."),
+        (true, _) => {
+            format!("{node} has {key} in its memtable, and in {}.", count(found, "table"))
+        }
+        (false, 0) => format!(
+            "To see that it has no {key}, {node} must read {} of its {}.",
+            number(Lookup::FalsePositive),
+            count(tables.len() as u64, "table")
+        ),
+        (false, _) => format!("{node} has {key} in {} on its disk.", count(found, "table")),
+    })
+}
 
-    pub(crate) fn storage(&self, node: u16) -> Storage {
-        let Some(disk) = self.world.disk(node) else {
-            return Storage { node, memory: None, log: Vec::new(), tables: Vec::new() };
+pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
+    let Some(disk) = sight.world.disk(node) else {
+        return Storage { node, memory: None, log: Vec::new(), tables: Vec::new() };
+    };
+    let files = |kind| {
+        let all = disk
+            .list()
+            .unwrap_or_default()
+            .into_iter()
+            .filter(move |file| file.kind() == Some(kind));
+        all.map(|file: FileId| (file.to_string(), written_bytes(disk, file).unwrap_or(0)))
+    };
+    let log = files(FileKind::Log).filter(|(_, bytes)| *bytes > 0).collect();
+    let Some(running) = sight.world.node(node) else {
+        let table = |(name, bytes)| Table {
+            name,
+            bytes,
+            level: None,
+            lookup: Lookup::Unknown,
+            filter: Vec::new(),
+            positions: Vec::new(),
         };
-        let files = |kind| {
-            let all = disk
-                .list()
-                .unwrap_or_default()
-                .into_iter()
-                .filter(move |file| file.kind() == Some(kind));
-            all.map(|file: FileId| (file.to_string(), written_bytes(disk, file).unwrap_or(0)))
+        return Storage {
+            node,
+            memory: None,
+            log,
+            tables: files(FileKind::Table).map(table).collect(),
         };
-        let log = files(FileKind::Log).filter(|(_, bytes)| *bytes > 0).collect();
-        let Some(running) = self.world.node(node) else {
-            let table = |(name, bytes)| Table {
-                name,
-                bytes,
-                level: None,
-                lookup: Lookup::Unknown,
-                filter: Vec::new(),
-                positions: Vec::new(),
-            };
-            return Storage {
-                node,
-                memory: None,
-                log,
-                tables: files(FileKind::Table).map(table).collect(),
-            };
-        };
-        let (store, key) = (
-            running.store(),
-            running.store_key(self.setup.keyspace, self.key()).unwrap_or_default(),
-        );
-        let (view, probes) = (store.view(), disk.inspect(|disk| store.probe(&key, disk)));
-        let levels = view
-            .levels
-            .iter()
-            .enumerate()
-            .flat_map(|(level, it)| it.tables.iter().map(move |table| (level, table)));
-        let memory = Memory {
-            versions: view.memtable.versions,
-            bytes: (view.memtable.bytes, view.memtable.limit_bytes),
-            waiting: view.memtable.waiting,
-            has_key: store.is_in_memory(&key),
-            unsynced_bytes: view.unsynced_bytes,
-            jobs: (self.meter.events_of(node, "flushed"), self.meter.events_of(node, "compacted")),
-        };
-        let tables = levels
-            .map(|(level, view)| table(level, view, probes.iter().find(|it| it.file == view.file)));
-        Storage { node, memory: Some(memory), log, tables: tables.collect() }
-    }
+    };
+    let (store, key) = (
+        running.store(),
+        running.store_key(sight.cluster.setup.keyspace, sight.cluster.key()).unwrap_or_default(),
+    );
+    let (view, probes) = (store.view(), disk.inspect(|disk| store.probe(&key, disk)));
+    let levels = view
+        .levels
+        .iter()
+        .enumerate()
+        .flat_map(|(level, it)| it.tables.iter().map(move |table| (level, table)));
+    let memory = Memory {
+        versions: view.memtable.versions,
+        bytes: (view.memtable.bytes, view.memtable.limit_bytes),
+        waiting: view.memtable.waiting,
+        has_key: store.is_in_memory(&key),
+        unsynced_bytes: view.unsynced_bytes,
+        jobs: (sight.meter.events_of(node, "flushed"), sight.meter.events_of(node, "compacted")),
+    };
+    let tables = levels
+        .map(|(level, view)| table(level, view, probes.iter().find(|it| it.file == view.file)));
+    Storage { node, memory: Some(memory), log, tables: tables.collect() }
 }
 
 fn table(level: usize, view: &TableView, probe: Option<&Probe>) -> Table {

@@ -10,8 +10,11 @@ use kv_core::model::version::Dot;
 use serde::Serialize;
 use tsify::Tsify;
 
+use crate::parts::clients::Client;
+use crate::parts::cluster::{Cluster, SMALL};
+use crate::parts::knobs::Knob;
 use crate::scene::{Tone, Word};
-use crate::stage::{Client, Knob, SMALL, Stage};
+use crate::sight::Sight;
 use crate::words::{joined, name};
 
 /// A table with one column for each writer.
@@ -38,116 +41,117 @@ pub struct VersionRow {
 
 type Pairs = Vec<(String, u64)>;
 
-impl Stage {
-    pub(super) fn versions(&self) -> Versions {
-        let running =
-            self.owners().into_iter().filter(|node| self.world.is_up(*node)).take(SMALL.into());
-        let copies =
-            running.map(|node| (name(node), joined(self.labelled_chips(node)), self.vector(node)));
-        let clients = self.clients.iter().filter_map(|client| {
-            client.told().filter(|it| it.tone != Tone::Failed)?;
-            Some((client.name.clone(), Tone::Plain.word("context"), self.context(client)))
-        });
-        let rows: Vec<(String, Word, Pairs)> = copies.chain(clients).collect();
-        let mut writers: Vec<String> =
-            rows.iter().flat_map(|row| &row.2).map(|(writer, _)| writer.clone()).collect();
-        writers.sort_by_key(|writer| (writer.len(), writer.clone()));
-        writers.dedup();
-        let row = |(name, value, pairs): (String, Word, Pairs)| {
-            let latest = |writer: &String| {
-                pairs.iter().filter(|it| it.0 == *writer).map(|it| it.1).max().unwrap_or(0)
-            };
-            VersionRow { name, value, counters: writers.iter().map(latest).collect() }
+pub(super) fn versions(sight: &Sight<'_>) -> Versions {
+    let running = sight
+        .cluster
+        .owners()
+        .into_iter()
+        .filter(|node| sight.world.is_up(*node))
+        .take(SMALL.into());
+    let copies = running.map(|node| {
+        (name(node), joined(sight.cluster.labelled_chips(node)), vector(sight.cluster, node))
+    });
+    let clients = sight.clients.iter().filter_map(|client| {
+        client.told().filter(|it| it.tone != Tone::Failed)?;
+        Some((client.name.clone(), Tone::Plain.word("context"), context(sight.cluster, client)))
+    });
+    let rows: Vec<(String, Word, Pairs)> = copies.chain(clients).collect();
+    let mut writers: Vec<String> =
+        rows.iter().flat_map(|row| &row.2).map(|(writer, _)| writer.clone()).collect();
+    writers.sort_by_key(|writer| (writer.len(), writer.clone()));
+    writers.dedup();
+    let row = |(name, value, pairs): (String, Word, Pairs)| {
+        let latest = |writer: &String| {
+            pairs.iter().filter(|it| it.0 == *writer).map(|it| it.1).max().unwrap_or(0)
         };
-        let threshold =
-            Knob::named(Setting::ClockThreshold.spec().name).ok().map(|knob| self.value(knob));
-        Versions {
-            rows: rows.into_iter().map(row).collect(),
-            threshold: threshold.filter(|_| self.setup.keyspace == Keyspace::Eventual),
-            writers,
-        }
+        VersionRow { name, value, counters: writers.iter().map(latest).collect() }
+    };
+    let threshold = Knob::named(Setting::ClockThreshold.spec().name)
+        .ok()
+        .map(|knob| sight.sliders().value(knob));
+    Versions {
+        rows: rows.into_iter().map(row).collect(),
+        threshold: threshold.filter(|_| sight.cluster.setup.keyspace == Keyspace::Eventual),
+        writers,
     }
+}
 
-    fn vector(&self, node: u16) -> Pairs {
-        match self.setup.keyspace {
-            Keyspace::Eventual => {
-                self.world.object(node, self.key()).map_or_else(Vec::new, |object| {
-                    let entries = object.clock().entries();
-                    entries
-                        .map(|(actor, entry)| self.pair(Dot { actor, counter: entry.counter }))
-                        .collect()
-                })
-            }
-            Keyspace::Causal => {
-                let versions = self
-                    .setup
-                    .keys
-                    .iter()
-                    .filter_map(|key| self.world.causal_version(node, key.as_bytes()));
-                let dots = versions
-                    .flat_map(|it| it.context.writes.latest().chain([it.dot]).collect::<Vec<_>>());
-                dots.map(|dot| self.causal_pair(dot)).collect()
-            }
-            Keyspace::Strong => {
-                Vec::from_iter(self.world.strong_value(node, self.key()).map(|it| revision(it.0.0)))
-            }
-        }
-    }
-
-    fn context(&self, client: &Client) -> Pairs {
-        let Some((_, Ok(reply))) = client.answer.as_ref().and_then(|it| it.record.outcome.as_ref())
-        else {
-            return Vec::new();
-        };
-        match reply {
-            Reply::Eventual(
-                EventualReply::Read { context, .. } | EventualReply::Written { context, .. },
-            ) => context.latest().map(|dot| self.pair(dot)).collect(),
-            Reply::Causal(_) => {
-                let context = client.id.and_then(|id| self.world.causal_context(id));
-                context
-                    .iter()
-                    .flat_map(|it| it.writes.latest())
-                    .map(|dot| self.causal_pair(dot))
+fn vector(cluster: &Cluster, node: u16) -> Pairs {
+    match cluster.setup.keyspace {
+        Keyspace::Eventual => {
+            cluster.world.object(node, cluster.key()).map_or_else(Vec::new, |object| {
+                let entries = object.clock().entries();
+                entries
+                    .map(|(actor, entry)| pair(cluster, Dot { actor, counter: entry.counter }))
                     .collect()
-            }
-            Reply::Strong(StrongReply::Written { revision: written, .. }) => {
-                vec![revision(written.0)]
-            }
-            Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
-                vec![revision(record.revision.0)]
-            }
-            _ => Vec::new(),
+            })
         }
+        Keyspace::Causal => {
+            let versions = cluster
+                .setup
+                .keys
+                .iter()
+                .filter_map(|key| cluster.world.causal_version(node, key.as_bytes()));
+            let dots = versions
+                .flat_map(|it| it.context.writes.latest().chain([it.dot]).collect::<Vec<_>>());
+            dots.map(|dot| causal_pair(cluster, dot)).collect()
+        }
+        Keyspace::Strong => Vec::from_iter(
+            cluster.world.strong_value(node, cluster.key()).map(|it| revision(it.0.0)),
+        ),
     }
+}
 
-    fn pair(&self, dot: Dot) -> (String, u64) {
-        let mut members =
-            self.world.layout().into_iter().flat_map(|layout| layout.members.values());
-        let member = members.find(|member| member.incarnation == dot.actor);
-        // A data folder that is gone has no name any more.
-        (
-            member.map_or_else(
-                || dot.actor.to_string().chars().take(4).collect(),
-                |it| it.name.clone(),
-            ),
-            dot.counter,
-        )
+fn context(cluster: &Cluster, client: &Client) -> Pairs {
+    let Some((_, Ok(reply))) = client.answer.as_ref().and_then(|it| it.record.outcome.as_ref())
+    else {
+        return Vec::new();
+    };
+    match reply {
+        Reply::Eventual(
+            EventualReply::Read { context, .. } | EventualReply::Written { context, .. },
+        ) => context.latest().map(|dot| pair(cluster, dot)).collect(),
+        Reply::Causal(_) => {
+            let context = client.id.and_then(|id| cluster.world.causal_context(id));
+            context
+                .iter()
+                .flat_map(|it| it.writes.latest())
+                .map(|dot| causal_pair(cluster, dot))
+                .collect()
+        }
+        Reply::Strong(StrongReply::Written { revision: written, .. }) => {
+            vec![revision(written.0)]
+        }
+        Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
+            vec![revision(record.revision.0)]
+        }
+        _ => Vec::new(),
     }
+}
 
-    fn causal_pair(&self, CausalDot { actor, counter }: CausalDot) -> (String, u64) {
-        let writes_as = |node: &u16| {
-            self.world.layout().and_then(|it| it.causal.actor(self.world.node_id(*node)))
-                == Some(actor.usual())
-        };
-        let Actor { generation, span, replica } = actor;
-        let earlier = || format!("old {}.{}.{replica}", generation.0, span.start);
-        let current = |node| match actor == actor.usual() {
-            true => name(node),
-            false => format!("{}.{replica}", name(node)),
-        };
-        (self.nodes().find(writes_as).map_or_else(earlier, current), counter)
-    }
+fn pair(cluster: &Cluster, dot: Dot) -> (String, u64) {
+    let mut members = cluster.world.layout().into_iter().flat_map(|layout| layout.members.values());
+    let member = members.find(|member| member.incarnation == dot.actor);
+    // A data folder that is gone has no name any more.
+    (
+        member
+            .map_or_else(|| dot.actor.to_string().chars().take(4).collect(), |it| it.name.clone()),
+        dot.counter,
+    )
+}
+
+fn causal_pair(cluster: &Cluster, CausalDot { actor, counter }: CausalDot) -> (String, u64) {
+    let writes_as = |node: &u16| {
+        cluster.world.layout().and_then(|it| it.causal.actor(cluster.world.node_id(*node)))
+            == Some(actor.usual())
+    };
+    let Actor { generation, span, replica } = actor;
+    let earlier = || format!("old {}.{}.{replica}", generation.0, span.start);
+    let current = |node| match actor == actor.usual() {
+        true => name(node),
+        false => format!("{}.{replica}", name(node)),
+    };
+    (cluster.nodes().find(writes_as).map_or_else(earlier, current), counter)
 }
 
 fn revision(number: u64) -> (String, u64) {

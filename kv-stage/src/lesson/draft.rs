@@ -6,7 +6,7 @@ use kv_sim::action::command::quoted;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, ClientOperation, NetworkConfig, Run, TimedAction};
 
-use crate::stage::CLIENTS_MAX;
+use crate::parts::clients::CLIENTS_MAX;
 
 const CLIENTS: [&str; CLIENTS_MAX] = ["phone", "laptop", "tablet", "watch"];
 /// The clients of the page have numbers from this one on.

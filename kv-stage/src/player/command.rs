@@ -1,14 +1,21 @@
-//! The commands that take time, or that stand for several others.
+//! Carries out an [`Instruction`], which may take many frames.
+
+use std::rc::Rc;
 
 use kv_core::hash;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::ActionRefused;
-use kv_sim::action::command::{duration, node_of};
+use kv_sim::action::command::{duration, number};
 use kv_sim::config::refuse;
 
+use super::attack::{Attack, Search, script};
+use super::instruction::Instruction;
+use super::queue::Queue;
 use super::{Player, Progress};
+use crate::news::headline;
+use crate::scene::{Phase, Tone};
 use crate::stage::Stage;
-use crate::words::{first_word, name};
+use crate::words::{count, name, pairs};
 
 /// When a script ends at the latest: after a day.
 const END: Mono = Mono(86_400_000_000);
@@ -18,46 +25,33 @@ const HURRY: (Micros, u32) = (Micros::from_millis(100), 600);
 impl Player {
     /// Carries out a command, or goes on with it. It was first tried at `since`.
     pub(super) fn carry_out(&mut self, line: &str, since: Mono) -> Result<Progress, ActionRefused> {
-        let (word, rest) = first_word(line);
-        let arguments: Vec<&str> = rest.split_whitespace().collect();
         let stage = &mut self.stage;
-        match (word, arguments.as_slice()) {
-            ("cluster", _) => {
-                return Ok(Progress::Becomes(vec![
-                    format!("begin {rest}"),
-                    "hurry until ready".into(),
-                ]));
+        match Instruction::parse(line)? {
+            Instruction::Cluster(pairs) => {
+                let commands = vec![format!("begin {pairs}"), "hurry until ready".into()];
+                return Ok(Progress::Becomes(commands));
             }
-            ("begin", _) => {
-                let (frame, pins) = (stage.frame, std::mem::take(&mut stage.pins));
-                *stage = Stage::new(rest)?;
-                (stage.frame, stage.pins) = (frame, pins);
+            Instruction::Begin(pairs) => stage.replace(pairs)?,
+            Instruction::Name { roles, order, among } => self.name_nodes(&roles, order, among)?,
+            Instruction::Run(span) => return run(stage, since, span),
+            Instruction::Hurry(condition) => hurry(stage, condition)?,
+            Instruction::Until(it) if !stage.conditions().holds(it)? => return Ok(Progress::Waits),
+            Instruction::Check(it) if !stage.conditions().holds(it)? => {
+                return refuse(format!("`{it}` is false. {}", headline(&stage.sight(), false).0));
             }
-            ("name", [roles @ .., "by", order]) => self.name_nodes(roles, order, None)?,
-            ("name", [roles @ .., "by", order, "among", nodes]) => {
-                self.name_nodes(roles, order, Some(nodes))?;
+            Instruction::Until(_) | Instruction::Check(_) => {}
+            Instruction::Fail(text) => self.fail_if(text)?,
+            Instruction::Attack(pairs) => return self.go_on_attacking(pairs),
+            Instruction::Fault { node, fault, file } => {
+                return Ok(Progress::Becomes(stage.preparation(node, fault, &file)?));
             }
-            ("run", [span]) => return run(stage, since, span),
-            ("hurry", ["until", ..]) => hurry(stage, first_word(rest).1)?,
-            ("until", _) if !stage.holds(rest)? => return Ok(Progress::Waits),
-            ("check", _) if !stage.holds(rest)? => {
-                return refuse(format!("`{rest}` is false. {}", stage.headline(false).0));
+            Instruction::Provoke(node, fault) => {
+                return Ok(Progress::Becomes(stage.provoke(node, fault)));
             }
-            ("until" | "check", _) => {}
-            ("fail", _) => self.fail_if(rest)?,
-            ("attack", _) => return self.go_on_attacking(rest),
-            ("fault", [node, fault, file @ ..]) => {
-                return Ok(Progress::Becomes(stage.preparation(
-                    node_of(node)?,
-                    fault,
-                    &file.concat(),
-                )?));
+            Instruction::Other(word) if stage.sight().clients.is_repeating(word) => {
+                return Ok(Progress::Waits);
             }
-            ("provoke", [node, fault]) => {
-                return Ok(Progress::Becomes(stage.provoke(node_of(node)?, fault)?));
-            }
-            _ if stage.is_repeating(word.trim_end_matches(':')) => return Ok(Progress::Waits),
-            _ => stage.act(line)?,
+            Instruction::Other(_) => stage.act(line)?,
         }
         Ok(Progress::Done)
     }
@@ -71,7 +65,7 @@ impl Player {
         let names = nodes_by(&self.stage, order)?.into_iter().map(name);
         let names =
             names.filter(|name| among.is_none_or(|all| all.split('-').any(|it| it == name)));
-        roles.iter().zip(names).for_each(|(role, name)| self.assign(role, name));
+        roles.iter().zip(names).for_each(|(role, name)| self.roles.assign(role, name));
         Ok(())
     }
 
@@ -83,11 +77,61 @@ impl Player {
         let Some((sentence, condition)) = line.split_once('|') else {
             return refuse("`fail` needs a condition, as in `fail A read was stale. | stale`");
         };
-        if self.stage.holds(condition)? {
-            contest.result = Some(sentence.trim().into());
-            self.queue.clear();
+        if self.stage.conditions().holds(condition)? {
+            contest.decide(sentence.trim().into());
+            self.queue = Queue::default();
         }
         Ok(())
+    }
+
+    fn go_on_attacking(&mut self, text: &str) -> Result<Progress, ActionRefused> {
+        if let Some(attack) = self.survived.take().filter(|_| text.is_empty()) {
+            self.stage.tell_of_survival(attack.sentence(), &attack.why_survived());
+            return Ok(Progress::Done);
+        }
+        let mut attack = match (self.attack.take(), pairs(text)?.as_slice()) {
+            (Some(attack), _) => Attack::clone(&attack),
+            (None, [("runs", runs)]) => Attack::new(number(runs)?),
+            (None, _) => {
+                return refuse("an attack needs its number of runs, as in `attack runs=20`");
+            }
+        };
+        self.stage.complete_cast()?;
+        Ok(match attack.go_on(&self.stage.sight(), &|moves| self.try_moves(moves)) {
+            Search::GoesOn => {
+                self.attack = Some(Rc::new(attack));
+                Progress::Works
+            }
+            Search::Found(moves) => {
+                self.roles.assign("moves", count(moves.len() as u64, "move"));
+                Progress::Becomes(script(&moves).collect())
+            }
+            Search::Survived(round) => {
+                self.survived = Some(attack);
+                Progress::Becomes(script(&round).chain(["attack".into()]).collect())
+            }
+        })
+    }
+
+    /// Plays moves on a copy of the stage. Returns those up to the first stale read, if there is one.
+    fn try_moves(&self, mut moves: Vec<String>) -> Option<Vec<String>> {
+        let mut trial = Self { phase: Phase::Free, queue: Queue::default(), ..self.clone() };
+        trial.stage.begin_trial();
+        for played in 1..=moves.len() {
+            trial.queue.prepend(0, script(&moves[played - 1..played]).collect());
+            while !trial.follow_commands().ok()? {}
+            let client = moves[played - 1]
+                .split_once(':')
+                .and_then(|(name, _)| trial.stage.sight().clients.index_of(name).ok());
+            if client
+                .and_then(|it| trial.stage.sight().clients[it].told())
+                .is_some_and(|word| word.tone == Tone::Old)
+            {
+                moves.truncate(played);
+                return Some(moves);
+            }
+        }
+        None
     }
 }
 
@@ -104,18 +148,18 @@ fn run(stage: &Stage, since: Mono, span: &str) -> Result<Progress, ActionRefused
     if until > END {
         return refuse("a lesson can last at most one simulated day");
     }
-    Ok(if stage.world.now() < until { Progress::WaitsUntil(until) } else { Progress::Done })
+    Ok(if stage.world().now() < until { Progress::WaitsUntil(until) } else { Progress::Done })
 }
 
 /// A random number that follows from the seed of the cluster.
 fn chance(stage: &Stage, at: Mono, draw: u16) -> u64 {
-    hash::of_value(&(stage.world.config().seed, at, draw))
+    hash::of_value(&(stage.world().config().seed, at, draw))
 }
 
 /// Lets time pass within one frame until a condition holds.
 fn hurry(stage: &mut Stage, condition: &str) -> Result<(), ActionRefused> {
     for _ in 0..HURRY.1 {
-        if stage.holds(condition)? {
+        if stage.conditions().holds(condition)? {
             return Ok(());
         }
         stage.skip(HURRY.0);
@@ -125,17 +169,17 @@ fn hurry(stage: &mut Stage, condition: &str) -> Result<(), ActionRefused> {
 
 /// All nodes, in an order by which a script can name them.
 fn nodes_by(stage: &Stage, order: &str) -> Result<Vec<u16>, ActionRefused> {
-    let owners = stage.owners();
+    let owners = stage.cluster().owners();
     let rank = |node: u16| match order {
         "owner" => Ok(u64::from(!owners.contains(&node))),
-        "chance" => Ok(chance(stage, stage.world.now(), node)),
+        "chance" => Ok(chance(stage, stage.world().now(), node)),
         // A leader has no timer, and comes first.
-        "timer" => Ok(stage
-            .group(node)
-            .map_or(u64::MAX, |group| stage.time_left(node, &group).map_or(0, |left| left.0 + 1))),
+        "timer" => Ok(stage.cluster().group(node).map_or(u64::MAX, |group| {
+            stage.cluster().time_left(node, &group).map_or(0, |left| left.0 + 1)
+        })),
         _ => refuse(format!("nodes can be named by owner, timer or chance, not by {order}")),
     };
-    let ranked = stage.nodes().map(|node| Ok((rank(node)?, node)));
+    let ranked = stage.cluster().nodes().map(|node| Ok((rank(node)?, node)));
     let mut ranked = ranked.collect::<Result<Vec<_>, ActionRefused>>()?;
     ranked.sort_unstable();
     Ok(ranked.into_iter().map(|(_, node)| node).collect())

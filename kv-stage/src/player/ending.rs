@@ -5,8 +5,10 @@ use kv_sim::action::command::node_of;
 
 use super::Player;
 use crate::lesson::{LessonError, Line};
+use crate::news::headline;
+use crate::parts::setup::Extra;
+use crate::reasons::client_questions;
 use crate::scene::{Phase, Question, Subject, Text};
-use crate::stage::Extra;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Ending {
@@ -27,13 +29,14 @@ impl Player {
         let (step, changed) = (self.current(), self.is_changed());
         let check = |line: &Line, expected: bool, what: &str| {
             let condition = self.fill_in(&line.text);
-            match self.stage.holds(&condition) {
+            match self.stage.conditions().holds(&condition) {
                 Ok(holds) if holds == expected || changed => Ok(holds),
                 Ok(holds) => {
                     let news = self
                         .stage
+                        .conditions()
                         .outcome(&condition)
-                        .unwrap_or_else(|| self.stage.headline(false).0);
+                        .unwrap_or_else(|| headline(&self.stage.sight(), false).0);
                     Err(line.blame(&ActionRefused(format!(
                         "{what}, but `{condition}` is {holds}. {news}"
                     ))))
@@ -61,13 +64,13 @@ impl Player {
         let is_proven =
             !proofs.is_empty() && proofs.iter().all(|(_, holds)| *holds) && !self.is_derailed;
         let subject = proofs.first().map(|(line, _)| self.fill_in(&line.text)).unwrap_or_default();
-        let sentence = self.stage.outcome(&subject);
+        let sentence = self.stage.conditions().outcome(&subject);
         Ok(Ending {
             happened,
             held: is_proven || !changed,
             changed,
             sentence,
-            frame: self.stage.frame,
+            frame: self.stage.frame(),
         })
     }
 
@@ -80,29 +83,35 @@ impl Player {
     /// The sentence below the stage, and the slider that it is about.
     pub(crate) fn sentence(&self) -> (String, Option<&'static str>) {
         let is_latest = |ending: &&std::rc::Rc<Ending>| {
-            self.stage.story.entries.last().is_none_or(|entry| entry.mark.frame < ending.frame)
+            self.stage
+                .sight()
+                .story
+                .entries()
+                .last()
+                .is_none_or(|entry| entry.mark.frame < ending.frame)
         };
         let own = match (&self.attack, self.phase) {
             (Some(attack), _) => Some(attack.sentence()),
-            (None, Phase::Free) => self.stage.verdict_on_twin(),
+            (None, Phase::Free) => self.stage.twins().map(|twins| twins.verdict()),
             (None, _) => {
                 self.ending.as_ref().filter(is_latest).and_then(|ending| ending.sentence.clone())
             }
         };
         own.map_or_else(
-            || self.stage.headline(self.phase == Phase::Free),
+            || headline(&self.stage.sight(), self.phase == Phase::Free),
             |sentence| (sentence, None),
         )
     }
 
     /// A question for each client that has cause to wonder, or else one about the latest mark.
     pub(crate) fn questions(&self) -> Vec<Question> {
-        let latest = self.stage.story.entries.last().map(|entry| entry.mark.number);
-        let mark = self
-            .stage
-            .headline_mark(self.phase == Phase::Free)
+        let latest = self.stage.sight().story.entries().last().map(|entry| entry.mark.number);
+        let told =
+            self.stage.sight().story.news(self.stage.world().now(), self.phase == Phase::Free);
+        let mark = told
+            .map(|entry| entry.mark.number)
             .or_else(|| latest.filter(|_| self.phase != Phase::Free));
-        match self.stage.client_questions() {
+        match client_questions(&self.stage.sight()) {
             none if none.is_empty() => mark
                 .map(|mark| Question { label: "Why?".into(), subject: Subject::Mark(mark) })
                 .into_iter()
@@ -128,7 +137,7 @@ impl Player {
             button: self.fill_in(&step.button),
             target: crashed
                 .and_then(|node| node_of(&self.fill_in(node)).ok())
-                .filter(|node| self.phase == Phase::Asking && self.stage.world.is_up(*node)),
+                .filter(|node| self.phase == Phase::Asking && self.stage.world().is_up(*node)),
             explanation: ending
                 .filter(|it| !it.changed)
                 .map_or_else(Vec::new, |_| all(&step.explanation)),
@@ -140,10 +149,10 @@ impl Player {
                 .and_then(|_| self.lesson.references.clone()),
             difference: String::new(),
             changed: ending.map_or_else(|| self.is_changed(), |ending| ending.changed),
-            sliders: self.stage.setup.sliders.clone(),
-            view: self.stage.setup.view,
-            diagram_first: self.stage.has(Extra::Diagram),
-            filters: self.stage.has(Extra::Filters),
+            sliders: self.stage.cluster().setup.sliders.clone(),
+            view: self.stage.cluster().setup.view,
+            diagram_first: self.stage.cluster().has(Extra::Diagram),
+            filters: self.stage.cluster().has(Extra::Filters),
         }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct Branch {
 impl Branch {
     pub(super) fn new(beginning: &Player, inputs: Vec<Input>, length: u32) -> Self {
         let mut history = History::default();
-        history.follow(&beginning.stage.world);
+        history.follow(beginning.stage().world());
         let checkpoints = vec![Rc::new(beginning.clone())];
         Self {
             inputs,
@@ -51,21 +51,21 @@ impl Branch {
 
     /// A branch whose checkpoints are known. The last one is its end.
     pub(super) fn played(checkpoints: &[Rc<Player>], inputs: Vec<Input>) -> Self {
-        let length = checkpoints.last().map_or(0, |last| last.stage.frame);
+        let length = checkpoints.last().map_or(0, |last| last.stage().frame());
         Self { checkpoints: checkpoints.into(), ..Self::new(&checkpoints[0], inputs, length) }
     }
 
     /// A branch with the same past as this player, and no future yet.
     pub(super) fn fork(&self, player: &Player) -> Self {
-        let (frame, now) = (player.stage.frame, player.stage.world.now());
+        let (frame, now) = (player.stage().frame(), player.stage().world().now());
         Self {
-            inputs: self.inputs[..player.given].to_vec(),
+            inputs: self.inputs[..player.given()].to_vec(),
             from: frame,
             length: frame,
             checkpoints: self
                 .checkpoints
                 .iter()
-                .filter(|it| it.stage.frame <= frame)
+                .filter(|it| it.stage().frame() <= frame)
                 .cloned()
                 .collect(),
             spacing: self.spacing,
@@ -77,10 +77,10 @@ impl Branch {
 
     /// Notes a frame that was played.
     pub(super) fn follow(&mut self, player: &Player) {
-        self.length = self.length.max(player.stage.frame);
-        if player.stage.frame > self.followed {
-            self.followed = player.stage.frame;
-            self.history.follow(&player.stage.world);
+        self.length = self.length.max(player.stage().frame());
+        if player.stage().frame() > self.followed {
+            self.followed = player.stage().frame();
+            self.history.follow(player.stage().world());
             self.history.keep_latest(OPERATIONS_MAX);
         }
     }
@@ -93,19 +93,21 @@ impl Branch {
 
     /// The last checkpoint up to a frame.
     pub(super) fn checkpoint(&self, frame: u32) -> &Player {
-        &self.checkpoints[self.checkpoints.partition_point(|it| it.stage.frame <= frame).max(1) - 1]
+        &self.checkpoints
+            [self.checkpoints.partition_point(|it| it.stage().frame() <= frame).max(1) - 1]
     }
 
     pub(super) fn is_due(&self, player: &Player) -> bool {
-        player.stage.frame >= self.checkpoint(player.stage.frame).stage.frame + self.spacing
+        player.stage().frame()
+            >= self.checkpoint(player.stage().frame()).stage().frame() + self.spacing
     }
 
     /// Keeps a player as a checkpoint, in place of any of the same frame but the first.
     pub(super) fn keep(&mut self, player: &Player) {
-        let frame = player.stage.frame;
+        let frame = player.stage().frame();
         if frame > 0 {
-            self.checkpoints.retain(|it| it.stage.frame != frame);
-            let place = self.checkpoints.partition_point(|it| it.stage.frame < frame);
+            self.checkpoints.retain(|it| it.stage().frame() != frame);
+            let place = self.checkpoints.partition_point(|it| it.stage().frame() < frame);
             self.checkpoints.insert(place, Rc::new(player.clone()));
         }
     }
@@ -122,7 +124,7 @@ impl Branch {
         let known = self
             .violations
             .iter()
-            .find(|(of, it)| *of == property && it.at <= player.stage.world.now());
+            .find(|(of, it)| *of == property && it.at <= player.stage().world().now());
         let verdict = match known {
             Some((_, violation)) => return (Verdict::Wrong(violation.clone()), checked),
             None if history.is_complete() || property.allows_partial_history() => {
@@ -140,7 +142,7 @@ impl Branch {
     }
 
     fn history_of(&self, player: &Player) -> History {
-        let world = &player.stage.world;
+        let world = player.stage().world();
         let end = world.operations().last().map_or(0, |record| record.number + 1);
         let mut history = self.history.until(world.now(), end);
         history.follow(world);
@@ -153,7 +155,7 @@ pub(super) fn thin_out(branches: &mut [Branch]) {
     loop {
         let all = || branches.iter().flat_map(|branch| &branch.checkpoints);
         let weight = |player: &Rc<Player>| {
-            player.stage.world.weight() * (1 + usize::from(player.stage.twin.is_some()))
+            player.stage().world().weight() * (1 + usize::from(player.stage().twins().is_some()))
         };
         if all().count() <= CHECKPOINTS_MAX.0
             && all().map(weight).sum::<usize>() <= CHECKPOINTS_MAX.1

@@ -4,7 +4,7 @@
 //! left out for good. Each of the others is needed for this outcome.
 
 use super::{Goal, Input, Tape};
-use crate::stage::{Knob, Pin};
+use crate::parts::knobs::{Knob, Pin};
 use crate::words::listed;
 
 const PREFIX: &str = "The lesson’s conclusion does not apply to this run, because";
@@ -22,7 +22,7 @@ impl Tape {
     pub(super) fn find_difference(&self) -> String {
         let inputs = self
             .player
-            .changes
+            .changes()
             .iter()
             .map(|(number, clause)| Change::Input(*number, clause.clone()));
         let all: Vec<Change> = self.pins.iter().cloned().map(Change::Pin).chain(inputs).collect();
@@ -64,7 +64,7 @@ impl Tape {
             return false;
         }
         trial.goal = Some(Goal::Outcome(0));
-        while trial.player.ending.is_none() && trial.work() == Ok(true) {}
+        while !trial.player.has_ended() && trial.work() == Ok(true) {}
         trial.player.is_refuted()
     }
 }

@@ -78,8 +78,36 @@ const NATIVE: [(&str, &[Level]); 4] = [
 /// The crates that `service` in kv-native must not use, nor their companions such as `http_body`.
 const HTTP: [&str; 6] = ["axum", "http", "hyper", "tonic", "tower", "ureq"];
 
+/// The same as [`NATIVE`], for kv-stage.
+const STAGE: [(&str, &[Level]); 3] = [
+    (
+        "crate",
+        &[
+            Ordered(&["scene", "words", "parts"]),
+            Independent(&["command", "lesson", "sight"]),
+            // These only read a stage.
+            Independent(&["details", "diagram", "moves", "picture", "why"]),
+            Ordered(&["reasons", "news", "measure", "twin", "condition"]),
+            // These change it.
+            Ordered(&["stage", "player", "tape", "challenge"]),
+        ],
+    ),
+    (
+        "crate::parts",
+        &[
+            Ordered(&["setup", "cluster", "copies"]),
+            Independent(&["explanation", "faults", "finding", "gate", "knobs", "pace"]),
+            Ordered(&["answer"]),
+            Independent(&["clients", "members", "meter", "story"]),
+            Ordered(&["labels", "messages"]),
+            Independent(&["checkers", "sliders"]),
+        ],
+    ),
+    ("crate::why", &[Ordered(&["trace", "obstacles", "actions", "delays", "answers", "events"])]),
+];
+
 /// Items that `lib.rs` and `model.rs` themselves provide. All modules may use them.
-const ROOT: [&str; 2] = ["BUILD", "Keyspace"];
+const ROOT: [&str; 3] = ["BUILD", "build", "Keyspace"];
 
 /// The folder whose modules have levels of their own.
 const MODEL: &str = "model";
@@ -91,6 +119,7 @@ pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
     let (tables, file): (&[(&str, &[Level])], _) = match source.path.split_once("/src/") {
         Some(("kv-core", file)) => (&[("crate", &CORE)], file),
         Some(("kv-native", file)) => (&NATIVE, file),
+        Some(("kv-stage", file)) => (&STAGE, file),
         _ => return Ok(Vec::new()),
     };
     // Test modules in their own files are exempt too.

@@ -17,26 +17,40 @@ use kv_core::model::version::Object;
 use kv_core::strong;
 use kv_sim::InFlight;
 
-use super::messages::{Messages, ShownRequest};
-use super::{Client, Extra, Stage, outcome_word};
+use super::answer::outcome_word;
+use super::clients::Client;
+use super::cluster::Cluster;
+use super::setup::Extra;
 use crate::scene::{Tone, Word};
 use crate::words::{count, joined, membership, text};
 
 /// How many requests are remembered, to recognize their answers.
 const REQUESTS_MAX: usize = 32;
 
+/// A message that was shown, and whose answer will be.
+#[derive(Clone, Debug)]
+pub(super) struct ShownRequest {
+    link: (u16, u16),
+    /// For an entry of a Raft log, its index.
+    correlation: CorrelationId,
+    key: Bytes,
+    /// A write and the read with which it begins have the same correlation id.
+    is_read: bool,
+}
+
 /// Finds the word for one message.
 pub(super) struct Labeller<'a> {
-    pub(super) stage: &'a Stage,
-    pub(super) messages: &'a mut Messages,
+    pub(super) cluster: &'a Cluster,
+    pub(super) clients: &'a [Client],
+    pub(super) requests: &'a mut Vec<ShownRequest>,
     pub(super) info: &'a InFlight,
 }
 
 impl Labeller<'_> {
     pub(super) fn word(&mut self, message: &Message) -> Option<Word> {
-        match (message, self.stage.setup.keyspace) {
+        match (message, self.cluster.setup.keyspace) {
             (Message::Gossip(GossipMessage::Heartbeats { .. }), _) => {
-                self.stage.has(Extra::Heartbeats).then(|| Tone::Plain.word("alive"))
+                self.cluster.has(Extra::Heartbeats).then(|| Tone::Plain.word("alive"))
             }
             (Message::Raft(all), Keyspace::Strong) => all.iter().find_map(|it| self.raft(it)),
             (Message::Strong(all), Keyspace::Strong) => all.iter().find_map(|it| self.strong(it)),
@@ -58,14 +72,14 @@ impl Labeller<'_> {
             }
             // A write begins with a read too, which would only distract.
             EventualMessage::Fetch { correlation, key, .. }
-                if self.stage.clients.iter().any(Client::is_reading) =>
+                if self.clients.iter().any(Client::is_reading) =>
             {
                 self.ask(*correlation, key)?;
                 Some(question(key))
             }
             EventualMessage::Fetched { correlation, object: Ok(object), .. } => {
                 let key = self.answer(*correlation)?;
-                Some(joined(object.iter().flat_map(|it| self.stage.values(&key, it)).collect()))
+                Some(joined(object.iter().flat_map(|it| self.cluster.values(&key, it)).collect()))
             }
             EventualMessage::FetchedEqual { correlation, .. } => {
                 self.answer(*correlation)?;
@@ -91,14 +105,11 @@ impl Labeller<'_> {
     }
 
     fn repair(&mut self, message: &AntiEntropy) -> Option<Word> {
-        if let AntiEntropy::Versions(versions) = message {
-            self.messages.keys_listed += versions.objects.len() as u64;
-        }
-        let compares = self.stage.has(Extra::Comparisons);
-        let lists = compares || self.stage.has(Extra::Hints);
+        let compares = self.cluster.has(Extra::Comparisons);
+        let lists = compares || self.cluster.has(Extra::Hints);
         Some(Tone::Plain.word(match message {
             AntiEntropy::Objects(objects) => {
-                let (key, object) = objects.iter().find(|(key, _)| self.stage.shows(key))?;
+                let (key, object) = objects.iter().find(|(key, _)| self.cluster.shows(key))?;
                 return Some(self.save(key, object));
             }
             AntiEntropy::Roots(roots) if compares => count(roots.len() as u64, "fingerprint"),
@@ -106,7 +117,7 @@ impl Labeller<'_> {
                 format!("{} finer ones", hashes.len())
             }
             AntiEntropy::Versions(versions) if lists => {
-                if !compares && !versions.objects.iter().any(|(key, _)| self.stage.shows(key)) {
+                if !compares && !versions.objects.iter().any(|(key, _)| self.cluster.shows(key)) {
                     return None;
                 }
                 match versions.objects.as_slice() {
@@ -115,7 +126,7 @@ impl Labeller<'_> {
                 }
             }
             AntiEntropy::Missing { keys, .. } if lists => {
-                match keys.iter().find(|key| compares || self.stage.shows(key)) {
+                match keys.iter().find(|key| compares || self.cluster.shows(key)) {
                     Some(key) => format!("send {}", text(key)),
                     None if compares => "ok".into(),
                     None => return None,
@@ -126,10 +137,10 @@ impl Labeller<'_> {
     }
 
     fn raft(&mut self, message: &RaftMessage) -> Option<Word> {
-        let is_shown = || self.stage.group_id() == Some(message.group);
+        let is_shown = || self.cluster.group_id() == Some(message.group);
         let word = match &message.body {
             RaftBody::Append { entries, .. } => {
-                let shows_all = self.stage.has(Extra::Entries) && is_shown() && !self.info.lost;
+                let shows_all = self.cluster.has(Extra::Entries) && is_shown() && !self.info.lost;
                 let labels = entries.iter().filter_map(|entry| match &entry.payload {
                     Payload::Empty if shows_all => Some("elected".into()),
                     Payload::Membership(members) if shows_all => Some(membership(members)),
@@ -180,7 +191,7 @@ impl Labeller<'_> {
     fn causal(&mut self, message: &CausalMessage) -> Option<Word> {
         match message {
             CausalMessage::Updates(updates) => {
-                let shown = updates.iter().filter(|update| self.stage.shows(&update.key));
+                let shown = updates.iter().filter(|update| self.cluster.shows(&update.key));
                 in_order(shown.filter_map(|update| update.version.value.as_deref().map(text)))
             }
             CausalMessage::Forward { correlation, request, .. } => {
@@ -195,7 +206,7 @@ impl Labeller<'_> {
             CausalMessage::Answer { correlation, .. } => {
                 self.answer(*correlation).map(|_| Tone::Plain.word("answer"))
             }
-            CausalMessage::Have(..) if self.stage.world.causal_held(self.info.from) > 0 => {
+            CausalMessage::Have(..) if self.cluster.world.causal_held(self.info.from) > 0 => {
                 Some(Tone::Plain.word("what did I miss?"))
             }
             _ => None,
@@ -217,17 +228,17 @@ impl Labeller<'_> {
     }
 
     fn save(&self, key: &[u8], object: &Object) -> Word {
-        let Word { text, tone } = joined(self.stage.values(key, object));
+        let Word { text, tone } = joined(self.cluster.values(key, object));
         tone.word(if object.is_live() { format!("save {text}") } else { "delete".into() })
     }
 
     /// Remembers a request, if it is to be shown: it concerns a key that is shown, and is not merely
     /// another attempt that will be lost.
     fn ask(&mut self, correlation: CorrelationId, key: &Bytes) -> Option<()> {
-        let (link, requests) = ((self.info.from, self.info.to), &mut self.messages.requests);
+        let (link, requests) = ((self.info.from, self.info.to), &mut *self.requests);
         let is_repeated =
             requests.iter().any(|it| (it.link, it.correlation) == (link, correlation));
-        if !self.stage.shows(key) || (is_repeated && self.info.lost) {
+        if !self.cluster.shows(key) || (is_repeated && self.info.lost) {
             return None;
         }
         requests.insert(
@@ -245,7 +256,7 @@ impl Labeller<'_> {
 
     /// The key of the request that this message answers, if that was shown.
     fn answer(&mut self, correlation: CorrelationId) -> Option<Bytes> {
-        let (link, requests) = ((self.info.to, self.info.from), &mut self.messages.requests);
+        let (link, requests) = ((self.info.to, self.info.from), &mut *self.requests);
         let wanted = (link, correlation, self.info.kind == "fetched");
         let index =
             requests.iter().position(|it| (it.link, it.correlation, it.is_read) == wanted)?;

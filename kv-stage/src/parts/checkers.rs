@@ -15,7 +15,8 @@ use kv_sim::checker::Property;
 use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, History};
 
-use super::Stage;
+use super::cluster::Cluster;
+use super::messages::Messages;
 use crate::words::{name, names, text};
 
 const ELECTION_SAFETY: &str = "election_safety";
@@ -35,41 +36,43 @@ pub(crate) struct Checkers {
     committed: BTreeMap<Term, EntryId>,
 }
 
-impl Stage {
-    /// The evidence against a property; `None` if it has held so far.
-    pub(super) fn violation(&self, property: &str) -> Result<Option<&String>, ActionRefused> {
-        let is_own = [ELECTION_SAFETY, LEADER_COMPLETENESS, DURABILITY].contains(&property);
-        match &self.checkers {
-            _ if !is_own && Property::of_name(property).is_none() => {
-                refuse(format!("there is no checker named {property}"))
-            }
-            Some(checkers) => Ok(checkers.broken.get(property)),
-            None => refuse("checkers run only during the moves and the attacks of a challenge"),
+/// The evidence against a property; `None` if it has held so far.
+pub(crate) fn violation<'a>(
+    checkers: Option<&'a Checkers>,
+    property: &str,
+) -> Result<Option<&'a String>, ActionRefused> {
+    let is_own = [ELECTION_SAFETY, LEADER_COMPLETENESS, DURABILITY].contains(&property);
+    match checkers {
+        _ if !is_own && Property::of_name(property).is_none() => {
+            refuse(format!("there is no checker named {property}"))
         }
-    }
-
-    pub(super) fn run_checkers(&mut self) {
-        let now = (self.world.steps(), self.world.actions().len());
-        let Some(mut checkers) = self.checkers.take_if(|it| it.checked != now) else { return };
-        checkers.checked = now;
-        checkers.check_history(self);
-        match self.setup.keyspace {
-            Keyspace::Eventual => checkers.check_durability(self),
-            Keyspace::Strong => checkers.check_raft(self),
-            Keyspace::Causal => {}
-        }
-        self.checkers = Some(checkers);
+        Some(checkers) => Ok(checkers.broken.get(property)),
+        None => refuse("checkers run only during the moves and the attacks of a challenge"),
     }
 }
 
 impl Checkers {
-    fn check_history(&mut self, stage: &Stage) {
-        let ended = stage.world.operations().filter(|it| it.outcome.is_some()).count();
+    /// Checks all properties, unless nothing has happened since the last call.
+    pub(crate) fn check(&mut self, cluster: &Cluster, messages: &Messages) {
+        let now = (cluster.world.steps(), cluster.world.actions().len());
+        if std::mem::replace(&mut self.checked, now) == now {
+            return;
+        }
+        self.check_history(cluster);
+        match cluster.setup.keyspace {
+            Keyspace::Eventual => self.check_durability(cluster, messages),
+            Keyspace::Strong => self.check_raft(cluster),
+            Keyspace::Causal => {}
+        }
+    }
+
+    fn check_history(&mut self, cluster: &Cluster) {
+        let ended = cluster.world.operations().filter(|it| it.outcome.is_some()).count();
         if std::mem::replace(&mut self.ended, ended) == ended {
             return;
         }
         let mut history = History::default();
-        history.follow(&stage.world);
+        history.follow(&cluster.world);
         let can_check = |it: &Property| history.is_complete() || it.allows_partial_history();
         for property in Property::ALL.into_iter().filter(can_check) {
             if let Some(violation) = property.check(&history.operations(property)).violation() {
@@ -79,9 +82,9 @@ impl Checkers {
         }
     }
 
-    fn check_durability(&mut self, stage: &Stage) {
-        let (world, key) = (&stage.world, stage.key());
-        if stage.messages.under_way.iter().any(|(info, _)| !info.lost) {
+    fn check_durability(&mut self, cluster: &Cluster, messages: &Messages) {
+        let (world, key) = (&cluster.world, cluster.key());
+        if messages.under_way().iter().any(|(info, _)| !info.lost) {
             return;
         }
         for record in world.operations().filter(|it| it.operation.key() == key) {
@@ -96,7 +99,8 @@ impl Checkers {
             };
             let would_start_with_it =
                 |node| !world.is_up(node) && world.is_on_disk(node, key, *dot);
-            if !stage.nodes().any(is_running_with_it) && !stage.nodes().any(would_start_with_it) {
+            if !cluster.nodes().any(is_running_with_it) && !cluster.nodes().any(would_start_with_it)
+            {
                 let evidence =
                     format!("“{}” was saved, but no server has it any more.", text(value));
                 self.report(DURABILITY, evidence);
@@ -104,10 +108,10 @@ impl Checkers {
         }
     }
 
-    fn check_raft(&mut self, stage: &Stage) {
-        let Some(id) = stage.group_id() else { return };
-        for node in stage.nodes() {
-            let Some(group) = stage.world.node(node).and_then(|it| it.raft_group(id)) else {
+    fn check_raft(&mut self, cluster: &Cluster) {
+        let Some(id) = cluster.group_id() else { return };
+        for node in cluster.nodes() {
+            let Some(group) = cluster.world.node(node).and_then(|it| it.raft_group(id)) else {
                 continue;
             };
             let (view, log) = (group.view(), group.log());

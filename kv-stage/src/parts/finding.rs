@@ -52,17 +52,17 @@ pub(crate) fn is_read(record: &OperationRecord) -> bool {
 }
 
 /// A write that an answer should have included.
-pub(super) struct MissedWrite<'a> {
+pub(crate) struct MissedWrite<'a> {
     /// `None` for a delete.
-    pub(super) value: Option<&'a Bytes>,
+    pub(crate) value: Option<&'a Bytes>,
     /// The write itself, or a read that returned it.
-    pub(super) witness: &'a OperationRecord,
+    pub(crate) witness: &'a OperationRecord,
     /// When the witness was answered.
-    pub(super) known: Mono,
+    pub(crate) known: Mono,
 }
 
 /// The latest acknowledged write that a read misses, or else one that an earlier read has returned.
-pub(super) fn missed_write<'a>(
+pub(crate) fn missed_write<'a>(
     world: &'a World,
     record: &OperationRecord,
 ) -> Option<MissedWrite<'a>> {
@@ -127,7 +127,7 @@ pub(crate) fn sources(record: &OperationRecord) -> Vec<NodeId> {
 }
 
 /// The receipt of an operation that a quorum has answered.
-pub(super) fn receipt(record: &OperationRecord) -> Option<&Receipt> {
+pub(crate) fn receipt(record: &OperationRecord) -> Option<&Receipt> {
     match &record.outcome {
         Some((
             _,

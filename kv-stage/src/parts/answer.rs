@@ -9,9 +9,10 @@ use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
 use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
-use super::Stage;
+use super::cluster::Cluster;
+use super::explanation::Explanation;
+use super::finding::{Finding, finding, is_read, sources};
 use crate::scene::{Tone, Word};
-use crate::why::{self, Explanation, Finding};
 use crate::words::{joined, name, names, sentence, span, text};
 
 #[derive(Clone, Debug)]
@@ -19,38 +20,40 @@ pub(crate) struct Answer {
     pub(crate) record: OperationRecord,
     pub(crate) ended: Mono,
     /// The nodes on whose word it rests.
-    pub(super) quorum: Vec<u16>,
+    pub(crate) quorum: Vec<u16>,
     pub(crate) word: Word,
-    pub(super) note: String,
+    pub(crate) note: String,
     pub(crate) sentence: String,
-    pub(super) finding: Finding,
-    pub(super) explanation: Explanation,
+    pub(crate) finding: Finding,
+    pub(crate) explanation: Explanation,
 }
 
 impl Answer {
     /// The number of concurrent values that it has.
-    pub(super) fn siblings(&self) -> usize {
+    pub(crate) fn siblings(&self) -> usize {
         match &self.record.outcome {
             Some((_, Ok(Reply::Eventual(EventualReply::Read { values, .. })))) => values.len(),
             _ => 0,
         }
     }
-}
 
-impl Stage {
     /// Puts the outcome of an operation into words. `None` while there is none.
-    pub(super) fn answer(&self, client: &str, record: &OperationRecord) -> Option<Answer> {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        client: &str,
+        record: &OperationRecord,
+        explain: &dyn Fn(&OperationRecord) -> Explanation,
+    ) -> Option<Self> {
         let (ended, outcome) = record.outcome.as_ref()?;
-        let (mut word, writes) =
-            (outcome_word(why::is_read(record), outcome), !why::is_read(record));
+        let (mut word, writes) = (outcome_word(is_read(record), outcome), !is_read(record));
         if writes && word.tone == Tone::New && record.operation.value().is_none() {
             word.text = "deleted".into();
         }
-        let finding = why::finding(&self.world, record);
+        let finding = finding(&cluster.world, record);
         if finding == Finding::Old {
             word.tone = Tone::Old;
         }
-        let quorum = self.indices(&why::sources(record));
+        let quorum = cluster.indices(&sources(record));
         let (told, nodes) = (&word.text, names(&quorum));
         let source = if quorum.is_empty() { name(record.node) } else { nodes.clone() };
         let clause = match outcome {
@@ -77,7 +80,7 @@ impl Stage {
             _ if *ended == record.called => "at once".into(),
             _ => format!("after {}", span(*ended - record.called)),
         };
-        Some(Answer {
+        Some(Self {
             record: record.clone(),
             ended: *ended,
             quorum,
@@ -85,7 +88,7 @@ impl Stage {
             note,
             sentence: sentence(&clause),
             finding,
-            explanation: self.why().answer(record),
+            explanation: explain(record),
         })
     }
 }

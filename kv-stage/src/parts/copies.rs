@@ -12,11 +12,11 @@ use kv_core::model::version::{Dot, Object};
 use kv_core::raft::{GroupView, RaftRole};
 use kv_sim::{Action, OperationRecord};
 
-use super::Stage;
-use crate::scene::{Tone, Word};
-use crate::words::text;
+use super::cluster::Cluster;
+use crate::scene::{State, Tone, Word};
+use crate::words::{joined, listed, names, sentence, text};
 
-impl Stage {
+impl Cluster {
     /// The values that each node holds under the keys that are shown.
     pub(crate) fn all_chips(&self) -> Vec<Vec<Word>> {
         self.nodes().map(|node| self.labelled_chips(node)).collect()
@@ -35,7 +35,7 @@ impl Stage {
     }
 
     /// Whether a node stores a delete of the eventual key that is shown.
-    pub(super) fn has_tombstone(&self, node: u16) -> bool {
+    pub(crate) fn has_tombstone(&self, node: u16) -> bool {
         self.setup.keyspace == Keyspace::Eventual
             && self.world.object(node, self.key()).is_some_and(|it| !it.is_live())
     }
@@ -74,7 +74,7 @@ impl Stage {
     }
 
     /// The values in a copy of an eventual key, in alphabetical order.
-    pub(super) fn values(&self, key: &[u8], object: &Object) -> Vec<Word> {
+    pub(crate) fn values(&self, key: &[u8], object: &Object) -> Vec<Word> {
         let values = object.siblings().filter_map(|(dot, sibling)| {
             let tone = if self.is_replaced(key, dot) { Tone::Old } else { Tone::New };
             Some(tone.word(text(sibling.value.as_ref()?)))
@@ -156,5 +156,35 @@ impl Stage {
         keys.sort_unstable();
         keys.dedup();
         keys
+    }
+
+    /// The nodes that believe that they lead, in whichever term.
+    pub(crate) fn leaders(&self) -> Vec<u16> {
+        let leads = |node: &u16| self.group(*node).is_some_and(|it| it.role == RaftRole::Leader);
+        self.nodes().filter(leads).collect()
+    }
+
+    /// Says who holds what.
+    pub(crate) fn situation(&self) -> String {
+        let mut groups: Vec<(String, Vec<u16>)> = Vec::new();
+        for (node, chips) in self.nodes().zip(self.all_chips()) {
+            let what = match chips {
+                _ if self.state(node) == State::Down => "no power".into(),
+                chips if chips.is_empty() => continue,
+                chips => format!("“{}”", joined(chips).text),
+            };
+            match groups.iter_mut().find(|(other, _)| *other == what) {
+                Some((_, nodes)) => nodes.push(node),
+                None => groups.push((what, vec![node])),
+            }
+        }
+        let clauses = groups.iter().map(|(what, nodes)| {
+            format!("{} {} {what}", names(nodes), if nodes.len() == 1 { "has" } else { "have" })
+        });
+        match clauses.collect::<Vec<_>>().join("; ") {
+            all if !all.is_empty() => sentence(&all),
+            _ if self.setup.keys.is_empty() => String::new(),
+            _ => format!("No copy of {} exists yet.", listed(&self.setup.keys)),
+        }
     }
 }

@@ -7,9 +7,8 @@ use kv_sim::config::refuse;
 use serde::Serialize;
 use tsify::Tsify;
 
-use super::Challenge;
 use crate::scene::State;
-use crate::stage::Stage;
+use crate::sight::Sight;
 use crate::words::{first_word, listed, name, shortened};
 
 /// The kinds of moves that a challenge can allow. Waiting is always allowed.
@@ -47,30 +46,59 @@ pub(crate) enum Effect {
     Wait,
 }
 
+/// The kinds of moves that a challenge allows, and how many of each.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Allowed(Vec<(String, usize)>);
+
+impl Allowed {
+    pub(crate) fn add(&mut self, word: &str) -> Result<(), ActionRefused> {
+        self.0.push(allowance(word)?);
+        Ok(())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// How many moves of a kind are allowed, if the challenge names that kind.
+    pub(crate) fn most(&self, kind: &str) -> Option<usize> {
+        self.0.iter().find(|(allowed, _)| allowed == kind).map(|(_, most)| *most)
+    }
+
+    /// Whether messages wait for the player.
+    pub(crate) fn stops_messages(&self) -> bool {
+        ["deliver", "hold", "drop"].iter().any(|kind| self.allows(kind))
+    }
+
+    fn allows(&self, kind: &str) -> bool {
+        self.most(kind).is_some()
+    }
+}
+
 /// All moves that a challenge allows on a stage.
-pub(super) fn offered(challenge: &Challenge, stage: &Stage) -> Vec<Move> {
+pub(crate) fn offered(allowed: &Allowed, sight: &Sight<'_>) -> Vec<Move> {
     let label = format!("Wait {} s", WAIT.as_millis() / 1_000);
     let wait = Move::new("wait".into(), "Time", label, Effect::Wait);
     let mut moves =
-        [requests(stage), node_faults(stage), cables(stage), vec![wait], messages(stage)].concat();
-    moves.retain(|it| is_allowed(challenge, &it.command));
+        [requests(sight), node_faults(sight), cables(sight), vec![wait], messages(sight)].concat();
+    moves.retain(|it| is_allowed(allowed, &it.command));
     moves
 }
 
 /// The move with this command. The error says why it cannot be made.
 pub(crate) fn find(
-    challenge: &Challenge,
-    stage: &Stage,
+    allowed: &Allowed,
+    sight: &Sight<'_>,
     command: &str,
 ) -> Result<Move, ActionRefused> {
-    if !is_allowed(challenge, command) {
+    if !is_allowed(allowed, command) {
         return refuse(forbidden(command));
     }
     let command = match command.split_whitespace().collect::<Vec<_>>().as_slice() {
         [verb @ ("cut" | "repair"), a, b] => format!("{verb} {} {}", a.min(b), a.max(b)),
         words => words.join(" "),
     };
-    match offered(challenge, stage).into_iter().find(|it| it.command == command) {
+    match offered(allowed, sight).into_iter().find(|it| it.command == command) {
         Some(found) if found.obstacle.is_empty() => Ok(found),
         Some(found) => refuse(found.obstacle),
         None => refuse(format!("“{}” is not possible at this point", shortened(&command))),
@@ -78,7 +106,7 @@ pub(crate) fn find(
 }
 
 /// Reads a kind of move and how often it is allowed, such as `cut` or `wipe:1`.
-pub(super) fn allowance(word: &str) -> Result<(String, usize), ActionRefused> {
+fn allowance(word: &str) -> Result<(String, usize), ActionRefused> {
     let (kind, most) = match word.split_once(':') {
         Some((kind, most)) => (kind, number::<u8>(most)?.into()),
         None => (word, usize::MAX),
@@ -92,24 +120,24 @@ pub(super) fn allowance(word: &str) -> Result<(String, usize), ActionRefused> {
     Ok((kind.into(), most))
 }
 
-pub(super) fn forbidden(command: &str) -> String {
+pub(crate) fn forbidden(command: &str) -> String {
     format!("this challenge does not allow “{}”", shortened(command))
 }
 
 /// Whoever may cause a fault may also end it.
-fn is_allowed(challenge: &Challenge, command: &str) -> bool {
+fn is_allowed(allowed: &Allowed, command: &str) -> bool {
     match first_word(command).0 {
         "wait" => true,
-        "start" => challenge.allows("crash") || challenge.allows("wipe"),
-        "wake" => challenge.allows("freeze"),
-        "repair" => challenge.allows("cut"),
-        kind => challenge.allows(kind),
+        "start" => allowed.allows("crash") || allowed.allows("wipe"),
+        "wake" => allowed.allows("freeze"),
+        "repair" => allowed.allows("cut"),
+        kind => allowed.allows(kind),
     }
 }
 
-fn requests(stage: &Stage) -> Vec<Move> {
-    let (value, mut moves) = (unused_value(stage), Vec::new());
-    for client in &stage.clients {
+fn requests(sight: &Sight<'_>) -> Vec<Move> {
+    let (value, mut moves) = (unused_value(sight), Vec::new());
+    for client in sight.clients.iter() {
         let (who, called) = (&client.name, client.called());
         for (verb, label, request) in [
             ("write", format!("Write {value}"), format!("save {value}")),
@@ -130,47 +158,49 @@ fn requests(stage: &Stage) -> Vec<Move> {
 }
 
 /// Checkers tell writes apart by their values.
-fn unused_value(stage: &Stage) -> String {
+fn unused_value(sight: &Sight<'_>) -> String {
     let is_used = |value: &String| {
-        stage.world.operations().any(|it| it.operation.value().is_some_and(|used| used == value))
+        sight.world.operations().any(|it| it.operation.value().is_some_and(|used| used == value))
     };
     let numbered = (2..u16::MAX).flat_map(|round| VALUES.map(|value| format!("{value}{round}")));
     VALUES.map(String::from).into_iter().chain(numbered).find(|it| !is_used(it)).unwrap_or_default()
 }
 
-fn node_faults(stage: &Stage) -> Vec<Move> {
+fn node_faults(sight: &Sight<'_>) -> Vec<Move> {
     let fault = |subject, verb: &str, action: &str, node| {
         let (label, effect) =
             (format!("{verb} {}", name(node)), format!("{action} {}", name(node)));
         Move::new(label.to_ascii_lowercase(), subject, label, Effect::Command(effect))
     };
-    let power = |node| match stage.world.is_up(node) {
+    let power = |node| match sight.world.is_up(node) {
         true => fault("Power", "Crash", "crash", node),
         false => fault("Power", "Start", "restart", node),
     };
-    let process = |node| match stage.state(node) {
+    let process = |node| match sight.cluster.state(node) {
         State::Frozen => fault("Process", "Wake", "resume", node),
         state => fault("Process", "Freeze", "pause", node)
             .unless(state != State::Up, format!("{} is not running", name(node))),
     };
     let disk = |node| {
-        let is_empty = stage.world.disk(node).is_some_and(|disk| disk.used() == 0);
+        let is_empty = sight.world.disk(node).is_some_and(|disk| disk.used() == 0);
         fault("Disk", "Wipe", "wipe", node)
             .unless(is_empty, format!("the disk of {} is empty", name(node)))
     };
-    stage
+    sight
+        .cluster
         .nodes()
         .map(power)
-        .chain(stage.nodes().map(process))
-        .chain(stage.nodes().map(disk))
+        .chain(sight.cluster.nodes().map(process))
+        .chain(sight.cluster.nodes().map(disk))
         .collect()
 }
 
-fn cables(stage: &Stage) -> Vec<Move> {
-    let pairs = stage.nodes().flat_map(|a| (a + 1..stage.world.nodes()).map(move |b| (a, b)));
+fn cables(sight: &Sight<'_>) -> Vec<Move> {
+    let pairs =
+        sight.cluster.nodes().flat_map(|a| (a + 1..sight.world.nodes()).map(move |b| (a, b)));
     let cable = |(a, b)| {
         let verb =
-            if stage.world.is_cut(a, b) || stage.world.is_cut(b, a) { "Repair" } else { "Cut" };
+            if sight.world.is_cut(a, b) || sight.world.is_cut(b, a) { "Repair" } else { "Cut" };
         let (a, b) = (name(a), name(b));
         let (command, effect) =
             (format!("{verb} {a} {b}"), Effect::Command(format!("toggle {a} {b}")));
@@ -180,9 +210,9 @@ fn cables(stage: &Stage) -> Vec<Move> {
 }
 
 /// A message is named by its cable and its place there, so that the same moves make sense against another core.
-fn messages(stage: &Stage) -> Vec<Move> {
+fn messages(sight: &Sight<'_>) -> Vec<Move> {
     let (mut moves, mut links) = (Vec::new(), Vec::new());
-    for (info, word) in stage.standing_messages() {
+    for (info, word) in sight.messages.standing() {
         let (from, to, number) = (name(info.from), name(info.to), info.number);
         links.push((info.from, info.to));
         let (place, mark) = match links.iter().filter(|it| **it == (info.from, info.to)).count() {
@@ -195,7 +225,7 @@ fn messages(stage: &Stage) -> Vec<Move> {
             ("Hold", Effect::Hold(number)),
             ("Drop", Effect::Drop(number)),
         ] {
-            let is_held = verb == "Hold" && stage.messages.gate.is_held(number);
+            let is_held = verb == "Hold" && sight.messages.gate.is_held(number);
             let command = format!("{verb} {from} {to}{place}").to_ascii_lowercase();
             let plain =
                 Move::new(command, &subject, if is_held { "Held" } else { verb }.into(), effect);

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{Action, Workload, World};
 
-use super::{SMALL, Stage};
-use crate::scene::{Sample, Tone};
-use crate::why::{self, Finding};
+use super::cluster::SMALL;
+use super::finding::{Finding, finding, is_read};
+use crate::scene::Sample;
 use crate::words::{count, listed};
 
 /// The time between two samples.
@@ -21,9 +21,9 @@ const NOTICEABLE: u64 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Meter {
-    pub(crate) samples: Vec<Sample>,
+    samples: Vec<Sample>,
     /// The sums of this step, up to the latest sample.
-    pub(super) total: Tally,
+    total: Tally,
     /// The end of the latest sample.
     until: Mono,
     /// How often each node has reported each kind of event in this step.
@@ -32,25 +32,25 @@ pub(crate) struct Meter {
 
 /// What happened in some period.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     /// The number of successful reads, and the sum of their latencies.
     reads: (u64, u64),
     writes: (u64, u64),
-    pub(super) failed: u64,
-    pub(super) stale: u64,
+    pub(crate) failed: u64,
+    pub(crate) stale: u64,
     messages: u64,
 }
 
 impl Meter {
-    pub(super) fn beginning(until: Mono) -> Self {
+    pub(crate) fn beginning(until: Mono) -> Self {
         Self { until, ..Self::default() }
     }
 
-    pub(super) fn count_event(&mut self, node: u16, name: &'static str) {
+    pub(crate) fn count_event(&mut self, node: u16, name: &'static str) {
         *self.events.entry((name, node)).or_default() += 1;
     }
 
-    pub(super) fn events(&self, name: &str) -> u64 {
+    pub(crate) fn events(&self, name: &str) -> u64 {
         self.events.iter().filter(|((kind, _), _)| *kind == name).map(|(_, count)| *count).sum()
     }
 
@@ -62,7 +62,7 @@ impl Meter {
     }
 
     /// A sentence on the requests that have lately gone wrong, if any have.
-    pub(super) fn trouble(&self) -> Option<String> {
+    pub(crate) fn trouble(&self) -> Option<String> {
         let recent = &self.samples[self.samples.len().saturating_sub(RECENT)..];
         let sum = |part: fn(&Sample) -> u64| recent.iter().map(part).sum::<u64>();
         let (failed, stale) = (sum(|it| it.failed), sum(|it| it.stale));
@@ -75,6 +75,41 @@ impl Meter {
         (failed + stale > 0).then(|| {
             format!("Of {all} in the last {seconds} s, {}.", listed(&parts.collect::<Vec<_>>()))
         })
+    }
+
+    pub(crate) fn samples(&self) -> &[Sample] {
+        &self.samples
+    }
+
+    pub(crate) fn total(&self) -> &Tally {
+        &self.total
+    }
+
+    /// Adds a sample if one is due. If trouble begins with it, returns when its period began.
+    pub(crate) fn sample(&mut self, world: &World, frame: u32, sent: u64) -> Option<Mono> {
+        let (now, after) = (world.now(), self.until);
+        if now < after + PERIOD {
+            return None;
+        }
+        let was_calm = self.trouble().is_none();
+        let before = self.total.clone();
+        let mut latencies = self.total.add(world, after);
+        latencies.sort_unstable();
+        let percentile = |percent: usize| {
+            latencies.get(latencies.len() * percent / 100).map_or(0, |it| it / 1_000)
+        };
+        (self.total.messages, self.until) = (sent, now);
+        self.samples.push(Sample {
+            frame,
+            answered: latencies.len() as u64,
+            failed: self.total.failed - before.failed,
+            stale: self.total.stale - before.stale,
+            median_ms: percentile(50),
+            p99_ms: percentile(99),
+            messages: (self.total.messages - before.messages) * PERIOD.0 / (now - after).0,
+        });
+        self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
+        (was_calm && self.trouble().is_some()).then_some(after)
     }
 }
 
@@ -90,19 +125,18 @@ impl Tally {
                 self.failed += 1;
                 continue;
             }
-            let (number, sum) =
-                if why::is_read(record) { &mut self.reads } else { &mut self.writes };
+            let (number, sum) = if is_read(record) { &mut self.reads } else { &mut self.writes };
             let latency = (*ended - record.called).0;
             (*number, *sum) = (*number + 1, *sum + latency);
             latencies.push(latency);
-            self.stale += u64::from(why::finding(world, record) == Finding::Old);
+            self.stale += u64::from(finding(world, record) == Finding::Old);
         }
         latencies
     }
 
     /// What would happen next if nobody did anything. Messages are counted first. Then the clients send enough
     /// requests for chance to matter little, to as many more keys.
-    pub(super) fn forecast(mut world: World) -> Self {
+    pub(crate) fn forecast(mut world: World) -> Self {
         // A higher rate would make the nodes of a small cluster busy, and busy nodes read differently.
         let (seconds, per_second) =
             if world.nodes() > SMALL { ((1, 3), 100) } else { ((2, 10), 50) };
@@ -128,7 +162,7 @@ impl Tally {
     }
 
     /// How this differs from another period of the same length, as clauses, the most important first.
-    pub(super) fn effects(&self, other: &Self) -> Vec<String> {
+    pub(crate) fn effects(&self, other: &Self) -> Vec<String> {
         let percent = |part: u64, all: u64| (100 * part).div_ceil(all.max(1));
         let shares = |it: &Self| {
             [
@@ -173,56 +207,6 @@ fn change(new: u64, old: u64, [more, less, times]: [&str; 3]) -> Option<String> 
         ..100 => Some(format!("{} % {less}", rounded(100 - percent))),
         100..250 => Some(format!("{} % {more}", rounded(percent - 100))),
         _ => Some(format!("{} times {times}", (percent + 50) / 100)),
-    }
-}
-
-impl Stage {
-    /// Adds a sample if one is due, and tells when generated clients begin to have trouble.
-    pub(super) fn take_sample(&mut self) {
-        let (now, after) = (self.world.now(), self.meter.until);
-        if now < after + PERIOD {
-            return;
-        }
-        let (was_calm, meter) = (self.meter.trouble().is_none(), &mut self.meter);
-        let before = meter.total.clone();
-        let mut latencies = meter.total.add(&self.world, after);
-        latencies.sort_unstable();
-        let percentile = |percent: usize| {
-            latencies.get(latencies.len() * percent / 100).map_or(0, |it| it / 1_000)
-        };
-        (meter.total.messages, meter.until) = (self.messages.sent, now);
-        meter.samples.push(Sample {
-            frame: self.frame,
-            answered: latencies.len() as u64,
-            failed: meter.total.failed - before.failed,
-            stale: meter.total.stale - before.stale,
-            median_ms: percentile(50),
-            p99_ms: percentile(99),
-            messages: (meter.total.messages - before.messages) * PERIOD.0 / (now - after).0,
-        });
-        meter.samples.drain(..meter.samples.len().saturating_sub(SAMPLES_MAX));
-        if was_calm && self.meter.trouble().is_some() {
-            self.tell_trouble(after);
-        }
-    }
-
-    fn tell_trouble(&mut self, after: Mono) {
-        let is_named = |client| self.clients.iter().any(|it| it.id == client);
-        let ended = self
-            .world
-            .operations()
-            .filter(|it| it.outcome.as_ref().is_some_and(|(at, _)| *at > after));
-        let findings =
-            ended.filter(|it| !is_named(it.client)).map(|it| (it, why::finding(&self.world, it)));
-        let wrong = findings.filter(|(_, it)| !matches!(it, Finding::Fine | Finding::Late)).last();
-        let Some((record, finding)) = wrong else { return };
-        let (label, sentence) = match finding {
-            Finding::Old => {
-                (Tone::Old.word("stale reads"), "Other clients began to get old values.")
-            }
-            _ => (Tone::Failed.word("failures"), "Requests of other clients began to fail."),
-        };
-        self.mention(label, sentence.into(), self.reason(self.why().answer(record)));
     }
 }
 

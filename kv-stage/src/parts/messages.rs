@@ -1,14 +1,16 @@
 //! Follows the messages that matter to the keys on the stage, and counts all others.
 
-use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
-use kv_core::model::message::{CorrelationId, Message};
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{InFlight, World};
 
+use super::clients::Client;
+use super::cluster::{Cluster, SMALL};
 use super::gate::Gate;
-use super::labels::Labeller;
-use super::{SMALL, Stage};
+use super::labels::{Labeller, ShownRequest};
 use crate::scene::{Flight, Traffic, Word};
 
 /// The most messages with a word that are drawn at once.
@@ -22,13 +24,18 @@ const PAST_MAX: usize = 40;
 pub(crate) struct Messages {
     /// The number of the latest message that was looked at.
     latest: u64,
-    pub(crate) under_way: Vec<(InFlight, Word)>,
+    under_way: Vec<(InFlight, Word)>,
     /// The latest messages of this step that have arrived or were lost.
-    pub(crate) past: Vec<(InFlight, Word)>,
+    past: Vec<(InFlight, Word)>,
     pub(crate) gate: Gate,
-    pub(super) requests: Vec<ShownRequest>,
+    requests: Vec<ShownRequest>,
     /// The receivers and arrival times of the latest messages of hinted handoff and anti-entropy.
     exchanges: Vec<(u16, Mono)>,
+    counts: Counts,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
     /// How many messages were sent in this step.
     pub(crate) sent: u64,
     /// How many of them overtook an earlier one on their link.
@@ -37,36 +44,25 @@ pub(crate) struct Messages {
     pub(crate) keys_listed: u64,
 }
 
-/// A message that was shown, and whose answer will be.
-#[derive(Clone, Debug)]
-pub(super) struct ShownRequest {
-    pub(super) link: (u16, u16),
-    /// For an entry of a Raft log, its index.
-    pub(super) correlation: CorrelationId,
-    pub(super) key: Bytes,
-    /// A write and the read with which it begins have the same correlation id.
-    pub(super) is_read: bool,
-}
-
 impl Messages {
-    pub(super) fn begin_step(&mut self) {
+    pub(crate) fn begin_step(&mut self) {
         self.past.clear();
-        (self.sent, self.overtaking, self.keys_listed) = (0, 0, 0);
+        self.counts = Counts::default();
     }
 
-    pub(super) fn flights(&self, world: &World) -> Vec<Flight> {
+    pub(crate) fn flights(&self, world: &World) -> Vec<Flight> {
         let flights = self.travelling(world.now()).map(|(info, word)| Flight {
             number: info.number,
             from: info.from,
             to: info.to,
             word: word.clone(),
-            progress: self.progress(info, world.now()),
+            progress: self.gate.progress(info, world.now()),
             lost: info.lost || !world.is_up(info.to),
         });
         flights.take(SHOWN_MAX).collect()
     }
 
-    pub(super) fn traffic(&self, world: &World, wanted: Traffic) -> Vec<(u16, u16, u64)> {
+    pub(crate) fn traffic(&self, world: &World, wanted: Traffic) -> Vec<(u16, u16, u64)> {
         let is_wanted = |info: &&InFlight| match wanted {
             Traffic::Hidden => false,
             Traffic::Data => !info.kind.starts_with("heartbeat"),
@@ -79,25 +75,19 @@ impl Messages {
             .filter(|info| !info.lost && info.arrives >= world.now() && !has_word(info.number));
         others
             .take(TRAFFIC_MAX)
-            .map(|it| (it.from, it.to, self.progress(it, world.now())))
+            .map(|it| (it.from, it.to, self.gate.progress(it, world.now())))
             .collect()
     }
 
     /// The pace at which the fastest message can be followed. A hop of 20 ms takes about a second on the
     /// screen, and a slower one a little longer. Heartbeats never end, so they do not slow time down.
-    pub(super) fn pace(&self, now: Mono) -> Option<Micros> {
+    pub(crate) fn pace(&self, cluster: &Cluster) -> Option<Micros> {
+        let now = cluster.world.now();
         let flights = self.travelling(now).filter(|(info, _)| info.kind != "heartbeats");
         let moving = flights.filter(|(info, _)| self.gate.left(info.number).is_none());
         let latency = moving.map(|(info, _)| self.gate.latency(info)).min()?;
         let frames = 22 + 8 * u64::from(latency.as_millis().clamp(2, 32).ilog2());
-        Some(Micros((latency.0 / frames).max(1)))
-    }
-
-    /// How far a message has come, in thousandths.
-    pub(super) fn progress(&self, info: &InFlight, now: Mono) -> u64 {
-        let left = self.gate.left(info.number).unwrap_or_else(|| info.arrives - now);
-        let latency = self.gate.latency(info).0.max(1);
-        latency.saturating_sub(left.0) * 1_000 / latency
+        (!cluster.shows_generated_key()).then_some(Micros((latency.0 / frames).max(1)))
     }
 
     /// The nodes to which a node has passed requests on in a period, in order.
@@ -140,33 +130,58 @@ impl Messages {
         self.past.extend(ended);
         self.past.drain(..self.past.len().saturating_sub(PAST_MAX));
     }
-}
 
-impl Stage {
+    pub(crate) fn under_way(&self) -> &[(InFlight, Word)] {
+        &self.under_way
+    }
+
+    pub(crate) fn past(&self) -> &[(InFlight, Word)] {
+        &self.past
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// The messages that wait for the player, oldest first.
+    pub(crate) fn standing(&self) -> impl Iterator<Item = &(InFlight, Word)> {
+        self.under_way.iter().filter(|(info, _)| self.gate.left(info.number).is_some())
+    }
+
+    pub(crate) fn forget(&mut self, number: u64) {
+        self.gate.release(number);
+        self.under_way.retain(|(info, _)| info.number != number);
+    }
+
     /// Looks at the messages that were sent since the last call. Returns whether one of them is shown.
-    pub(super) fn observe_messages(&mut self) -> bool {
-        let mut messages = std::mem::take(&mut self.messages);
-        messages.follow(&self.world);
-        let before = messages.under_way.len();
-        for (info, message) in self.world.sent_after(messages.latest) {
-            (messages.latest, messages.sent) = (info.number, messages.sent + 1);
-            if self.world.network().reordering.numerator > 0 && self.world.nodes() <= SMALL {
+    pub(crate) fn observe(&mut self, cluster: &Cluster, clients: &[Client]) -> bool {
+        let world = &cluster.world;
+        self.follow(world);
+        let before = self.under_way.len();
+        for (info, message) in world.sent_after(self.latest) {
+            (self.latest, self.counts.sent) = (info.number, self.counts.sent + 1);
+            if world.network().reordering.numerator > 0 && world.nodes() <= SMALL {
                 let is_ahead = |it: &InFlight| {
                     (it.from, it.to, it.lane) == (info.from, info.to, info.lane)
                         && it.number < info.number
                 };
-                messages.overtaking += u64::from(
-                    self.world.in_flight().any(|it| is_ahead(it) && it.arrives > info.arrives),
+                self.counts.overtaking += u64::from(
+                    world.in_flight().any(|it| is_ahead(it) && it.arrives > info.arrives),
                 );
             }
-            if let Message::Eventual(EventualMessage::AntiEntropy(_)) = message {
-                messages.exchanges.retain(|(_, arrives)| *arrives >= self.world.now());
-                messages.exchanges.push((info.to, info.arrives));
+            if let Message::Eventual(EventualMessage::AntiEntropy(exchange)) = message {
+                if let (AntiEntropy::Versions(versions), Keyspace::Eventual) =
+                    (exchange, cluster.setup.keyspace)
+                {
+                    self.counts.keys_listed += versions.objects.len() as u64;
+                }
+                self.exchanges.retain(|(_, arrives)| *arrives >= world.now());
+                self.exchanges.push((info.to, info.arrives));
             }
-            let word = Labeller { stage: self, messages: &mut messages, info }.word(message);
-            messages.under_way.extend(word.map(|word| (info.clone(), word)));
+            let word =
+                Labeller { cluster, clients, requests: &mut self.requests, info }.word(message);
+            self.under_way.extend(word.map(|word| (info.clone(), word)));
         }
-        self.messages = messages;
-        self.messages.under_way.len() > before
+        self.under_way.len() > before
     }
 }

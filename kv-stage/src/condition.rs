@@ -1,0 +1,239 @@
+//! The conditions that scripts wait for and prove their claims with, and what is true of their subjects.
+
+use kv_core::raft::RaftRole;
+use kv_sim::ActionRefused;
+use kv_sim::action::command::{node_of, number};
+use kv_sim::config::refuse;
+
+use crate::diagram::storage::{Lookup, lookup_sentence, storage};
+use crate::measure::measure;
+use crate::parts::checkers::violation;
+use crate::parts::clients::Client;
+use crate::parts::cluster::Cluster;
+use crate::parts::knobs::Knob;
+use crate::scene::{State, Tone};
+use crate::sight::Sight;
+use crate::twin::Twins;
+use crate::words::{count, joined, listed, name, names, sentence, text};
+
+/// Decides conditions on a stage, and on its twin if it has one.
+pub(crate) struct Conditions<'a> {
+    sight: Sight<'a>,
+    twins: Option<Twins<'a>>,
+}
+
+impl<'a> Conditions<'a> {
+    pub(crate) fn new(sight: Sight<'a>, twins: Option<Twins<'a>>) -> Self {
+        Self { sight, twins }
+    }
+
+    /// Whether a condition such as `told phone milk and not holds n3 eggs` holds now.
+    pub(crate) fn holds(&self, condition: &str) -> Result<bool, ActionRefused> {
+        let words: Vec<&str> = condition.split_whitespace().collect();
+        words
+            .split(|word| *word == "and")
+            .try_fold(true, |all, fact| Ok(self.is_fact(fact)? && all))
+    }
+
+    fn is_fact(&self, fact: &[&str]) -> Result<bool, ActionRefused> {
+        let sight = &self.sight;
+        let client = |name| sight.clients.index_of(name).map(|index| &sight.clients[index]);
+        let twin =
+            || self.twins.as_ref().map_or_else(|| refuse("there is no twin"), |it| Ok(&it.twin));
+        Ok(match fact {
+            ["not", "not", ..] => return refuse("a condition can have only one `not`"),
+            ["not", fact @ ..] => !self.is_fact(fact)?,
+            ["twin", "has", "more", what] => measure(twin()?, what)?.0 > measure(sight, what)?.0,
+            ["twin", "has", "fewer", what] => measure(twin()?, what)?.0 < measure(sight, what)?.0,
+            ["twin", fact @ ..] => Self::new(*twin()?, None).is_fact(fact)?,
+            ["ready"] => sight.cluster.nodes().all(|node| sight.cluster.is_ready(node)),
+            ["settled"] => sight.members.is_settled(sight.cluster),
+            ["loaded"] => {
+                sight.world.operations().all(|it| it.client.is_some() || it.outcome.is_some())
+            }
+            ["quiet"] => sight.is_quiet(),
+            ["answered", name] => !client(name)?.is_busy(),
+            ["told", name, text @ ..] => {
+                client(name)?.told().is_some_and(|word| word.text == text.join(" "))
+            }
+            ["replicated", name] => {
+                let written =
+                    client(name)?.answer.as_ref().and_then(|it| it.record.operation.value());
+                let has = |node, value| {
+                    sight.cluster.chips(node).iter().any(|chip| chip.text == text(value))
+                };
+                written.is_some_and(|value| {
+                    sight.cluster.owners().into_iter().all(|node| has(node, value))
+                })
+            }
+            ["cut", a, b] => sight.world.is_cut(node_of(a)?, node_of(b)?),
+            ["stale"] => was_told(sight, Tone::Old),
+            ["failed"] => was_told(sight, Tone::Failed),
+            ["agree"] => {
+                let owners =
+                    sight.cluster.owners().into_iter().filter(|node| sight.world.is_up(*node));
+                let copies: Vec<_> = owners.map(|node| sight.cluster.chips(node)).collect();
+                !copies.is_empty()
+                    && copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
+            }
+            ["slider", name, value] => {
+                sight.sliders().value(Knob::named(name)?) == number::<u64>(value)?
+            }
+            [quantity, "under", limit] => measure(sight, quantity)?.0 < number(limit)?,
+            ["broken", property] => violation(sight.checkers, property)?.is_some(),
+            ["leaders", least] => sight.cluster.leaders().len() >= number(least)?,
+            ["siblings", least] => {
+                let answers = sight.clients.iter().filter_map(|client| client.answer.as_ref());
+                answers.map(|answer| answer.siblings()).max() >= Some(number(least)?)
+            }
+            ["survived"] => sight.story.survived(),
+            [what, "any", rest @ ..] => {
+                is_true_of_any(sight, what, sight.cluster.nodes().map(Ok), rest)?
+            }
+            [what, nodes, rest @ ..] if nodes.starts_with('n') => {
+                is_true_of_any(sight, what, nodes.split('-').map(node_of), rest)?
+            }
+            _ => return refuse(format!("`{}` is not a condition", fact.join(" "))),
+        })
+    }
+
+    /// Says what is true of the subject of a condition's first fact, whether the condition holds or not. That is the
+    /// answer to the question of a step. `None` if the latest news says it better.
+    pub(crate) fn outcome(&self, condition: &str) -> Option<String> {
+        if let Some(twins) = &self.twins {
+            return Some(twins.verdict());
+        }
+        let sight = &self.sight;
+        let words: Vec<&str> = condition.split_whitespace().filter(|word| *word != "not").collect();
+        let facts: Vec<&[&str]> = words.split(|word| *word == "and").collect();
+        Some(match facts.first()? {
+            ["told" | "answered", ..] => {
+                let named =
+                    facts.iter().filter(|fact| matches!(fact, ["told" | "answered", _, ..]));
+                let clients = named
+                    .filter_map(|fact| sight.clients.get(sight.clients.index_of(fact[1]).ok()?));
+                what_was_told(&clients.collect::<Vec<_>>())?
+            }
+            ["holds" | "agree" | "tombstone", ..] => sight.cluster.situation(),
+            ["withholds", node] => {
+                let node = node_of(node).ok().filter(|node| sight.world.is_up(*node))?;
+                let (held, shown) =
+                    (sight.world.causal_held(node) as u64, joined(sight.cluster.chips(node)).text);
+                let shown = if shown == "nothing" { shown } else { format!("“{shown}”") };
+                format!("{} holds {} back, and shows {shown}.", name(node), count(held, "write"))
+            }
+            ["leads" | "stands", ..] => leadership(sight.cluster),
+            ["leaders", ..] if sight.cluster.leaders().len() > 1 => {
+                format!("{} believe that they lead.", names(&sight.cluster.leaders()))
+            }
+            ["broken", property] => violation(sight.checkers, property).ok()??.clone(),
+            ["owns", ..] => {
+                format!(
+                    "{} belongs to {}.",
+                    sight.cluster.setup.keys.first()?,
+                    names(&sight.cluster.owners())
+                )
+            }
+            ["moved", ..] => sentence(&measure(sight, "moved").ok()?.1),
+            ["lookup" | "memtable", node, ..] => lookup_sentence(sight, node_of(node).ok()?)?,
+            ["suspected", ..] => match sight.cluster.suspects() {
+                none if none.is_empty() => "Nobody is suspected.".into(),
+                suspects => format!("Under suspicion: {}.", names(&suspects)),
+            },
+            ["listed", ..] => format!(
+                "They listed {}. {}",
+                count(sight.messages.counts().keys_listed, "key"),
+                sight.cluster.situation()
+            ),
+            _ => return None,
+        })
+    }
+}
+
+fn is_true_of_any(
+    sight: &Sight<'_>,
+    what: &str,
+    mut nodes: impl Iterator<Item = Result<u16, ActionRefused>>,
+    rest: &[&str],
+) -> Result<bool, ActionRefused> {
+    let has_role = |node, role| sight.cluster.group(node).is_some_and(|group| group.role == role);
+    nodes.try_fold(false, |any, node| {
+        let node = node?;
+        Ok(any
+            | match (what, rest) {
+                ("holds", text) => {
+                    sight.world.is_up(node)
+                        && joined(sight.cluster.chips(node)).text == text.join(" ")
+                }
+                ("up", []) => sight.cluster.state(node) == State::Up,
+                ("down", []) => sight.cluster.state(node) == State::Down,
+                ("owns", []) => sight.cluster.owners().contains(&node),
+                ("tombstone", []) => sight.cluster.has_tombstone(node),
+                ("uncommitted", []) => {
+                    sight.cluster.group(node).is_some_and(|it| it.commit < it.last.index)
+                }
+                ("voter", []) => sight
+                    .cluster
+                    .group(node)
+                    .is_some_and(|it| it.membership.voters.contains(&it.me)),
+                ("memtable", []) => storage(sight, node).memory.is_some_and(|it| it.has_key),
+                ("lookup", [result]) => {
+                    let wanted = Lookup::parse(result)?;
+                    storage(sight, node).tables.iter().any(|table| table.lookup == wanted)
+                }
+                ("withholds", []) => sight.world.causal_held(node) > 0,
+                ("leads", []) => has_role(node, RaftRole::Leader),
+                ("stands", []) => has_role(node, RaftRole::Candidate),
+                ("suspected", []) => sight.cluster.suspects().contains(&node),
+                ("tables", []) => {
+                    sight.world.node(node).is_some_and(|it| it.store().view().table_bytes() > 0)
+                }
+                ("reported", [event]) => sight.meter.events_of(node, event) > 0,
+                _ => {
+                    return refuse(format!(
+                        "`{what}` is not a condition, or its arguments are wrong"
+                    ));
+                }
+            })
+    })
+}
+
+/// Whether a client got such an answer in this step.
+fn was_told(sight: &Sight<'_>, tone: Tone) -> bool {
+    let mut answers = sight.clients.iter().flat_map(|client| &client.answers);
+    answers.any(|answer| answer.word.tone == tone && sight.story.has_answer(answer))
+}
+
+fn leadership(cluster: &Cluster) -> String {
+    let candidates = cluster
+        .nodes()
+        .filter(|it| cluster.group(*it).is_some_and(|it| it.role == RaftRole::Candidate));
+    match (
+        cluster.leader().and_then(|node| Some((node, cluster.group(node)?.term))),
+        candidates.collect::<Vec<_>>(),
+    ) {
+        (Some((leader, term)), _) => {
+            format!("{} is the leader of term {}.", name(leader), term.0)
+        }
+        (None, none) if none.is_empty() => "Nobody leads.".into(),
+        (None, candidates) => format!(
+            "Nobody leads: {} asked for votes, and no one has a majority.",
+            names(&candidates)
+        ),
+    }
+}
+
+fn what_was_told(clients: &[&Client]) -> Option<String> {
+    let clause =
+        |client: &&Client| match client.told().filter(|_| !client.is_busy() || client.repeats) {
+            Some(word) => format!("{} was told “{}”", client.called(), word.text),
+            None if client.is_busy() => format!("{} is still waiting", client.called()),
+            None => format!("{} has no answer", client.called()),
+        };
+    match clients {
+        [client] if !client.is_busy() => {
+            client.answer.as_ref().map(|answer| answer.sentence.clone())
+        }
+        _ => Some(sentence(&listed(&clients.iter().map(clause).collect::<Vec<_>>()))),
+    }
+}

@@ -1,0 +1,77 @@
+//! The quantities that a script can compare with a limit, or with those of a twin.
+
+use kv_core::model::id::PartitionId;
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+use crate::diagram::ring::ring;
+use crate::parts::cluster::Cluster;
+use crate::scene::State;
+use crate::sight::Sight;
+use crate::words::count;
+
+/// A quantity of this step: its number, and a text with that number.
+pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String), ActionRefused> {
+    let counted =
+        |number: u64, noun: &str, rest: &str| (number, format!("{}{rest}", count(number, noun)));
+    Ok(match quantity {
+        "messages" => counted(sight.messages.counts().sent, "message", ""),
+        "overtaking" => counted(sight.messages.counts().overtaking, "message", " out of order"),
+        "listed" => counted(sight.messages.counts().keys_listed, "key", " listed"),
+        "failures" => counted(sight.meter.total().failed, "failed request", ""),
+        "stale" => counted(sight.meter.total().stale, "stale read", ""),
+        "suspicions" => counted(sight.meter.events("suspected"), "suspicion", ""),
+        "missing" => counted(missing_copies(sight.cluster), "copy", " missing"),
+        "owners" => counted(sight.cluster.owners().len() as u64, "owner", ""),
+        "moved" => {
+            let ring = ring(sight);
+            let text = format!("{} of {} moved", ring.moved_keys, count(ring.keys, "key"));
+            (100 * ring.moved_keys / ring.keys.max(1), text)
+        }
+        "unmerged" => {
+            let levels =
+                sight.world.node(0).map(|node| node.store().view().levels).unwrap_or_default();
+            counted(
+                levels.first().map_or(0, |level| level.tables.len() as u64),
+                "unmerged table",
+                " on n1",
+            )
+        }
+        "history" => {
+            let kept =
+                sight.world.node(0).and_then(|node| node.revisions_kept(sight.cluster.key()));
+            counted(kept.unwrap_or(0), "revision", " kept on n1")
+        }
+        "pairs" => {
+            let copy = sight.world.object(0, sight.cluster.key());
+            counted(copy.map_or(0, |copy| copy.clock().pairs()), "pair", " on n1")
+        }
+        "waiting" => {
+            let answer = sight.clients.first().and_then(|client| client.answer.as_ref());
+            let millis = answer.map_or(0, |it| (it.ended - it.record.called).as_millis());
+            (millis, format!("{millis} ms of waiting"))
+        }
+        "latency" => {
+            let slowest =
+                sight.meter.samples().iter().map(|sample| sample.p99_ms).max().unwrap_or(0);
+            (slowest, format!("{slowest} ms for the slowest request"))
+        }
+        _ => return refuse(format!("{quantity} cannot be measured")),
+    })
+}
+
+/// How many eventual keys the running owners lack, each compared with the node that has the most.
+fn missing_copies(cluster: &Cluster) -> u64 {
+    let Some(layout) = cluster.world.layout() else { return 0 };
+    let partitions = (0..layout.ring.partitions()).map(PartitionId);
+    let missing = partitions.map(|partition| {
+        let keys = |node| cluster.keys_in(node, partition);
+        let most = cluster.nodes().map(keys).max().unwrap_or(0);
+        let owners = cluster.indices(&layout.owners(partition)).into_iter();
+        owners
+            .filter(|node| cluster.state(*node) == State::Up)
+            .map(|node| most - keys(node))
+            .sum::<u64>()
+    });
+    missing.sum()
+}

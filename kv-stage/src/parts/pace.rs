@@ -1,0 +1,51 @@
+//! How much simulated time passes in a frame. Time slows down while a message that matters is under way.
+
+use kv_core::model::time::Micros;
+
+use super::setup::FRAME;
+
+/// For how many frames slow motion outlasts its last message. This bridges the sync before an answer.
+const LINGER: u32 = 12;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Pace {
+    current: Micros,
+    /// For how many more frames it stays slow.
+    lingering: u32,
+}
+
+impl Pace {
+    pub(crate) const REAL_TIME: Self = Self { current: FRAME, lingering: 0 };
+
+    pub(crate) fn current(&self) -> Micros {
+        self.current
+    }
+
+    pub(crate) fn lingers(&self) -> bool {
+        self.lingering > 0
+    }
+
+    /// Goes on to the next frame. `slow` is the pace that the messages under way need.
+    pub(crate) fn adapt(&mut self, slow: Option<Micros>, quiet: Micros) {
+        match slow {
+            Some(pace) => (self.current, self.lingering) = (pace, LINGER),
+            None if self.lingers() => self.lingering -= 1,
+            None => self.current = quiet,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_motion_outlasts_its_last_message() {
+        let mut pace = Pace::REAL_TIME;
+        pace.adapt(Some(Micros(5)), FRAME);
+        (0..LINGER).for_each(|_| pace.adapt(None, FRAME));
+        assert_eq!(pace.current(), Micros(5));
+        pace.adapt(None, FRAME);
+        assert_eq!(pace.current(), FRAME);
+    }
+}
