@@ -37,7 +37,8 @@ impl<'a> Conditions<'a> {
 
     fn is_fact(&self, fact: &[&str]) -> Result<bool, ActionRefused> {
         let sight = &self.sight;
-        let client = |name| sight.clients.index_of(name).map(|index| &sight.clients[index]);
+        let Sight { cluster, world, clients, .. } = *sight;
+        let client = |name| clients.index_of(name).map(|index| &clients[index]);
         let twin =
             || self.twins.as_ref().map_or_else(|| refuse("there is no twin"), |it| Ok(&it.twin));
         Ok(match fact {
@@ -46,11 +47,9 @@ impl<'a> Conditions<'a> {
             ["twin", "has", "more", what] => measure(twin()?, what)?.0 > measure(sight, what)?.0,
             ["twin", "has", "fewer", what] => measure(twin()?, what)?.0 < measure(sight, what)?.0,
             ["twin", fact @ ..] => Self::new(*twin()?, None).is_fact(fact)?,
-            ["ready"] => sight.cluster.nodes().all(|node| sight.cluster.is_ready(node)),
-            ["settled"] => sight.members.is_settled(sight.cluster),
-            ["loaded"] => {
-                sight.world.operations().all(|it| it.client.is_some() || it.outcome.is_some())
-            }
+            ["ready"] => cluster.nodes().all(|node| cluster.is_ready(node)),
+            ["settled"] => sight.members.is_settled(cluster),
+            ["loaded"] => world.operations().all(|it| it.client.is_some() || it.outcome.is_some()),
             ["quiet"] => sight.is_quiet(),
             ["answered", name] => !client(name)?.is_busy(),
             ["told", name, text @ ..] => {
@@ -59,20 +58,17 @@ impl<'a> Conditions<'a> {
             ["replicated", name] => {
                 let written =
                     client(name)?.answer.as_ref().and_then(|it| it.record.operation.value());
-                let has = |node, value| {
-                    sight.cluster.chips(node).iter().any(|chip| chip.text == text(value))
-                };
-                written.is_some_and(|value| {
-                    sight.cluster.owners().into_iter().all(|node| has(node, value))
-                })
+                let has =
+                    |node, value| cluster.chips(node).iter().any(|chip| chip.text == text(value));
+                written
+                    .is_some_and(|value| cluster.owners().into_iter().all(|node| has(node, value)))
             }
-            ["cut", a, b] => sight.world.is_cut(node_of(a)?, node_of(b)?),
+            ["cut", a, b] => world.is_cut(node_of(a)?, node_of(b)?),
             ["stale"] => was_told(sight, Tone::Old),
             ["failed"] => was_told(sight, Tone::Failed),
             ["agree"] => {
-                let owners =
-                    sight.cluster.owners().into_iter().filter(|node| sight.world.is_up(*node));
-                let copies: Vec<_> = owners.map(|node| sight.cluster.chips(node)).collect();
+                let owners = cluster.owners().into_iter().filter(|node| world.is_up(*node));
+                let copies: Vec<_> = owners.map(|node| cluster.chips(node)).collect();
                 !copies.is_empty()
                     && copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
             }
@@ -81,15 +77,13 @@ impl<'a> Conditions<'a> {
             }
             [quantity, "under", limit] => measure(sight, quantity)?.0 < number(limit)?,
             ["broken", property] => violation(sight.checkers, property)?.is_some(),
-            ["leaders", least] => sight.cluster.leaders().len() >= number(least)?,
+            ["leaders", least] => cluster.leaders().len() >= number(least)?,
             ["siblings", least] => {
-                let answers = sight.clients.iter().filter_map(|client| client.answer.as_ref());
+                let answers = clients.iter().filter_map(|client| client.answer.as_ref());
                 answers.map(|answer| answer.siblings()).max() >= Some(number(least)?)
             }
             ["survived"] => sight.story.survived(),
-            [what, "any", rest @ ..] => {
-                is_true_of_any(sight, what, sight.cluster.nodes().map(Ok), rest)?
-            }
+            [what, "any", rest @ ..] => is_true_of_any(sight, what, cluster.nodes().map(Ok), rest)?,
             [what, nodes, rest @ ..] if nodes.starts_with('n') => {
                 is_true_of_any(sight, what, nodes.split('-').map(node_of), rest)?
             }
@@ -104,6 +98,7 @@ impl<'a> Conditions<'a> {
             return Some(twins.verdict());
         }
         let sight = &self.sight;
+        let Sight { cluster, world, .. } = *sight;
         let words: Vec<&str> = condition.split_whitespace().filter(|word| *word != "not").collect();
         let facts: Vec<&[&str]> = words.split(|word| *word == "and").collect();
         Some(match facts.first()? {
@@ -114,36 +109,32 @@ impl<'a> Conditions<'a> {
                     .filter_map(|fact| sight.clients.get(sight.clients.index_of(fact[1]).ok()?));
                 what_was_told(&clients.collect::<Vec<_>>())?
             }
-            ["holds" | "agree" | "tombstone", ..] => sight.cluster.situation(),
+            ["holds" | "agree" | "tombstone", ..] => cluster.situation(),
             ["withholds", node] => {
-                let node = node_of(node).ok().filter(|node| sight.world.is_up(*node))?;
+                let node = node_of(node).ok().filter(|node| world.is_up(*node))?;
                 let (held, shown) =
-                    (sight.world.causal_held(node) as u64, joined(sight.cluster.chips(node)).text);
+                    (world.causal_held(node) as u64, joined(cluster.chips(node)).text);
                 let shown = if shown == "nothing" { shown } else { format!("“{shown}”") };
                 format!("{} holds {} back, and shows {shown}.", name(node), count(held, "write"))
             }
-            ["leads" | "stands", ..] => leadership(sight.cluster),
-            ["leaders", ..] if sight.cluster.leaders().len() > 1 => {
-                format!("{} believe that they lead.", names(&sight.cluster.leaders()))
+            ["leads" | "stands", ..] => leadership(cluster),
+            ["leaders", ..] if cluster.leaders().len() > 1 => {
+                format!("{} believe that they lead.", names(&cluster.leaders()))
             }
             ["broken", property] => violation(sight.checkers, property).ok()??.clone(),
             ["owns", ..] => {
-                format!(
-                    "{} belongs to {}.",
-                    sight.cluster.setup.keys.first()?,
-                    names(&sight.cluster.owners())
-                )
+                format!("{} belongs to {}.", cluster.setup.keys.first()?, names(&cluster.owners()))
             }
             ["moved", ..] => sentence(&measure(sight, "moved").ok()?.1),
             ["lookup" | "memtable", node, ..] => lookup_sentence(sight, node_of(node).ok()?)?,
-            ["suspected", ..] => match sight.cluster.suspects() {
+            ["suspected", ..] => match cluster.suspects() {
                 none if none.is_empty() => "Nobody is suspected.".into(),
                 suspects => format!("Under suspicion: {}.", names(&suspects)),
             },
             ["listed", ..] => format!(
                 "They listed {}. {}",
                 count(sight.messages.counts().keys_listed, "key"),
-                sight.cluster.situation()
+                cluster.situation()
             ),
             _ => return None,
         })
@@ -156,37 +147,36 @@ fn is_true_of_any(
     mut nodes: impl Iterator<Item = Result<u16, ActionRefused>>,
     rest: &[&str],
 ) -> Result<bool, ActionRefused> {
-    let has_role = |node, role| sight.cluster.group(node).is_some_and(|group| group.role == role);
+    let Sight { cluster, world, .. } = *sight;
+    let has_role = |node, role| cluster.group(node).is_some_and(|group| group.role == role);
     nodes.try_fold(false, |any, node| {
         let node = node?;
         Ok(any
             | match (what, rest) {
                 ("holds", text) => {
-                    sight.world.is_up(node)
-                        && joined(sight.cluster.chips(node)).text == text.join(" ")
+                    world.is_up(node) && joined(cluster.chips(node)).text == text.join(" ")
                 }
-                ("up", []) => sight.cluster.state(node) == State::Up,
-                ("down", []) => sight.cluster.state(node) == State::Down,
-                ("owns", []) => sight.cluster.owners().contains(&node),
-                ("tombstone", []) => sight.cluster.has_tombstone(node),
+                ("up", []) => cluster.state(node) == State::Up,
+                ("down", []) => cluster.state(node) == State::Down,
+                ("owns", []) => cluster.owners().contains(&node),
+                ("tombstone", []) => cluster.has_tombstone(node),
                 ("uncommitted", []) => {
-                    sight.cluster.group(node).is_some_and(|it| it.commit < it.last.index)
+                    cluster.group(node).is_some_and(|it| it.commit < it.last.index)
                 }
-                ("voter", []) => sight
-                    .cluster
-                    .group(node)
-                    .is_some_and(|it| it.membership.voters.contains(&it.me)),
+                ("voter", []) => {
+                    cluster.group(node).is_some_and(|it| it.membership.voters.contains(&it.me))
+                }
                 ("memtable", []) => storage(sight, node).memory.is_some_and(|it| it.has_key),
                 ("lookup", [result]) => {
                     let wanted = Lookup::parse(result)?;
                     storage(sight, node).tables.iter().any(|table| table.lookup == wanted)
                 }
-                ("withholds", []) => sight.world.causal_held(node) > 0,
+                ("withholds", []) => world.causal_held(node) > 0,
                 ("leads", []) => has_role(node, RaftRole::Leader),
                 ("stands", []) => has_role(node, RaftRole::Candidate),
-                ("suspected", []) => sight.cluster.suspects().contains(&node),
+                ("suspected", []) => cluster.suspects().contains(&node),
                 ("tables", []) => {
-                    sight.world.node(node).is_some_and(|it| it.store().view().table_bytes() > 0)
+                    world.node(node).is_some_and(|it| it.store().view().table_bytes() > 0)
                 }
                 ("reported", [event]) => sight.meter.events_of(node, event) > 0,
                 _ => {

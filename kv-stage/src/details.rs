@@ -7,8 +7,7 @@ use kv_core::model::id::FileKind;
 use kv_core::model::settings::Setting;
 use kv_core::model::status::NodeStatus;
 use kv_core::storage::disk::Disk;
-use kv_sim::checker;
-use kv_sim::checker::{Property, Verdict};
+use kv_sim::checker::{self, Property, Verdict};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 

@@ -54,14 +54,15 @@ pub enum Diagram {
 }
 
 pub(crate) fn draw(sight: &Sight<'_>, logs: &Logs, focus: &Focus) -> Diagram {
+    let Sight { cluster, .. } = *sight;
     let focus = Focus { node: focus.node.min(sight.world.nodes() - 1), ..*focus };
     match focus.view {
-        View::Log => Diagram::Log(logs.raft_log(sight.cluster)),
+        View::Log => Diagram::Log(logs.raft_log(cluster)),
         View::SpaceTime => Diagram::SpaceTime(space_time::space_time(sight)),
         View::Versions => Diagram::Versions(versions::versions(sight)),
         View::Storage => Diagram::Storage(storage::storage(sight, focus.node)),
         View::Ring => Diagram::Ring(ring::ring(sight)),
-        View::Merkle => Diagram::Merkle(merkle::merkle(sight.cluster, &focus)),
-        View::Gossip => Diagram::Gossip(gossip::gossip(sight.cluster, focus.node)),
+        View::Merkle => Diagram::Merkle(merkle::merkle(cluster, &focus)),
+        View::Gossip => Diagram::Gossip(gossip::gossip(cluster, focus.node)),
     }
 }

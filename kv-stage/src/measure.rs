@@ -12,25 +12,25 @@ use crate::words::count;
 
 /// A quantity of this step: its number, and a text with that number.
 pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String), ActionRefused> {
+    let Sight { cluster, world, messages, meter, .. } = *sight;
     let counted =
         |number: u64, noun: &str, rest: &str| (number, format!("{}{rest}", count(number, noun)));
     Ok(match quantity {
-        "messages" => counted(sight.messages.counts().sent, "message", ""),
-        "overtaking" => counted(sight.messages.counts().overtaking, "message", " out of order"),
-        "listed" => counted(sight.messages.counts().keys_listed, "key", " listed"),
-        "failures" => counted(sight.meter.total().failed, "failed request", ""),
-        "stale" => counted(sight.meter.total().stale, "stale read", ""),
-        "suspicions" => counted(sight.meter.events("suspected"), "suspicion", ""),
-        "missing" => counted(missing_copies(sight.cluster), "copy", " missing"),
-        "owners" => counted(sight.cluster.owners().len() as u64, "owner", ""),
+        "messages" => counted(messages.counts().sent, "message", ""),
+        "overtaking" => counted(messages.counts().overtaking, "message", " out of order"),
+        "listed" => counted(messages.counts().keys_listed, "key", " listed"),
+        "failures" => counted(meter.total().failed, "failed request", ""),
+        "stale" => counted(meter.total().stale, "stale read", ""),
+        "suspicions" => counted(meter.events("suspected"), "suspicion", ""),
+        "missing" => counted(missing_copies(cluster), "copy", " missing"),
+        "owners" => counted(cluster.owners().len() as u64, "owner", ""),
         "moved" => {
             let ring = ring(sight);
             let text = format!("{} of {} moved", ring.moved_keys, count(ring.keys, "key"));
             (100 * ring.moved_keys / ring.keys.max(1), text)
         }
         "unmerged" => {
-            let levels =
-                sight.world.node(0).map(|node| node.store().view().levels).unwrap_or_default();
+            let levels = world.node(0).map(|node| node.store().view().levels).unwrap_or_default();
             counted(
                 levels.first().map_or(0, |level| level.tables.len() as u64),
                 "unmerged table",
@@ -38,12 +38,11 @@ pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String)
             )
         }
         "history" => {
-            let kept =
-                sight.world.node(0).and_then(|node| node.revisions_kept(sight.cluster.key()));
+            let kept = world.node(0).and_then(|node| node.revisions_kept(cluster.key()));
             counted(kept.unwrap_or(0), "revision", " kept on n1")
         }
         "pairs" => {
-            let copy = sight.world.object(0, sight.cluster.key());
+            let copy = world.object(0, cluster.key());
             counted(copy.map_or(0, |copy| copy.clock().pairs()), "pair", " on n1")
         }
         "waiting" => {
@@ -52,8 +51,7 @@ pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String)
             (millis, format!("{millis} ms of waiting"))
         }
         "latency" => {
-            let slowest =
-                sight.meter.samples().iter().map(|sample| sample.p99_ms).max().unwrap_or(0);
+            let slowest = meter.samples().iter().map(|sample| sample.p99_ms).max().unwrap_or(0);
             (slowest, format!("{slowest} ms for the slowest request"))
         }
         _ => return refuse(format!("{quantity} cannot be measured")),

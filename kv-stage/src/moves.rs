@@ -167,40 +167,39 @@ fn unused_value(sight: &Sight<'_>) -> String {
 }
 
 fn node_faults(sight: &Sight<'_>) -> Vec<Move> {
+    let Sight { cluster, world, .. } = *sight;
     let fault = |subject, verb: &str, action: &str, node| {
         let (label, effect) =
             (format!("{verb} {}", name(node)), format!("{action} {}", name(node)));
         Move::new(label.to_ascii_lowercase(), subject, label, Effect::Command(effect))
     };
-    let power = |node| match sight.world.is_up(node) {
+    let power = |node| match world.is_up(node) {
         true => fault("Power", "Crash", "crash", node),
         false => fault("Power", "Start", "restart", node),
     };
-    let process = |node| match sight.cluster.state(node) {
+    let process = |node| match cluster.state(node) {
         State::Frozen => fault("Process", "Wake", "resume", node),
         state => fault("Process", "Freeze", "pause", node)
             .unless(state != State::Up, format!("{} is not running", name(node))),
     };
     let disk = |node| {
-        let is_empty = sight.world.disk(node).is_some_and(|disk| disk.used() == 0);
+        let is_empty = world.disk(node).is_some_and(|disk| disk.used() == 0);
         fault("Disk", "Wipe", "wipe", node)
             .unless(is_empty, format!("the disk of {} is empty", name(node)))
     };
-    sight
-        .cluster
+    cluster
         .nodes()
         .map(power)
-        .chain(sight.cluster.nodes().map(process))
-        .chain(sight.cluster.nodes().map(disk))
+        .chain(cluster.nodes().map(process))
+        .chain(cluster.nodes().map(disk))
         .collect()
 }
 
 fn cables(sight: &Sight<'_>) -> Vec<Move> {
-    let pairs =
-        sight.cluster.nodes().flat_map(|a| (a + 1..sight.world.nodes()).map(move |b| (a, b)));
+    let Sight { world, .. } = *sight;
+    let pairs = sight.cluster.nodes().flat_map(|a| (a + 1..world.nodes()).map(move |b| (a, b)));
     let cable = |(a, b)| {
-        let verb =
-            if sight.world.is_cut(a, b) || sight.world.is_cut(b, a) { "Repair" } else { "Cut" };
+        let verb = if world.is_cut(a, b) || world.is_cut(b, a) { "Repair" } else { "Cut" };
         let (a, b) = (name(a), name(b));
         let (command, effect) =
             (format!("{verb} {a} {b}"), Effect::Command(format!("toggle {a} {b}")));

@@ -21,15 +21,15 @@ const BURST: usize = 8;
 
 /// The sentence below the stage, and the slider that it is about. In a free run, old news gives way.
 pub(crate) fn headline(sight: &Sight<'_>, is_free: bool) -> (String, Option<&'static str>) {
-    match sight.story.news(sight.world.now(), is_free) {
-        Some(entry) if !entry.mark.is_minor || sight.meter.trouble().is_none() => {
+    let Sight { world, meter, .. } = *sight;
+    match sight.story.news(world.now(), is_free) {
+        Some(entry) if !entry.mark.is_minor || meter.trouble().is_none() => {
             (entry.mark.sentence.clone(), entry.slider)
         }
         _ => (
-            sight
-                .meter
+            meter
                 .trouble()
-                .filter(|_| sight.world.workload().per_second > 0)
+                .filter(|_| world.workload().per_second > 0)
                 .unwrap_or_else(|| sight.cluster.situation()),
             None,
         ),
@@ -70,15 +70,15 @@ pub(crate) fn of_event(sight: &Sight<'_>, entry: &TraceEntry) -> Option<(Word, S
 
 /// The label of an event, and what its node did.
 fn news(sight: &Sight<'_>, entry: &TraceEntry) -> Option<(Word, String)> {
+    let Sight { cluster, world, .. } = *sight;
     let me = name(entry.node);
-    let is_shown =
-        |key: &u64| sight.cluster.setup.keys.iter().any(|it| hash::of(it.as_bytes()) == *key);
+    let is_shown = |key: &u64| cluster.setup.keys.iter().any(|it| hash::of(it.as_bytes()) == *key);
     // Generated clients leave hints all the time.
     let is_news = || {
-        sight.world.workload().per_second == 0
+        world.workload().per_second == 0
             || sight.story.recent(entry.at, WINDOW).any(|it| it.mark.label.text == "repair")
     };
-    let suspects = sight.cluster.has(Extra::Heartbeats) || sight.cluster.has(Extra::Suspicions);
+    let suspects = cluster.has(Extra::Heartbeats) || cluster.has(Extra::Suspicions);
     let (label, predicate) = match &entry.event.kind {
         EventKind::Opened { records, .. } if *records > 0 => (
             format!("{me} on"),
@@ -86,43 +86,35 @@ fn news(sight: &Sight<'_>, entry: &TraceEntry) -> Option<(Word, String)> {
         ),
         EventKind::Repaired { replica, key } if is_shown(key) => (
             "repair".into(),
-            match sight.world.index_of(*replica) == Some(entry.node) {
+            match world.index_of(*replica) == Some(entry.node) {
                 true => "repaired its own copy".into(),
                 false => {
-                    format!("sent {} a repair for its old copy", sight.cluster.name_of(*replica))
+                    format!("sent {} a repair for its old copy", cluster.name_of(*replica))
                 }
             },
         ),
         EventKind::ClockPruned { key, pairs } if is_shown(key) => {
             ("pruned".into(), format!("dropped {} from the version vector", count(*pairs, "pair")))
         }
-        EventKind::HintsDelivered { to, objects }
-            if sight.cluster.has(Extra::Hints) && is_news() =>
-        {
-            (
-                "handed over".into(),
-                format!(
-                    "handed {} over to {}",
-                    count(*objects, "missed write"),
-                    sight.cluster.name_of(*to)
-                ),
-            )
-        }
-        EventKind::Differs { from, buckets, .. } if sight.cluster.has(Extra::Comparisons) => {
-            let (other, buckets) = (sight.cluster.name_of(*from), count(*buckets, "bucket"));
+        EventKind::HintsDelivered { to, objects } if cluster.has(Extra::Hints) && is_news() => (
+            "handed over".into(),
+            format!("handed {} over to {}", count(*objects, "missed write"), cluster.name_of(*to)),
+        ),
+        EventKind::Differs { from, buckets, .. } if cluster.has(Extra::Comparisons) => {
+            let (other, buckets) = (cluster.name_of(*from), count(*buckets, "bucket"));
             ("difference".into(), format!("found that it differed from {other} in {buckets}"))
         }
         EventKind::Suspected { node, silent } if suspects => {
-            let (other, silent) = (sight.cluster.name_of(*node), span(*silent));
+            let (other, silent) = (cluster.name_of(*node), span(*silent));
             let predicate =
                 format!("heard nothing from {other} for {silent}, and took it for dead");
             (format!("{other} suspected"), predicate)
         }
         EventKind::Trusted(node) if suspects => {
-            let other = sight.cluster.name_of(*node);
+            let other = cluster.name_of(*node);
             (format!("{other} trusted"), format!("heard from {other} again, and changed its mind"))
         }
-        EventKind::Raft { group, event } if sight.cluster.group_id() == Some(*group) => {
+        EventKind::Raft { group, event } if cluster.group_id() == Some(*group) => {
             let (label, predicate) = match event {
                 RaftEvent::Stood { .. } => ("stands", "voted for itself and asked for votes"),
                 RaftEvent::Elected { .. } => ("leads", "won a majority and became the leader"),
@@ -131,7 +123,7 @@ fn news(sight: &Sight<'_>, entry: &TraceEntry) -> Option<(Word, String)> {
             };
             (format!("{me} {label}"), predicate.into())
         }
-        kind => return news_of_machine(sight.cluster, &me, kind),
+        kind => return news_of_machine(cluster, &me, kind),
     };
     Some((Tone::Plain.word(label), predicate))
 }

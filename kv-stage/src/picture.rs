@@ -17,37 +17,37 @@ use crate::words::{count, name, names, span};
 const CUTS_MAX: usize = (SMALL * SMALL) as usize;
 
 pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
+    let Sight { cluster, world, clients, messages, .. } = *sight;
     let quorum = |reads: bool| {
-        let answers = sight.clients.iter().filter_map(|client| client.answer.as_ref());
+        let answers = clients.iter().filter_map(|client| client.answer.as_ref());
         let answers = answers.filter(|it| is_read(&it.record) == reads);
         let latest =
-            answers.max_by_key(|it| it.record.number).filter(|_| sight.cluster.has(Extra::Quorums));
+            answers.max_by_key(|it| it.record.number).filter(|_| cluster.has(Extra::Quorums));
         latest.map_or_else(Vec::new, |it| it.quorum.clone())
     };
-    let (mut cuts, suspects, owners) =
-        (sight.cluster.cuts(), sight.cluster.suspects(), sight.cluster.owners());
+    let (mut cuts, suspects, owners) = (cluster.cuts(), cluster.suspects(), cluster.owners());
     let server = |node| {
         let cut_off = cuts.iter().filter(|(from, _)| *from == node).count();
         Server {
             owns: owners.contains(&node),
-            ..server(sight.cluster, node, suspects.contains(&node), cut_off)
+            ..server(cluster, node, suspects.contains(&node), cut_off)
         }
     };
-    let servers = sight.cluster.nodes().map(server).collect();
+    let servers = cluster.nodes().map(server).collect();
     if cuts.len() > CUTS_MAX {
         let matters = |node: &u16| {
-            owners.contains(node) || sight.clients.iter().any(|it| it.device().node == *node)
+            owners.contains(node) || clients.iter().any(|it| it.device().node == *node)
         };
         cuts.retain(|(from, to)| matters(from) && matters(to));
         cuts.truncate(CUTS_MAX);
     }
     Picture {
         servers,
-        clients: sight.clients.iter().map(Client::device).collect(),
-        messages: sight.messages.flights(sight.world),
-        traffic: sight.messages.traffic(sight.world, traffic),
+        clients: clients.iter().map(Client::device).collect(),
+        messages: messages.flights(world),
+        traffic: messages.traffic(world, traffic),
         cuts,
-        tuned: tuned_links(sight.cluster),
+        tuned: tuned_links(cluster),
         written: quorum(false),
         read: quorum(true),
     }

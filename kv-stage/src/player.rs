@@ -171,14 +171,11 @@ impl Player {
             (TAKE_OVER, None) => return self.take_over(),
             _ => {}
         }
-        let (marks, actions) = (
-            self.stage.sight().story.entries().last().cloned(),
-            self.stage.world().actions().len(),
-        );
+        let (marks, actions) =
+            (self.stage.story().entries().last().cloned(), self.stage.world().actions().len());
         let mut lines = VecDeque::from([String::from(command)]);
-        while let Some(line) = lines
-            .front()
-            .filter(|line| *line == command || !self.stage.sight().clients.have_message())
+        while let Some(line) =
+            lines.front().filter(|line| *line == command || !self.stage.is_held())
         {
             let replacement = match self.carry_out(&line.clone(), self.stage.world().now())? {
                 Progress::Done => Vec::new(),
@@ -193,8 +190,7 @@ impl Player {
         if matches!(self.phase, Phase::Asking | Phase::Playing) {
             let told = self
                 .stage
-                .sight()
-                .story
+                .story()
                 .entries()
                 .last()
                 .filter(|it| marks.as_ref().is_none_or(|old| !Rc::ptr_eq(old, it)));
@@ -205,8 +201,7 @@ impl Player {
             ) {
                 (Some(client), ..) => format!(
                     "you sent a request from {}",
-                    self.stage.sight().clients[self.stage.sight().clients.index_of(client)?]
-                        .called()
+                    self.stage.clients()[self.stage.clients().index_of(client)?].called()
                 ),
                 (None, Some(told), _) if command.starts_with("toggle") => {
                     told.mark.sentence.replacen("The ", "the ", 1)
@@ -221,7 +216,7 @@ impl Player {
 
     /// Whether time passes. It stands still while the reader thinks, unless there is something to watch.
     pub(crate) fn is_moving(&self) -> bool {
-        let (clients, frame) = (self.stage.sight().clients, self.stage.frame());
+        let (clients, frame) = (self.stage.clients(), self.stage.frame());
         matches!(self.phase, Phase::Playing | Phase::Free)
             || self.queue.first().is_some()
             || self.is_in_turn()
@@ -273,7 +268,7 @@ impl Player {
     /// Carries out commands until one has to wait, and then plays a frame. Returns whether all are done instead.
     fn follow_commands(&mut self) -> Result<bool, LessonError> {
         let mut limit = None;
-        while !self.stage.sight().clients.have_message() {
+        while !self.stage.is_held() {
             let Some(line) = self.queue.first().cloned() else { return Ok(true) };
             let replacement = match self.attempt(&line) {
                 Ok(Progress::Done) => Vec::new(),
@@ -306,8 +301,7 @@ impl Player {
         let (frame, since) = self.queue.waiting_since(now);
         let command = self.fill_in(&line.text);
         // An answer comes at the latest with its timeout, however slowly that is shown.
-        let is_hopeless =
-            self.is_changed() && !self.stage.sight().clients.iter().any(|it| it.is_busy());
+        let is_hopeless = self.is_changed() && !self.stage.clients().iter().any(|it| it.is_busy());
         let timeout = if is_hopeless { WAIT_FRAMES_IF_CHANGED } else { WAIT_FRAMES };
         match self.carry_out(&command, since)? {
             Progress::Waits if self.stage.frame() > frame + timeout => {

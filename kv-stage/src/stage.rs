@@ -126,6 +126,19 @@ impl Stage {
         &self.cluster
     }
 
+    pub(crate) fn clients(&self) -> &Clients {
+        &self.clients
+    }
+
+    pub(crate) fn story(&self) -> &Story {
+        &self.story
+    }
+
+    /// Whether simulated time stands still.
+    pub(crate) fn is_held(&self) -> bool {
+        self.clients.have_message()
+    }
+
     pub(crate) fn logs(&self) -> &Logs {
         &self.logs
     }
@@ -182,7 +195,7 @@ impl Stage {
     /// Plays one frame, but not beyond `limit`.
     pub(crate) fn advance(&mut self, limit: Option<Mono>) {
         self.frame += 1;
-        if self.clients.have_message() {
+        if self.is_held() {
             self.move_client_messages();
             self.observe();
         } else {

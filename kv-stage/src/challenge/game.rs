@@ -212,7 +212,7 @@ impl Game {
         let mut player = Player::clone(&before);
         player.act(&chosen.command)?;
         player.play_out()?;
-        let marks = player.stage().sight().story.entries().iter().map(|entry| &entry.mark);
+        let marks = player.stage().story().entries().iter().map(|entry| &entry.mark);
         let mut effects: Vec<_> = marks
             .filter(|it| it.frame > before.stage().frame())
             .map(|it| it.label.clone())

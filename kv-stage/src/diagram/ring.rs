@@ -41,10 +41,11 @@ pub struct RingArc {
 }
 
 pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
-    let Some(layout) = sight.world.layout() else { return Ring::default() };
-    let keyspace = sight.cluster.setup.keyspace;
+    let Sight { cluster, world, .. } = *sight;
+    let Some(layout) = world.layout() else { return Ring::default() };
+    let keyspace = cluster.setup.keyspace;
     let has_moved = |position: u16| {
-        let sorted = |layout: &Layout| sight.cluster.indices(&owners(layout, keyspace, position));
+        let sorted = |layout: &Layout| cluster.indices(&owners(layout, keyspace, position));
         sight
             .members
             .earlier_layout()
@@ -59,10 +60,10 @@ pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
     let arc = |part| {
         let mut nodes: Vec<u16> = owners(layout, keyspace, bound(part))
             .iter()
-            .filter_map(|id| sight.world.index_of(*id))
+            .filter_map(|id| world.index_of(*id))
             .collect();
         if nodes.is_empty() {
-            nodes = sight.cluster.owners();
+            nodes = cluster.owners();
         }
         RingArc {
             span: (bound(part), bound(part + 1)),
@@ -75,29 +76,21 @@ pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
     let keys: Vec<(u16, u64)> = match keyspace {
         Keyspace::Eventual => {
             let most = |part: usize| {
-                sight
-                    .cluster
-                    .nodes()
-                    .map(|node| sight.cluster.keys_in(node, PartitionId(part as u16)))
-                    .max()
+                cluster.nodes().map(|node| cluster.keys_in(node, PartitionId(part as u16))).max()
             };
             (0..parts).map(|part| (bound(part), most(part).unwrap_or(0))).collect()
         }
         Keyspace::Causal | Keyspace::Strong => {
-            let known = sight
-                .cluster
-                .known_keys(keyspace)
-                .into_iter()
-                .filter(|key| exists(sight.cluster, key));
+            let known = cluster.known_keys(keyspace).into_iter().filter(|key| exists(cluster, key));
             known.map(|key| (position(keyspace, &key), 1)).collect()
         }
     };
     Ring {
         arcs,
-        position: position(keyspace, sight.cluster.key()),
+        position: position(keyspace, cluster.key()),
         keys: keys.iter().map(|(_, keys)| keys).sum(),
         moved_keys: keys.iter().filter(|(at, _)| has_moved(*at)).map(|(_, keys)| keys).sum(),
-        members: sight.cluster.indices(&layout.staying().collect::<Vec<_>>()),
+        members: cluster.indices(&layout.staying().collect::<Vec<_>>()),
         moving: !layout.is_settled() || !layout.causal.is_settled() || layout.unsettled().is_some(),
     }
 }

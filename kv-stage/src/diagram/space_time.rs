@@ -70,9 +70,10 @@ pub struct Band {
 }
 
 pub(super) fn space_time(sight: &Sight<'_>) -> SpaceTime {
+    let Sight { cluster, story, .. } = *sight;
     let messages = sight.messages.past().iter().chain(sight.messages.under_way());
     let mut arrows: Vec<Arrow> = messages
-        .filter(|(info, _)| info.sent >= sight.story.began())
+        .filter(|(info, _)| info.sent >= story.began())
         .map(|(info, word)| Arrow {
             from: (info.from, info.sent.0),
             to: (info.to, info.arrives.0),
@@ -85,16 +86,16 @@ pub(super) fn space_time(sight: &Sight<'_>) -> SpaceTime {
     let since = arrows
         .first()
         .filter(|_| sight.messages.is_forgetting())
-        .map_or_else(|| sight.story.began(), |it| Mono(it.from.1));
+        .map_or_else(|| story.began(), |it| Mono(it.from.1));
     let bars = bars(sight, since);
-    let owners = sight.cluster.owners();
+    let owners = cluster.owners();
     let is_involved = |node: &u16| {
         (owners.contains(node) && owners.len() <= SMALL.into())
             || bars.iter().any(|bar| bar.node == *node)
             || arrows.iter().any(|arrow| [arrow.from.0, arrow.to.0].contains(node))
     };
-    let nodes: Vec<u16> = sight.cluster.nodes().filter(is_involved).collect();
-    let mut bands = bands(sight.cluster, &nodes);
+    let nodes: Vec<u16> = cluster.nodes().filter(is_involved).collect();
+    let mut bands = bands(cluster, &nodes);
     bands.retain(|band| band.until.is_none_or(|until| until > since.0));
     bands.iter_mut().for_each(|band| band.from = band.from.max(since.0));
     SpaceTime { nodes, bars, arrows, bands, now: sight.world.now().0 }

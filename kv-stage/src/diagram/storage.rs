@@ -110,7 +110,8 @@ pub(crate) fn lookup_sentence(sight: &Sight<'_>, node: u16) -> Option<String> {
 }
 
 pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
-    let Some(disk) = sight.world.disk(node) else {
+    let Sight { cluster, world, meter, .. } = *sight;
+    let Some(disk) = world.disk(node) else {
         return Storage { node, memory: None, log: Vec::new(), tables: Vec::new() };
     };
     let files = |kind| {
@@ -122,7 +123,7 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
         all.map(|file: FileId| (file.to_string(), written_bytes(disk, file).unwrap_or(0)))
     };
     let log = files(FileKind::Log).filter(|(_, bytes)| *bytes > 0).collect();
-    let Some(running) = sight.world.node(node) else {
+    let Some(running) = world.node(node) else {
         let table = |(name, bytes)| Table {
             name,
             bytes,
@@ -140,7 +141,7 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
     };
     let (store, key) = (
         running.store(),
-        running.store_key(sight.cluster.setup.keyspace, sight.cluster.key()).unwrap_or_default(),
+        running.store_key(cluster.setup.keyspace, cluster.key()).unwrap_or_default(),
     );
     let (view, probes) = (store.view(), disk.inspect(|disk| store.probe(&key, disk)));
     let levels = view
@@ -154,7 +155,7 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
         waiting: view.memtable.waiting,
         has_key: store.is_in_memory(&key),
         unsynced_bytes: view.unsynced_bytes,
-        jobs: (sight.meter.events_of(node, "flushed"), sight.meter.events_of(node, "compacted")),
+        jobs: (meter.events_of(node, "flushed"), meter.events_of(node, "compacted")),
     };
     let tables = levels
         .map(|(level, view)| table(level, view, probes.iter().find(|it| it.file == view.file)));

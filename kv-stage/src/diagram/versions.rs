@@ -42,18 +42,14 @@ pub struct VersionRow {
 type Pairs = Vec<(String, u64)>;
 
 pub(super) fn versions(sight: &Sight<'_>) -> Versions {
-    let running = sight
-        .cluster
-        .owners()
-        .into_iter()
-        .filter(|node| sight.world.is_up(*node))
-        .take(SMALL.into());
-    let copies = running.map(|node| {
-        (name(node), joined(sight.cluster.labelled_chips(node)), vector(sight.cluster, node))
-    });
+    let Sight { cluster, .. } = *sight;
+    let running =
+        cluster.owners().into_iter().filter(|node| sight.world.is_up(*node)).take(SMALL.into());
+    let copies = running
+        .map(|node| (name(node), joined(cluster.labelled_chips(node)), vector(cluster, node)));
     let clients = sight.clients.iter().filter_map(|client| {
         client.told().filter(|it| it.tone != Tone::Failed)?;
-        Some((client.name.clone(), Tone::Plain.word("context"), context(sight.cluster, client)))
+        Some((client.name.clone(), Tone::Plain.word("context"), context(cluster, client)))
     });
     let rows: Vec<(String, Word, Pairs)> = copies.chain(clients).collect();
     let mut writers: Vec<String> =
@@ -71,7 +67,7 @@ pub(super) fn versions(sight: &Sight<'_>) -> Versions {
         .map(|knob| sight.sliders().value(knob));
     Versions {
         rows: rows.into_iter().map(row).collect(),
-        threshold: threshold.filter(|_| sight.cluster.setup.keyspace == Keyspace::Eventual),
+        threshold: threshold.filter(|_| cluster.setup.keyspace == Keyspace::Eventual),
         writers,
     }
 }

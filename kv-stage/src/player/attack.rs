@@ -93,7 +93,8 @@ pub(super) fn script(moves: &[String]) -> impl Iterator<Item = String> {
 
 /// Random moves around the owners of the key that is shown.
 fn moves(sight: &Sight<'_>, seed: u64) -> Vec<String> {
-    let (mut rng, owners, key) = (Rng::new(seed), sight.cluster.owners(), sight.cluster.key());
+    let Sight { cluster, .. } = *sight;
+    let (mut rng, owners, key) = (Rng::new(seed), cluster.owners(), cluster.key());
     let mut node =
         move || owners.get(rng.below(owners.len() as u64) as usize).copied().unwrap_or(0);
     let client = |index: usize| &sight.clients[index].name;
@@ -110,12 +111,11 @@ fn moves(sight: &Sight<'_>, seed: u64) -> Vec<String> {
         let write = format!(
             "{}: {} {}",
             client(0),
-            sight.cluster.operation("put", writer, key),
+            cluster.operation("put", writer, key),
             quoted(value.as_bytes())
         );
-        let read = |index, node| {
-            format!("{}: {}", client(index), sight.cluster.operation("get", node, key))
-        };
+        let read =
+            |index, node| format!("{}: {}", client(index), cluster.operation("get", node, key));
         match kind {
             // The fault hits in the middle of the write.
             3 => moves.push(format!("{write}\nuntil holds {} {value}\n{fault}", name(writer))),

@@ -48,7 +48,7 @@ impl Player {
             Instruction::Provoke(node, fault) => {
                 return Ok(Progress::Becomes(stage.provoke(node, fault)));
             }
-            Instruction::Other(word) if stage.sight().clients.is_repeating(word) => {
+            Instruction::Other(word) if stage.clients().is_repeating(word) => {
                 return Ok(Progress::Waits);
             }
             Instruction::Other(_) => stage.act(line)?,
@@ -122,9 +122,9 @@ impl Player {
             while !trial.follow_commands().ok()? {}
             let client = moves[played - 1]
                 .split_once(':')
-                .and_then(|(name, _)| trial.stage.sight().clients.index_of(name).ok());
+                .and_then(|(name, _)| trial.stage.clients().index_of(name).ok());
             if client
-                .and_then(|it| trial.stage.sight().clients[it].told())
+                .and_then(|it| trial.stage.clients()[it].told())
                 .is_some_and(|word| word.tone == Tone::Old)
             {
                 moves.truncate(played);

@@ -6,8 +6,7 @@ use kv_sim::ActionRefused;
 use super::WAIT_FRAMES;
 use super::roles::Roles;
 use crate::lesson::{LessonError, Line};
-use crate::moves;
-use crate::moves::{Allowed, Effect, WAIT};
+use crate::moves::{self, Allowed, Effect, WAIT};
 use crate::news::headline;
 use crate::stage::Stage;
 
@@ -106,8 +105,7 @@ impl Contest {
 
     /// Says how the goal was reached, if it was. An answer counts once its client has it.
     fn check_goal(&self, stage: &Stage, roles: &Roles) -> Result<Option<String>, LessonError> {
-        let Some(line) = self.goal.as_ref().filter(|_| !stage.sight().clients.have_message())
-        else {
+        let Some(line) = self.goal.as_ref().filter(|_| !stage.is_held()) else {
             return Ok(None);
         };
         let condition = roles.fill_in(&line.text);

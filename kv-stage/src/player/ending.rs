@@ -83,12 +83,7 @@ impl Player {
     /// The sentence below the stage, and the slider that it is about.
     pub(crate) fn sentence(&self) -> (String, Option<&'static str>) {
         let is_latest = |ending: &&std::rc::Rc<Ending>| {
-            self.stage
-                .sight()
-                .story
-                .entries()
-                .last()
-                .is_none_or(|entry| entry.mark.frame < ending.frame)
+            self.stage.story().entries().last().is_none_or(|entry| entry.mark.frame < ending.frame)
         };
         let own = match (&self.attack, self.phase) {
             (Some(attack), _) => Some(attack.sentence()),
@@ -105,9 +100,8 @@ impl Player {
 
     /// A question for each client that has cause to wonder, or else one about the latest mark.
     pub(crate) fn questions(&self) -> Vec<Question> {
-        let latest = self.stage.sight().story.entries().last().map(|entry| entry.mark.number);
-        let told =
-            self.stage.sight().story.news(self.stage.world().now(), self.phase == Phase::Free);
+        let latest = self.stage.story().entries().last().map(|entry| entry.mark.number);
+        let told = self.stage.story().news(self.stage.world().now(), self.phase == Phase::Free);
         let mark = told
             .map(|entry| entry.mark.number)
             .or_else(|| latest.filter(|_| self.phase != Phase::Free));

@@ -5,8 +5,7 @@ use kv_sim::checker::Property;
 
 use super::Tape;
 use crate::details::{Check, Details, Panel, event_lines, machine, message_lines};
-use crate::diagram;
-use crate::diagram::{Diagram, Focus};
+use crate::diagram::{self, Diagram, Focus};
 use crate::parts::meter::merged;
 use crate::picture::picture;
 use crate::player::Player;
@@ -47,7 +46,7 @@ impl Tape {
     pub fn overview(&self) -> Overview {
         let (stage, latest) = (self.player.stage(), self.latest().stage());
         Overview {
-            marks: latest.sight().story.entries().iter().map(|entry| entry.mark.clone()).collect(),
+            marks: latest.story().entries().iter().map(|entry| entry.mark.clone()).collect(),
             samples: merged(latest.sight().meter.samples(), SAMPLES_MAX),
             twin_samples: latest
                 .twins()

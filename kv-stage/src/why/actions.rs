@@ -18,6 +18,7 @@ const REACTIONS_MAX: usize = 5;
 
 /// `what` is the clause that tells of the action itself.
 pub(crate) fn action(sight: &Sight<'_>, timed: &TimedAction, what: &str) -> Explanation {
+    let Sight { world, .. } = *sight;
     let TimedAction { at, action } = timed;
     let mut chain = Explanation::default();
     chain.add(*at, what.into());
@@ -34,10 +35,9 @@ pub(crate) fn action(sight: &Sight<'_>, timed: &TimedAction, what: &str) -> Expl
             beyond.for_each(|(b, _)| chain.connect(a, b));
         }
     }
-    let mut later = sight.world.actions().iter().filter(|later| later.at > *at);
+    let mut later = world.actions().iter().filter(|later| later.at > *at);
     let repair = later.find(|later| ends(&later.action, action));
-    let until =
-        repair.map_or_else(|| sight.world.now(), |repair| repair.at).min(*at + REACTION_TIME);
+    let until = repair.map_or_else(|| world.now(), |repair| repair.at).min(*at + REACTION_TIME);
     let (mut kinds, mut reactions) = (Vec::new(), Vec::new());
     for entry in events_between(sight, *at, until).filter(|entry| is_reaction(sight, entry, action))
     {
@@ -50,7 +50,7 @@ pub(crate) fn action(sight: &Sight<'_>, timed: &TimedAction, what: &str) -> Expl
         }
     }
     if chain.nodes.is_empty() {
-        chain.nodes.extend(0..sight.world.nodes());
+        chain.nodes.extend(0..world.nodes());
     }
     let sequel = match reactions.is_empty() {
         true if until == *at => "nothing has followed from it yet".into(),

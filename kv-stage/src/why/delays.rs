@@ -54,10 +54,8 @@ pub(super) fn why_held_up(
     chain.nodes.extend(replicas.iter().copied());
     let need = need_of(record, &replicas);
     if stopped.len() > spare {
-        return format!(
-            "{need}, but {}",
-            listed(&add_obstacles(sight, chain, hub, &stopped, period))
-        );
+        let faults = add_obstacles(sight, chain, hub, &stopped, period);
+        return format!("{need}, but {}", listed(&faults));
     }
     if !dead_ends.is_empty() {
         let faults = listed(&add_obstacles(sight, chain, entry, &dead_ends, period));
@@ -120,10 +118,11 @@ fn route(
     replicas: &[u16],
     period: (Mono, Mono),
 ) -> Route {
+    let Sight { cluster, world, .. } = *sight;
     let entry = record.node;
     let mut targets = sight.messages.forwarded(entry, period);
     if let Some(group) =
-        sight.cluster.group_of(record.operation.key()).filter(|_| record.operation.is_strong())
+        cluster.group_of(record.operation.key()).filter(|_| record.operation.is_strong())
     {
         targets = [period.0, period.1]
             .iter()
@@ -132,16 +131,15 @@ fn route(
         targets.dedup();
     } else if replicas.contains(&entry) {
         targets.clear();
-    } else if targets.is_empty() || !sight.cluster.shows(record.operation.key()) {
+    } else if targets.is_empty() || !cluster.shows(record.operation.key()) {
         // Only messages about the keys on the stage are followed. The first owner is the usual choice.
         let owners =
-            sight.world.layout().map(|it| it.owners(it.ring.partition_of(record.operation.key())));
+            world.layout().map(|it| it.owners(it.ring.partition_of(record.operation.key())));
         let is_in_vain = |node: &u16| {
             !matches!(record.outcome, Some((at, _)) if at == record.called)
                 && replicas.contains(node)
         };
-        let first =
-            owners.and_then(|owners| sight.world.index_of(*owners.first()?)).filter(is_in_vain);
+        let first = owners.and_then(|owners| world.index_of(*owners.first()?)).filter(is_in_vain);
         targets = first
             .filter(|node| may_have_trusted(sight, entry, *node, period.0))
             .into_iter()
@@ -171,14 +169,12 @@ fn may_have_trusted(sight: &Sight<'_>, node: u16, other: u16, at: Mono) -> bool 
 
 /// How many replicas a request needs.
 fn needed(sight: &Sight<'_>, record: &OperationRecord, hub: u16, replicas: usize) -> usize {
-    let value =
-        |setting| sight.world.node(hub).map_or(1, |node| node.settings().get(setting)) as usize;
+    let Sight { world, .. } = *sight;
+    let value = |setting| world.node(hub).map_or(1, |node| node.settings().get(setting)) as usize;
     match record.operation.keyspace() {
         Keyspace::Causal => 1,
         Keyspace::Strong => replicas / 2 + 1,
-        Keyspace::Eventual if sight.world.workload().quorum > 0 => {
-            sight.world.workload().quorum as usize
-        }
+        Keyspace::Eventual if world.workload().quorum > 0 => world.workload().quorum as usize,
         Keyspace::Eventual if is_read(record) => value(Setting::ReadQuorum),
         Keyspace::Eventual if record.by_context => value(Setting::WriteQuorum),
         Keyspace::Eventual => value(Setting::ReadQuorum).max(value(Setting::WriteQuorum)),

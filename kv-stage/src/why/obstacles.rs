@@ -94,7 +94,8 @@ pub(super) fn obstacle<'a>(
 
 /// What an action does to the work that `a` asks of `b`.
 fn harm(sight: &Sight<'_>, action: &Action, a: u16, b: u16) -> Option<Harm> {
-    let config = sight.world.config();
+    let Sight { world, .. } = *sight;
+    let config = world.config();
     let is_end = |node: &u16| [a, b].contains(node);
     let is_poor =
         |link: LinkConfig| link.loss.numerator > 0 || link.latency_max > config.network.latency_max;
@@ -104,10 +105,10 @@ fn harm(sight: &Sight<'_>, action: &Action, a: u16, b: u16) -> Option<Harm> {
         }
         // These do no harm until the node runs into them.
         Action::FailSync { node } => {
-            (is_end(node) && !sight.world.disk(*node)?.will_fail_sync(), Harm::Stops)
+            (is_end(node) && !world.disk(*node)?.will_fail_sync(), Harm::Stops)
         }
         Action::Fill { node, .. } | Action::Exhaust { node } => {
-            let store = sight.world.node(*node)?.store();
+            let store = world.node(*node)?.store();
             (is_end(node) && (store.is_full() || store.is_behind()), Harm::Hinders)
         }
         Action::Cut { from, to } => (a != b && is_end(from) && is_end(to), Harm::Stops),
