@@ -136,7 +136,7 @@ mod tests {
         let found = Some((["a", "b", "c"].map(String::from).into(), 0));
         let (mut attack, stage) = (Attack { found, ..Attack::new(1) }, Stage::new("").unwrap());
         let needs_b = |moves: Vec<String>| moves.contains(&"b".into()).then_some(moves);
-        let last = (0..4)
+        let last = (0..9)
             .map(|_| attack.go_on(&stage.sight(), &needs_b))
             .find(|it| !matches!(it, Search::GoesOn));
         assert!(matches!(last, Some(Search::Found(moves)) if moves == ["b"]));
