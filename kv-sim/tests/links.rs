@@ -50,6 +50,8 @@ fn long_runs_that_once_failed_have_no_violation() {
         (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
         (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
         (40_831, false, "a check hashed the old state while a busy store held up its snapshot"),
+        (41_515, false, "the attack took an image with a longer log for one that lacks nothing"),
+        (42_627, true, "the attack destroyed the only copy of what an earlier start had answered"),
     ] {
         let plan = Plan { moves, varied: true, ..Plan::default() };
         assert_eq!(trial::of_seed(seed, &plan).unwrap().violation, None, "{fault}");

@@ -17,7 +17,7 @@ use crate::model::Keyspace;
 use crate::model::causality::Version;
 use crate::model::id::{Epoch, GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
 use crate::model::message::Hello;
-use crate::model::message::folder::Mark;
+use crate::model::message::folder::{Mark, Past};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::status::{Agreement, NodeStatus};
@@ -275,10 +275,18 @@ impl Node {
         self.causal.held()
     }
 
-    /// The newest batch of its log on which anything that the node has sent may depend.
+    /// The past of its data folder.
     #[must_use]
-    pub fn announced(&self) -> u64 {
-        self.witness.record().announced(&self.store)
+    pub fn past(&self) -> Past {
+        self.witness.record().past(&self.store)
+    }
+
+    /// The point in that past on which anything that the node has sent may depend, also before this start.
+    #[must_use]
+    pub fn own_mark(&self) -> Option<Mark> {
+        let start = self.past().starts.pop()?;
+        let seq = self.witness.record().announced(&self.store).max(start.found);
+        Some(Mark { boot: start.boot, start: start.id, seq })
     }
 
     /// How far the node knows another data folder to have got.

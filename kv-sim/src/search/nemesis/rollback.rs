@@ -6,6 +6,7 @@
 use alloc::vec::Vec;
 
 use kv_core::model::id::{FileKind, Replica};
+use kv_core::model::message::folder::Past;
 use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_core::storage::disk::Disk;
@@ -31,18 +32,20 @@ pub(super) fn draw(rng: &mut Rng, world: &World, node: u16) -> Option<Rollback> 
     let fault = fault(rng, world, node)?;
     let mut after = world.clone();
     after.act(fault.clone()).ok()?;
-    let opened = Store::open(StoreOptions::SIMULATED, &mut after.disk(node)?.clone());
+    let mut is_outdated =
+        Store::open(StoreOptions::SIMULATED, &mut after.disk(node)?.clone()).is_err();
     let mut actions = Vec::new();
-    let is_outdated = match opened.map(|(store, _)| store.last_seq()) {
-        Err(_) => true,
-        Ok(left) if world.node(node)?.announced() <= left => false,
-        Ok(left) => {
-            let from = (0..world.nodes()).find(|other| can_prove(world, *other, node, left))?;
+    if !is_outdated {
+        after.act(Action::Restart { node }).ok()?;
+        // The length of the log does not tell: an image may hold many batches that a crash has undone since.
+        let left = after.node(node)?.past();
+        is_outdated = !left.includes(world.node(node)?.own_mark()?);
+        if is_outdated {
+            let from = (0..world.nodes()).find(|other| can_prove(world, *other, node, &left))?;
             let link = Action::Link { from, to: node, own: None };
             actions.extend([Action::Network(NetworkConfig::default()), link, UNLIMITED]);
-            true
         }
-    };
+    }
     actions.extend([fault, Action::Restart { node }]);
     Some(Rollback { actions, is_outdated })
 }
@@ -66,13 +69,13 @@ fn fault(rng: &mut Rng, world: &World, node: u16) -> Option<Action> {
     })
 }
 
-/// Whether a member knows that the log of a node went beyond the batch `left`, and can tell it in time.
-fn can_prove(world: &World, member: u16, node: u16, left: u64) -> bool {
+/// Whether a member knows that a node went beyond what is `left` in its folder, and can tell it in time.
+fn can_prove(world: &World, member: u16, node: u16, left: &Past) -> bool {
     let folder: Option<Replica> = world.node(node).map(|it| it.hello().replica());
     let running = world.node(member).filter(|it| it.halted().is_none() && !world.is_paused(member));
     let mark = running.zip(folder).and_then(|(member, folder)| member.mark_of(folder));
     let mut ahead = world.in_flight().filter(|it| (it.from, it.to) == (member, node));
-    mark.is_some_and(|mark| left < mark.seq)
+    mark.is_some_and(|mark| !left.includes(mark))
         && !world.is_cut(member, node)
         && !world.is_cut(node, member)
         && world.sync_time(member) <= Some(PROMPTLY)
