@@ -3,8 +3,9 @@
 //! | rule | file |
 //! | --- | --- |
 //! | crates depend in one direction | `tidy/crates.rs` |
-//! | modules of kv-core and kv-native use only levels below their own | `tidy/levels.rs` |
+//! | modules use only levels below their own | `tidy/levels.rs` |
 //! | files and functions are short | `tidy/sizes.rs` |
+//! | the methods of a type are in at most three files | `tidy/impls.rs` |
 //! | every file begins with a description | `tidy/openings.rs` |
 //! | tests named in documents exist | `tidy/test_names.rs` |
 //! | links and source paths in documents exist | `tidy/links.rs` |
@@ -14,6 +15,7 @@
 //! with a reason.
 
 mod crates;
+mod impls;
 mod levels;
 mod links;
 mod openings;
@@ -59,6 +61,7 @@ pub(crate) fn run() -> Result<()> {
     findings.extend(words::check(&sources, &words::machine_paths(workspace::root())));
     findings.extend(test_names::check(&sources));
     findings.extend(links::check(&sources, &files));
+    findings.extend(impls::check(&sources)?);
     for source in &sources {
         findings.extend(openings::check(source));
         findings.extend(levels::check(source)?);

@@ -1,4 +1,4 @@
-//! Checks the levels of the modules in kv-core and kv-native.
+//! Checks the levels of the modules in kv-core, kv-sim, kv-stage and kv-native.
 //!
 //! A module may only use modules of lower levels. In ordered levels, it may also use those listed before it.
 //! So the code can be read from the bottom up, and neither protocols nor dialects depend on each other.
