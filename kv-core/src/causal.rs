@@ -68,7 +68,7 @@ const CHANGES_MAX: usize = 100;
 const MESSAGE_BYTES: Limit = Limit { usual: 512 << 10, lowest: 2 << 10 };
 
 /// The parts of the node that the causal keyspace uses during a call.
-pub struct Env<'a, D> {
+pub struct Env<'a> {
     /// The time of the input.
     pub now: Now,
     /// The current layout. This node is a member of it.
@@ -86,7 +86,7 @@ pub struct Env<'a, D> {
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.
-    pub disk: &'a mut D,
+    pub disk: &'a mut dyn Disk,
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
     /// The states that are pinned for backups.
@@ -112,9 +112,9 @@ impl Causal {
     }
 
     /// Starts a client's request.
-    pub fn on_request<D: Disk>(
+    pub fn on_request(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         id: RequestId,
         request: CausalRequest,
         timeout: Option<Micros>,
@@ -139,12 +139,7 @@ impl Causal {
     }
 
     /// Handles a message from a member.
-    pub fn on_message<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        message: CausalMessage,
-    ) {
+    pub fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: CausalMessage) {
         let Self { replica, router, changes } = self;
         let claims = replica.claims();
         let current = Some(claims.state().generation).filter(|_| claims.is_ready());
@@ -215,7 +210,7 @@ impl Causal {
     }
 
     /// Continues under a new layout, or one with new reports.
-    pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_layout(&mut self, env: &mut Env<'_>) {
         self.replica.follow_layout(env, &mut || self.router.new_correlation());
         self.changes.answer(env);
         self.router.resume(env, &mut self.replica);
@@ -231,7 +226,7 @@ impl Causal {
     }
 
     /// Broadcasts the writes of this turn, and repeats what has not succeeded yet.
-    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let (now, sharding) = (env.now.mono, &env.layout.causal);
         if self.replica.timers().take_turn(now) {
             self.replica.end_turn(env);
@@ -252,12 +247,7 @@ impl Causal {
     }
 
     /// Chooses another replica for a request if the message that forwarded it never left.
-    pub fn on_unsent<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        peer: NodeId,
-        message: &CausalMessage,
-    ) {
+    pub fn on_unsent(&mut self, env: &mut Env<'_>, peer: NodeId, message: &CausalMessage) {
         if let CausalMessage::Forward { correlation, .. } = message {
             self.router.on_answer(env, peer, *correlation, None);
             self.router.resume(env, &mut self.replica);
@@ -265,12 +255,12 @@ impl Causal {
     }
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
-    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
         self.router.on_link_down(env, &mut self.replica, peer);
     }
 
     /// Handles damage that a check in the background has found in a table.
-    pub fn on_damaged_file<D>(&mut self, env: &mut Env<'_, D>, file: FileId) {
+    pub fn on_damaged_file(&mut self, env: &mut Env<'_>, file: FileId) {
         let (start, end) = stored::range();
         if self.replica.claims().is_ready() && env.store.uses_file(file, &start, &end) {
             self.replica.on_damage(env);

@@ -50,7 +50,7 @@ use crate::storage::disk::Disk;
 const STEP_PAUSE: Micros = Micros::from_millis(10);
 
 /// The parts of the node that the checks use during a call.
-pub struct Env<'a, D> {
+pub struct Env<'a> {
     /// The time of the input.
     pub now: Mono,
     /// This node with its data folder.
@@ -64,7 +64,7 @@ pub struct Env<'a, D> {
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk of the store.
-    pub disk: &'a mut D,
+    pub disk: &'a mut dyn Disk,
     /// Where outputs go.
     pub out: &'a mut Outbox,
 }
@@ -120,7 +120,7 @@ impl Checks {
         now: Mono,
         groups: &mut Groups,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(), OpenError> {
         self.unchecked = groups.iter().map(Group::id).collect();
         self.stops = Stops::read(store, disk)?;
@@ -231,7 +231,7 @@ impl Checks {
     }
 
     /// Hashes one step of the oldest check that has work, and answers if that was the last one.
-    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let tasks = self.tasks.iter_mut().filter(|(_, task)| task.has_work());
         let oldest = tasks.min_by_key(|(_, task)| task.asked_at);
         let Some((&group, task)) = oldest.filter(|_| self.step_at <= env.now) else { return };
@@ -259,7 +259,7 @@ impl Checks {
 
     /// Begins and ends checks, and asks for those that this node needs. Call this a few times a second, but only in a
     /// cluster whose version has checks.
-    pub fn review<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn review(&mut self, env: &mut Env<'_>) {
         self.stops.write(env.store, env.disk);
         let now = env.now;
         for (_, task) in self.tasks.extract(|_, task| task.asked_at + PATIENCE + PATIENCE <= now) {
@@ -301,9 +301,9 @@ impl Checks {
     }
 
     /// Handles a message from a member, which may be this node.
-    pub fn on_message<D: Disk>(
+    pub fn on_message(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         from: Replica,
         CheckMessage { group, era, body }: CheckMessage,
     ) {
@@ -344,9 +344,9 @@ impl Checks {
         }
     }
 
-    fn on_verdict<D>(
+    fn on_verdict(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         group: GroupId,
         Check { at, from, .. }: Check,
         verdict: Verdict,
@@ -384,7 +384,7 @@ impl Checks {
         }
     }
 
-    fn send<D: Disk>(&mut self, env: &mut Env<'_, D>, messages: Messages) {
+    fn send(&mut self, env: &mut Env<'_>, messages: Messages) {
         for (to, message) in messages {
             if to == env.me.node {
                 self.on_message(env, env.me, message);

@@ -75,7 +75,7 @@ pub const OPERATIONS_MAX: usize = 10_000;
 const UNAWAITED: CorrelationId = 0;
 
 /// The parts of the node that the eventual keyspace uses during a call.
-pub struct Env<'a, D> {
+pub struct Env<'a> {
     /// The time of the input.
     pub now: Now,
     /// The wall time that the members agree on, for lifetimes.
@@ -95,7 +95,7 @@ pub struct Env<'a, D> {
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk that the store writes to.
-    pub disk: &'a mut D,
+    pub disk: &'a mut dyn Disk,
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
     /// Takes messages, replies and events.
@@ -133,9 +133,9 @@ impl Eventual {
     }
 
     /// Starts a client's read, write, scan or watch.
-    pub fn on_request<D: Disk>(
+    pub fn on_request(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         id: RequestId,
         request: EventualRequest,
         room: Room,
@@ -155,12 +155,7 @@ impl Eventual {
     }
 
     /// Handles a message from a member.
-    pub fn on_message<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        message: EventualMessage,
-    ) {
+    pub fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: EventualMessage) {
         let Self { replica, coordinator, repairs, handoff, .. } = self;
         match message {
             EventualMessage::Store { correlation, epoch, key, object } => {
@@ -218,12 +213,7 @@ impl Eventual {
         }
     }
 
-    fn on_store<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        sender: Sender,
-        objects: &[(Bytes, Object)],
-    ) {
+    fn on_store(&mut self, env: &mut Env<'_>, sender: Sender, objects: &[(Bytes, Object)]) {
         let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
         let stored = match refuses_epoch(env, sender.from, sender.epoch) {
             true => Err(Refusal::StaleEpoch),
@@ -232,7 +222,7 @@ impl Eventual {
         answer_store(env, sender, partition, stored);
     }
 
-    fn on_scanning<D: Disk>(&mut self, env: &mut Env<'_, D>, from: NodeId, message: Scanning) {
+    fn on_scanning(&mut self, env: &mut Env<'_>, from: NodeId, message: Scanning) {
         let Self { replica, scans, repairs, .. } = self;
         match message {
             Scanning::Scan { correlation, epoch, range } => {
@@ -248,23 +238,18 @@ impl Eventual {
     }
 
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
-    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
         self.replica.feed_mut().on_link_down(env, peer);
         self.coordinator.on_link_down(env, &mut self.replica, peer);
     }
 
     /// Starts a write again if the message that forwarded it never left.
-    pub fn on_unsent<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        peer: NodeId,
-        message: EventualMessage,
-    ) {
+    pub fn on_unsent(&mut self, env: &mut Env<'_>, peer: NodeId, message: EventualMessage) {
         self.coordinator.on_unsent(env, &mut self.replica, peer, message);
     }
 
     /// Repeats to a peer what may have been lost with its previous link.
-    pub fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: NodeId) {
         self.coordinator.on_link_up(env, &mut self.replica, peer);
         self.scans.on_link_up(env, peer);
         self.repairs.on_link_up(env, &mut self.replica, peer);
@@ -280,7 +265,7 @@ impl Eventual {
     }
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
-    pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_layout(&mut self, env: &mut Env<'_>) {
         let Self { replica, coordinator, scans, repairs, handoff } = self;
         coordinator.follow_layout(env, replica);
         scans.follow_layout(env, replica);
@@ -299,7 +284,7 @@ impl Eventual {
     }
 
     /// Ends operations that have timed out, and continues the work in the background.
-    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let Self { replica, coordinator, scans, repairs, handoff } = self;
         coordinator.on_timer(env, replica);
         scans.on_timer(env, replica);
@@ -370,7 +355,7 @@ impl Eventual {
     #[must_use]
     pub fn peek(
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         partition: PartitionId,
         key: &[u8],
     ) -> Option<Object> {
@@ -381,7 +366,7 @@ impl Eventual {
     #[must_use]
     pub fn has_seen(
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         (partition, key): (PartitionId, &[u8]),
         dot: Dot,
     ) -> bool {
@@ -393,8 +378,8 @@ impl Eventual {
 }
 
 /// Sends an answer to a client or another node.
-fn deliver<D>(
-    env: &mut Env<'_, D>,
+fn deliver(
+    env: &mut Env<'_>,
     origin: Origin,
     partition: Option<PartitionId>,
     after: LogPosition,

@@ -134,12 +134,12 @@ pub struct Node {
 impl Node {
     /// Opens a node on its disk, and formats an empty one. After an error the node cannot serve
     /// anything; the message says what to do.
-    pub fn open(boot: Boot, now: Now, disk: &mut impl Disk) -> Result<Self, OpenError> {
+    pub fn open(boot: Boot, now: Now, disk: &mut dyn Disk) -> Result<Self, OpenError> {
         opening::open(&boot, now, disk)
     }
 
     /// Handles one input. The outputs of the previous one must have been polled.
-    pub fn handle(&mut self, now: Now, input: Input, disk: &mut impl Disk) {
+    pub fn handle(&mut self, now: Now, input: Input, disk: &mut dyn Disk) {
         debug_assert!(self.out.is_drained(), "the outputs of the previous input have been polled");
         self.out.begin(now, inputs::cause_of(&input));
         if self.halted.is_some() {
@@ -202,7 +202,7 @@ impl Node {
 
     /// Records where the log ends, so that a later loss of its end cannot be mistaken for a torn write. For a clean
     /// stop, call this when nothing is outstanding, and go on until [`Self::has_recorded_stop`].
-    pub fn prepare_stop(&mut self, now: Now, disk: &mut impl Disk) {
+    pub fn prepare_stop(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.halted.is_none() {
             self.with_witness(now, |witness, env| witness.save(env, disk));
             self.store.record_end();
@@ -212,11 +212,11 @@ impl Node {
 
     /// Runs the machine of the eventual keyspace with what it needs. Does nothing unless this node is a
     /// member.
-    fn with_eventual<D: Disk, R>(
+    fn with_eventual<R>(
         &mut self,
         now: Now,
-        disk: &mut D,
-        run: impl FnOnce(&mut Eventual, &mut Env<'_, D>) -> R,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Eventual, &mut Env<'_>) -> R,
     ) -> Option<R> {
         let layout = self.cluster.membership()?;
         let mut env = Env {
@@ -237,11 +237,11 @@ impl Node {
     }
 
     /// Runs the machine of the causal keyspace with what it needs. Does nothing unless this node is a member.
-    fn with_causal<D: Disk>(
+    fn with_causal(
         &mut self,
         now: Now,
-        disk: &mut D,
-        run: impl FnOnce(&mut Causal, &mut causal::Env<'_, D>),
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Causal, &mut causal::Env<'_>),
     ) {
         let Some(layout) = self.cluster.membership() else { return };
         let mut env = causal::Env {
@@ -263,22 +263,22 @@ impl Node {
 
     /// Runs the machine of the strong keyspace with what it needs. Does nothing if this node was never in a
     /// cluster. A node that was removed still runs it, to hand its shards on.
-    fn with_strong<D: Disk, R>(
+    fn with_strong<R>(
         &mut self,
         now: Now,
-        disk: &mut D,
-        run: impl FnOnce(&mut Strong, &mut strong::Env<'_, D>) -> R,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Strong, &mut strong::Env<'_>) -> R,
     ) -> Option<R> {
         self.with_strong_in(now, None, disk, run)
     }
 
     /// Like [`Self::with_strong`], in the layout of a cluster that this node is about to join or found.
-    fn with_strong_in<D: Disk, R>(
+    fn with_strong_in<R>(
         &mut self,
         now: Now,
         layout: Option<&Layout>,
-        disk: &mut D,
-        run: impl FnOnce(&mut Strong, &mut strong::Env<'_, D>) -> R,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Strong, &mut strong::Env<'_>) -> R,
     ) -> Option<R> {
         let me = self.replica();
         let mut env = strong::Env {
@@ -302,11 +302,11 @@ impl Node {
     }
 
     /// Runs the checks with what they need. Does nothing unless the version of the cluster has them.
-    fn with_checks<D: Disk>(
+    fn with_checks(
         &mut self,
         now: Now,
-        disk: &mut D,
-        run: impl FnOnce(&mut Checks, &mut checks::Env<'_, D>),
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Checks, &mut checks::Env<'_>),
     ) {
         if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
             return;
@@ -363,7 +363,7 @@ impl Node {
         now: Now,
         id: JobId,
         result: Result<JobResult, DiskError>,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) {
         let Some(outcome) = self.store.job_done(id, result, disk) else { return };
         if let Outcome::Verified { file, damaged_at: Some(_), .. } = outcome {
@@ -374,7 +374,7 @@ impl Node {
         upkeep::report(outcome, &mut self.out);
     }
 
-    fn on_timer(&mut self, now: Now, disk: &mut impl Disk) {
+    fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.condition.on_timer(now.mono, &mut self.out) {
             for node in self.dependents().collect::<Set<_>>() {
                 self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
@@ -420,7 +420,7 @@ impl Node {
     }
 
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
-    fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut impl Disk) {
+    fn settle(&mut self, now: Now, mut concerns_groups: bool, disk: &mut dyn Disk) {
         self.announce_condition(now);
         if let Some(read) = self.known_users.next_read(now.mono)
             && let Some(group) = self.groups.touch(METADATA)
@@ -462,7 +462,7 @@ impl Node {
     }
 
     /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
-    fn settle_groups(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+    fn settle_groups(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         self.groups.hand_over(now.mono, self.gossip.reachable());
         metadata::propose(now.mono, &mut self.groups, &mut self.cluster, &self.checks);
         self.with_strong(now, disk, |strong, env| strong.submit(env));
@@ -512,7 +512,7 @@ impl Node {
     }
 
     /// Switches to the layout after all committed entries. Returns whether anything was applied.
-    fn apply_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+    fn apply_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         let Self { metadata, groups, cluster, out, .. } = self;
         let (entries, after) = metadata.take_committed(now.mono, groups, cluster.layout(), out);
         let Some(layout) = after else { return !entries.is_empty() };
@@ -526,7 +526,7 @@ impl Node {
     }
 
     /// Installs a received snapshot. Returns whether there was one.
-    fn install_metadata(&mut self, now: Now, disk: &mut impl Disk) -> bool {
+    fn install_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         let Some(group) = self.groups.get(METADATA) else { return false };
         let Self { metadata, cluster, checks, store, out, .. } = self;
         let is_installed =
@@ -551,7 +551,7 @@ impl Node {
 
     /// Switches to a committed layout, or stores it if it only adds a report. Returns false if the disk is
     /// full.
-    fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut impl Disk) -> bool {
+    fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut dyn Disk) -> bool {
         if self.epoch() < layout.epoch {
             return self.adopt(now, Adoption { layout, switched: false }, disk);
         }
@@ -567,7 +567,7 @@ impl Node {
 
     /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
     /// if the disk is full. The layout will arrive again.
-    fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut impl Disk) -> bool {
+    fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut dyn Disk) -> bool {
         if !self.check_version(adoption.layout.version) {
             return false;
         }
@@ -631,12 +631,12 @@ impl Node {
         now: Now,
         layout: &Layout,
         batch: &mut Batch,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Vec<NewShard> {
         self.with_strong(now, disk, |strong, env| strong.forget_shards(env, batch));
         let founds = layout.at == FOUNDED_AT && layout.founder == self.cluster.hello().node;
         let found =
-            |strong: &mut Strong, env: &mut strong::Env<'_, _>| strong.create_shards(env, batch);
+            |strong: &mut Strong, env: &mut strong::Env<'_>| strong.create_shards(env, batch);
         match founds {
             true => self.with_strong_in(now, Some(layout), disk, found).unwrap_or_default(),
             false => Vec::new(),

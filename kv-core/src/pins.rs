@@ -85,7 +85,7 @@ impl Pins {
         (cursor, room): (&ExportCursor, Room),
         settings: &Settings,
         store: &mut Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(ExportPage, LogPosition), RequestError> {
         let pin = self.pins.get_mut(&cursor.pin).ok_or(Unavailable::PinLost)?;
         pin.read_at = now;
@@ -128,7 +128,7 @@ impl Pin {
         from: &[u8],
         settings: &Settings,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(Bytes, Option<Bytes>), RequestError> {
         let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
         let mut patience = settings.limit(PASSED_MAX);

@@ -76,7 +76,7 @@ use crate::storage::{Batch, Store, Unreadable};
 use crate::timers::earliest;
 
 /// The parts of the node that the strong keyspace uses during a call.
-pub struct Env<'a, D> {
+pub struct Env<'a> {
     /// The time of the input.
     pub now: Now,
     /// This node with its data folder, as Raft groups identify it.
@@ -104,7 +104,7 @@ pub struct Env<'a, D> {
     /// The node's store.
     pub store: &'a mut Store,
     /// The disk of the store.
-    pub disk: &'a mut D,
+    pub disk: &'a mut dyn Disk,
     /// Where outputs go.
     pub out: &'a mut Outbox,
 }
@@ -134,9 +134,9 @@ impl Strong {
     }
 
     /// Handles a client's request.
-    pub fn on_request<D: Disk>(
+    pub fn on_request(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         id: RequestId,
         request: StrongRequest,
         timeout: Option<Micros>,
@@ -147,35 +147,25 @@ impl Strong {
     }
 
     /// Handles requests and answers from another member.
-    pub fn on_messages<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        from: NodeId,
-        messages: Vec<StrongMessage>,
-    ) {
+    pub fn on_messages(&mut self, env: &mut Env<'_>, from: NodeId, messages: Vec<StrongMessage>) {
         self.shards.set_now(env.now.mono);
         self.operations.on_messages(env, &mut self.shards, from, messages);
     }
 
     /// Tries again with the requests in a message that never left.
-    pub fn on_unsent<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        peer: NodeId,
-        messages: &[StrongMessage],
-    ) {
+    pub fn on_unsent(&mut self, env: &mut Env<'_>, peer: NodeId, messages: &[StrongMessage]) {
         self.shards.set_now(env.now.mono);
         self.operations.on_unsent(env, &mut self.shards, peer, messages);
     }
 
     /// Handles a lost link. The requests sent over it have an unknown outcome.
-    pub fn on_link_down<D: Disk>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
         self.shards.set_now(env.now.mono);
         self.operations.fail_attempts(env, &mut self.shards, |node| node == peer);
     }
 
     /// Handles a new layout. Nodes that are no longer members will not answer.
-    pub fn on_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_layout(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         let members = &env.layout.members;
         self.operations.fail_attempts(env, &mut self.shards, |node| !members.contains_key(&node));
@@ -187,7 +177,7 @@ impl Strong {
     }
 
     /// Refuses the requests of clients that wait for another attempt, and cannot have taken effect.
-    pub fn recall<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn recall(&mut self, env: &mut Env<'_>) {
         self.operations.recall(env);
     }
 
@@ -207,7 +197,7 @@ impl Strong {
 
     /// Handles the timers that have expired: operations time out or are tried again, and those that have
     /// gathered proceed.
-    pub fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         self.turn_ended |= self.shards.end_turn();
         self.turn_ended |= self.operations.outgoing.end_turn();
@@ -216,47 +206,42 @@ impl Strong {
     }
 
     /// Does the work that no input causes, or that has failed before. Call this about once a second.
-    pub fn review<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn review(&mut self, env: &mut Env<'_>) {
         self.follow_layout(env);
         self.placement.leave_shards(env, &mut self.shards, &mut self.operations);
         self.shards.review(env);
     }
 
     /// Opens the shards that are in the store.
-    pub fn open<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Result<(), OpenError> {
+    pub fn open(&mut self, env: &mut Env<'_>) -> Result<(), OpenError> {
         self.placement.open(env, &mut self.shards)
     }
 
     /// Creates the shards of a cluster that this node founds. The caller writes the batch, then passes the
     /// shards to [`Self::insert_shards`].
-    pub fn create_shards<D: Disk>(&self, env: &mut Env<'_, D>, batch: &mut Batch) -> Vec<NewShard> {
+    pub fn create_shards(&self, env: &mut Env<'_>, batch: &mut Batch) -> Vec<NewShard> {
         placement::create_shards(env, batch)
     }
 
     /// Adds new shards whose first records are in the log, which ended at `at` then.
-    pub fn insert_shards<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shards: Vec<NewShard>,
-        at: LogPosition,
-    ) {
+    pub fn insert_shards(&mut self, env: &mut Env<'_>, shards: Vec<NewShard>, at: LogPosition) {
         placement::insert_shards(env, &mut self.shards, shards, at);
     }
 
     /// Creates the shards that the layout newly assigns to this node.
-    pub fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn follow_layout(&mut self, env: &mut Env<'_>) {
         self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
     }
 
     /// Removes all shards, because this node joins or founds another cluster. The caller writes the batch.
-    pub fn forget_shards<D: Disk>(&mut self, env: &mut Env<'_, D>, batch: &mut Batch) {
+    pub fn forget_shards(&mut self, env: &mut Env<'_>, batch: &mut Batch) {
         self.shards.set_now(env.now.mono);
         self.placement.forget_shards(env, &mut self.shards, &mut self.operations, batch);
     }
 
     /// As the leader of shards, makes sure that the assigned members vote in their groups. Returns the
     /// shards for which that is newly the case, each with the epoch of its placement.
-    pub fn review_voters<D>(&mut self, env: &mut Env<'_, D>) -> Vec<(ShardId, Epoch)> {
+    pub fn review_voters(&mut self, env: &mut Env<'_>) -> Vec<(ShardId, Epoch)> {
         self.placement.review_voters(env, &self.shards)
     }
 
@@ -277,16 +262,12 @@ impl Strong {
     }
 
     /// Drops the messages of past eras. One of the current era replaces an outdated replica.
-    pub fn sort_out_eras<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        messages: &mut Vec<RaftMessage>,
-    ) {
+    pub fn sort_out_eras(&mut self, env: &mut Env<'_>, messages: &mut Vec<RaftMessage>) {
         self.placement.sort_out_eras(env, &mut self.shards, &mut self.operations, messages);
     }
 
     /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
-    pub fn report_replicas<D>(&self, env: &Env<'_, D>) -> Vec<ReplicaReport> {
+    pub fn report_replicas(&self, env: &Env<'_>) -> Vec<ReplicaReport> {
         placement::era::report_replicas(env, &self.shards)
     }
 
@@ -350,7 +331,7 @@ impl Strong {
     }
 
     /// Whether the store contains a key of any shard.
-    pub fn has_keys(&self, store: &Store, disk: &impl Disk) -> Result<bool, Unreadable> {
+    pub fn has_keys(&self, store: &Store, disk: &dyn Disk) -> Result<bool, Unreadable> {
         for shard in self.shards() {
             let data = store_key::kind(shard, store_key::DATA);
             if store.scan_prefix(&data, &data).next(disk)?.is_some() {
@@ -365,7 +346,7 @@ impl Strong {
         shard: ShardId,
         key: &[u8],
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Option<(Revision, Vec<u8>)> {
         let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
         store_key::Stored::decode(&bytes)
@@ -375,7 +356,7 @@ impl Strong {
 
     /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It
     /// reads the whole state, so only tests and checkers use it.
-    pub fn digest(shard: ShardId, store: &Store, disk: &impl Disk) -> Result<u64, Unreadable> {
+    pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
         let mut rolling = crate::hash::Rolling::default();
         let (start, end) = (store_key::prefix(shard), store_key::end(shard));
         let mut scan = store.scan(&start, Some(&end), crate::storage::Direction::Forward);

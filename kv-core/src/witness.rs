@@ -191,7 +191,7 @@ impl Witness {
     }
 
     /// Saves the marks at once: the peer may have lost power, and this node may be next.
-    pub fn on_link_down(&mut self, env: &mut Env<'_>, node: NodeId, disk: &mut impl Disk) {
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, node: NodeId, disk: &mut dyn Disk) {
         self.links.remove(&node);
         self.save(env, disk);
     }
@@ -261,7 +261,7 @@ impl Witness {
     }
 
     /// Ends the wait of a start, asks for missing checks, and saves marks, as far as these are due.
-    pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+    pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
         if self.timers.take_due(START_TIMER, env.now) {
             if self.phase == Phase::Opening {
                 self.phase = Phase::Waiting;
@@ -282,7 +282,7 @@ impl Witness {
     }
 
     /// Writes changed marks to the log, if the cluster version allows that.
-    pub fn save(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+    pub fn save(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
         let (layout, links) = (env.layout, &self.links);
         self.record.retain_marks(|of| {
             links.get(&of.node).is_some_and(|(peer, _)| peer.replica() == of)

@@ -65,7 +65,7 @@ impl Loader {
         options: StoreOptions,
         now: Wall,
         entropy: u64,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<Self, LoadError> {
         let (store, _) = Store::open(options, disk)?;
         let is_empty = matches!(store.scan_prefix(&[], &[]).next(&*disk), Ok(None));
@@ -84,7 +84,7 @@ impl Loader {
     }
 
     /// Loads the next page.
-    pub fn load(&mut self, page: &[u8], disk: &mut impl JobDisk) -> Result<(), LoadError> {
+    pub fn load(&mut self, page: &[u8], disk: &mut dyn JobDisk) -> Result<(), LoadError> {
         let (page, mut batch) = (reader::decode(page)?, Batch::default());
         let items = self.reader.items(page.clone())?;
         match (page, self.reader.part()) {
@@ -113,7 +113,7 @@ impl Loader {
     }
 
     /// Completes the folder and makes it durable. Returns the cluster that the backup was made of.
-    pub fn finish(mut self, disk: &mut impl JobDisk) -> Result<Description, LoadError> {
+    pub fn finish(mut self, disk: &mut dyn JobDisk) -> Result<Description, LoadError> {
         let (description, mut batch) = (self.reader.finish()?, Batch::default());
         // A delete leaves no tombstone only if the owners know that they have seen the write.
         let mut clock = Clock::default();

@@ -99,7 +99,7 @@ enum Step {
 
 impl StoppedNode {
     /// Reads a folder through once, to find out what it contains.
-    pub fn open(options: StoreOptions, now: Wall, disk: &impl Disk) -> Result<Self, Unusable> {
+    pub fn open(options: StoreOptions, now: Wall, disk: &dyn Disk) -> Result<Self, Unusable> {
         // No job runs, so the memtable must take all that the Raft logs add.
         let options = StoreOptions { memtable_bytes: 1 << 56, ..options };
         let (store, damage) = Store::open_remains(options, disk)?;
@@ -161,7 +161,7 @@ impl StoppedNode {
     }
 
     /// The next encoded [`Page`]; `None` if the backup is complete.
-    pub fn next_page(&mut self, disk: &impl Disk) -> Result<Option<Bytes>, Unusable> {
+    pub fn next_page(&mut self, disk: &dyn Disk) -> Result<Option<Bytes>, Unusable> {
         let (part, start, end) = match self.steps.pop_front() {
             None => return Ok(None),
             Some(Step::Page(page)) => return Ok(Some(page)),
@@ -187,7 +187,7 @@ impl StoppedNode {
     }
 
     /// Adds the shards that can be found, after the description of a cluster that their keys fit into.
-    fn begin_without_layout(&mut self, settings: SettingsDocument, me: Replica, disk: &impl Disk) {
+    fn begin_without_layout(&mut self, settings: SettingsDocument, me: Replica, disk: &dyn Disk) {
         let last = (0..*SHARDS.end()).rfind(|it| Remains::exist(ShardId(*it), &self.store, disk));
         let found = last.unwrap_or(0) + 1;
         self.add_strong(0..found, me, disk);
@@ -205,7 +205,7 @@ impl StoppedNode {
         self.steps.push_front(Step::Page(format::encode(&Page::Cluster(description)).into()));
     }
 
-    fn add_strong(&mut self, shards: Range<u32>, me: Replica, disk: &impl Disk) {
+    fn add_strong(&mut self, shards: Range<u32>, me: Replica, disk: &dyn Disk) {
         let mut all_doubtful = 0;
         for shard in shards.map(ShardId) {
             let (name, mut ranges) =
@@ -231,7 +231,7 @@ impl StoppedNode {
     }
 
     /// Names the parts of `causal` and `eventual` that are empty here, and may not be on other nodes.
-    fn note_gaps(&mut self, layout: &Layout, me: Replica, disk: &impl Disk) {
+    fn note_gaps(&mut self, layout: &Layout, me: Replica, disk: &dyn Disk) {
         let (is_member, mut gaps) = (layout.is_member(me.node, me.incarnation), Vec::new());
         for (shard, replicas) in layout.causal.shards.iter().enumerate() {
             let span = layout.causal.span(shard);
@@ -258,13 +258,7 @@ impl StoppedNode {
         }
     }
 
-    fn add_keyspace(
-        &mut self,
-        name: &str,
-        part: Part,
-        range: (Vec<u8>, Vec<u8>),
-        disk: &impl Disk,
-    ) {
+    fn add_keyspace(&mut self, name: &str, part: Part, range: (Vec<u8>, Vec<u8>), disk: &dyn Disk) {
         if let Some(fault) = self.store.first_damage(&range.0, &range.1, disk) {
             self.note_damage(name, &fault.into(), disk);
         }
@@ -276,22 +270,22 @@ impl StoppedNode {
         self.steps.extend(ranges.into_iter().map(|(start, end)| Step::Range(part, start, end)));
     }
 
-    fn note_damage(&mut self, part: &str, fault: &ReadFault, disk: &impl Disk) {
+    fn note_damage(&mut self, part: &str, fault: &ReadFault, disk: &dyn Disk) {
         self.note(fault, &format!("keys may be missing or outdated in {part}"), disk);
     }
 
-    fn note(&mut self, fault: &ReadFault, consequence: &str, disk: &impl Disk) {
+    fn note(&mut self, fault: &ReadFault, consequence: &str, disk: &dyn Disk) {
         self.contents.caveats.push(format!("{}; {consequence}", describe(fault, disk)));
     }
 
     /// Whether anything of a keyspace can be read.
-    fn has_data(&self, disk: &impl Disk) -> bool {
+    fn has_data(&self, disk: &dyn Disk) -> bool {
         [keys::OBJECTS, keys::GROUPS, &[keys::SHARDS], &[keys::VERSIONS]].into_iter().any(|it| {
             matches!(self.store.scan_prefix(it, it).skipping_damage().next(disk), Ok(Some(_)))
         })
     }
 
-    fn is_empty(&self, start: &[u8], end: &[u8], disk: &impl Disk) -> bool {
+    fn is_empty(&self, start: &[u8], end: &[u8], disk: &dyn Disk) -> bool {
         matches!(self.store.scan(start, Some(end), Direction::Forward).next(disk), Ok(None))
     }
 }
@@ -301,7 +295,7 @@ fn start_of(partition: u16) -> Vec<u8> {
     object_key(PartitionId(partition), &[])
 }
 
-fn has_lost_root(disk: &impl Disk) -> bool {
+fn has_lost_root(disk: &dyn Disk) -> bool {
     let files = disk.list().unwrap_or_default();
     files.iter().any(|file| file.kind() == Some(FileKind::Table))
         && !FileId::ROOTS.iter().any(|root| files.contains(root))
@@ -327,13 +321,13 @@ fn read<T: format::Record + DeserializeOwned>(
     store: &Store,
     key: &[u8],
     what: &'static str,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Option<T>, ReadFault> {
     let decode = |bytes: Bytes| format::decode(&bytes).map_err(|_| ReadFault::Undecodable(what));
     store.peek(key, disk)?.map(decode).transpose()
 }
 
-fn describe(fault: &ReadFault, disk: &impl Disk) -> String {
+fn describe(fault: &ReadFault, disk: &dyn Disk) -> String {
     match fault {
         ReadFault::Unreadable(fault) if disk.len(fault.file) == Err(DiskError::NotFound) => {
             format!("{} is missing", fault.file)

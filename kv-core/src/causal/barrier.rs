@@ -29,7 +29,7 @@ pub(super) struct Barrier {
 }
 
 impl Barrier {
-    pub(super) fn new<D>(env: &Env<'_, D>, me: NodeId, correlation: CorrelationId) -> Self {
+    pub(super) fn new(env: &Env<'_>, me: NodeId, correlation: CorrelationId) -> Self {
         let (sharding, generation) = (&env.layout.causal, env.layout.causal.generation);
         let must_answer = |node: &NodeId| {
             *node != me
@@ -60,9 +60,9 @@ impl Barrier {
 
     /// Whether this replica has every write of its shard that was acknowledged before the first call. Fails if it
     /// needs a member that cannot be reached.
-    pub(super) fn passes<D>(
+    pub(super) fn passes(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         claims: &Claims,
         copies: &Copies,
     ) -> Result<bool, Unavailable> {

@@ -114,7 +114,7 @@ impl Broadcast {
         self.unsent.push(update);
     }
 
-    pub(super) fn end_turn<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
+    pub(super) fn end_turn(&mut self, env: &mut Env<'_>, claims: &Claims) {
         let unsent = core::mem::take(&mut self.unsent);
         let mut unsent = unsent.iter();
         while unsent.len() > 0 {
@@ -164,7 +164,7 @@ impl Broadcast {
     }
 
     /// Asks the next replica in turn for what this one lacks.
-    pub(super) fn ask_for_missing<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
+    pub(super) fn ask_for_missing(&mut self, env: &mut Env<'_>, claims: &Claims) {
         let Some(actor) = claims.actor() else { return };
         let peers = claims.peers(env, actor.span.start);
         if let Some(&peer) = peers.iter().find(|peer| **peer > self.asked).or_else(|| peers.first())
@@ -176,9 +176,9 @@ impl Broadcast {
     }
 
     /// Sends a replica what it lacks. If the backlogs do not have all of it, the replica must copy.
-    pub(super) fn on_have<D>(
+    pub(super) fn on_have(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         claims: &Claims,
         from: NodeId,
         mut theirs: Seen,
@@ -251,8 +251,8 @@ fn is_deliverable(Update { key, version }: &Update, seen: &Seen) -> bool {
 }
 
 /// Takes as many writes as belong in one message.
-fn next_message<D>(
-    env: &Env<'_, D>,
+fn next_message(
+    env: &Env<'_>,
     updates: &mut dyn Iterator<Item = &Arc<Update>>,
 ) -> Vec<Arc<Update>> {
     let (mut taken, mut bytes) = (Vec::new(), 0);

@@ -36,9 +36,9 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn request<D>(
+    pub(super) fn request(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         id: RequestId,
         change: ShardingChange,
         timeout: Micros,
@@ -56,7 +56,7 @@ impl Changes {
     }
 
     /// Answers the changes that are done, have become impossible, or took too long.
-    pub(super) fn answer<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn answer(&mut self, env: &mut Env<'_>) {
         let sharding = &env.layout.causal;
         let mut running =
             sharding.shards.iter().flatten().filter(|node| env.reachable.contains(node));
@@ -78,12 +78,7 @@ impl Changes {
     }
 
     /// Proposes everything that the layout does not contain yet.
-    pub(super) fn repeat_proposals<D>(
-        &mut self,
-        env: &Env<'_, D>,
-        claims: &Claims,
-        needs_shards: bool,
-    ) {
+    pub(super) fn repeat_proposals(&mut self, env: &Env<'_>, claims: &Claims, needs_shards: bool) {
         let sharding = &env.layout.causal;
         let generation = sharding.generation;
         let open = self.pending.values().find(|pending| !pending.in_force);
@@ -130,7 +125,7 @@ impl Changes {
 }
 
 /// The change that divides the nodes into `count` shards.
-pub(super) fn reshard<D>(env: &Env<'_, D>, count: usize) -> Result<ShardingChange, RequestError> {
+pub(super) fn reshard(env: &Env<'_>, count: usize) -> Result<ShardingChange, RequestError> {
     let nodes = env.layout.view(env.reachable);
     let sharding = &env.layout.causal;
     // The new replicas of its partitions would have nobody to copy from.
@@ -149,7 +144,7 @@ pub(super) fn reshard<D>(env: &Env<'_, D>, count: usize) -> Result<ShardingChang
 }
 
 /// Whether the shard has too many temporary actors, and all members are up, so that a new generation can settle.
-fn is_crowded<D>(env: &Env<'_, D>, claims: &Claims) -> bool {
+fn is_crowded(env: &Env<'_>, claims: &Claims) -> bool {
     let actors = claims.state().seen.at(claims.span().start).latest().map(|dot| dot.actor);
     let temporary = actors.filter(|actor| claims.actor().is_some() && *actor != actor.usual());
     temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)

@@ -69,7 +69,7 @@ impl Copies {
         self.0.insert(source, copying);
     }
 
-    pub(super) fn ask_for_pages<D>(&mut self, env: &mut Env<'_, D>, state: &State) {
+    pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, state: &State) {
         for (source, copying) in self.0.iter_mut() {
             if copying.due <= env.now.mono && env.reachable.contains(source) {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);

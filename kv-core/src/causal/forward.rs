@@ -25,7 +25,6 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
-use crate::storage::disk::Disk;
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
@@ -106,9 +105,9 @@ impl Router {
     }
 
     /// Starts a request. Returns whether it is the first one that needs the keyspace to have shards.
-    pub(super) fn start<D: Disk>(
+    pub(super) fn start(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         local: &mut Replica,
         origin: Origin,
         request: CausalRequest,
@@ -139,7 +138,7 @@ impl Router {
     }
 
     /// Tries again with the operations that wait on this node.
-    pub(super) fn resume<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica) {
+    pub(super) fn resume(&mut self, env: &mut Env<'_>, local: &mut Replica) {
         let mut is_local =
             |operation: &mut Operation| !matches!(operation.awaits, Awaited::Answer(_));
         for operation in self.operations.extract(&mut is_local) {
@@ -147,12 +146,7 @@ impl Router {
         }
     }
 
-    fn route<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        local: &mut Replica,
-        mut operation: Operation,
-    ) {
+    fn route(&mut self, env: &mut Env<'_>, local: &mut Replica, mut operation: Operation) {
         let Operation { origin, partition, .. } = operation;
         let correlation = self.operations.new_correlation();
         let sharding = &env.layout.causal;
@@ -199,9 +193,9 @@ impl Router {
 
     /// Like [`Replica::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a
     /// write, and what is read must fit its room.
-    fn serve_when_allowed<D: Disk>(
+    fn serve_when_allowed(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         local: &mut Replica,
         operation: &mut Operation,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
@@ -222,9 +216,9 @@ impl Router {
         Ok(served)
     }
 
-    fn is_allowed<D>(
+    fn is_allowed(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         local: &Replica,
         operation: &mut Operation,
     ) -> Result<bool, Unavailable> {
@@ -242,9 +236,9 @@ impl Router {
     }
 
     /// Tells the complete scans what another replica has.
-    pub(super) fn on_latest<D: Disk>(
+    pub(super) fn on_latest(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         local: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -271,9 +265,9 @@ impl Router {
             && self.operations.fits(operation.bytes(), settings)
     }
 
-    pub(super) fn on_answer<D>(
+    pub(super) fn on_answer(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         from: NodeId,
         correlation: CorrelationId,
         result: Option<Box<Result<Reply, RequestError>>>,
@@ -290,12 +284,7 @@ impl Router {
     }
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
-    pub(super) fn on_link_down<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        local: &mut Replica,
-        peer: NodeId,
-    ) {
+    pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, local: &mut Replica, peer: NodeId) {
         for operation in
             self.operations.extract(&mut |operation| operation.awaits == Awaited::Answer(peer))
         {
@@ -304,7 +293,7 @@ impl Router {
     }
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
-    pub(super) fn expire<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica) {
+    pub(super) fn expire(&mut self, env: &mut Env<'_>, local: &mut Replica) {
         let is_silent = |node| !env.reachable.contains(&node) && !env.stopping.contains(&node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
@@ -315,7 +304,7 @@ impl Router {
         }
     }
 
-    fn retry<D: Disk>(&mut self, env: &mut Env<'_, D>, local: &mut Replica, operation: Operation) {
+    fn retry(&mut self, env: &mut Env<'_>, local: &mut Replica, operation: Operation) {
         if operation.is_write() || operation.deadline <= env.now.mono {
             operation.give_up(env.out);
         } else {
@@ -325,12 +314,7 @@ impl Router {
 }
 
 impl Operation {
-    fn forward<D>(
-        &self,
-        env: &mut Env<'_, D>,
-        replica: NodeId,
-        correlation: CorrelationId,
-    ) -> Awaited {
+    fn forward(&self, env: &mut Env<'_>, replica: NodeId, correlation: CorrelationId) -> Awaited {
         // The replica gives up a little earlier, so that the client learns that nothing was changed.
         let left = self.deadline - (env.now.mono + BUSY_TICK);
         let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
@@ -355,7 +339,7 @@ impl Operation {
     }
 
     /// Ends an operation because no replica of its shard can be reached.
-    fn without_replica<D>(self, env: &mut Env<'_, D>) {
+    fn without_replica(self, env: &mut Env<'_>) {
         let sharding = &env.layout.causal;
         let member =
             sharding.replicas(self.partition).find_map(|node| env.layout.members.get(&node));
@@ -396,8 +380,8 @@ impl Operation {
 }
 
 /// Prefers replicas that have copied their partitions. All nodes choose the same one for a partition.
-fn choose_replica<D>(
-    env: &Env<'_, D>,
+fn choose_replica(
+    env: &Env<'_>,
     claims: &Claims,
     partition: u16,
     is_replica: bool,

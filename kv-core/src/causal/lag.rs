@@ -57,9 +57,9 @@ impl Lag {
     }
 
     /// Records what another replica has.
-    pub(super) fn note_report<D>(
+    pub(super) fn note_report(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         claims: &Claims,
         from: NodeId,
         theirs: &Seen,

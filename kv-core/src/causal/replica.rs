@@ -17,7 +17,6 @@ use super::{Env, stored};
 use crate::model::id::{Generation, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
-use crate::storage::disk::Disk;
 
 /// Returns an unused correlation id, to name a page of a copy.
 type NewId<'a> = &'a mut dyn FnMut() -> CorrelationId;
@@ -64,7 +63,7 @@ impl Replica {
     }
 
     /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
-    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, new_id: NewId<'_>) {
+    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, new_id: NewId<'_>) {
         if self.claims.follows(env.layout) {
             return;
         }
@@ -83,14 +82,14 @@ impl Replica {
         self.continue_copies(env);
     }
 
-    pub(super) fn end_turn<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn end_turn(&mut self, env: &mut Env<'_>) {
         self.broadcast.end_turn(env, &self.claims);
         self.trim_backlogs(env);
         self.salvage(env);
     }
 
     /// Looks after the stored data, and repeats what has not succeeded yet.
-    pub(super) fn tick<D: Disk>(&mut self, env: &mut Env<'_, D>, new_id: NewId<'_>) {
+    pub(super) fn tick(&mut self, env: &mut Env<'_>, new_id: NewId<'_>) {
         let (start, end) = stored::range();
         if self.claims.is_ready() && env.store.has_suspects(&start, &end) {
             self.on_damage(env);
@@ -109,7 +108,7 @@ impl Replica {
         self.stop_after_damage(env.now.mono);
     }
 
-    pub(super) fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn on_damage(&mut self, env: &mut Env<'_>) {
         self.claims.on_damage(env);
         self.stop_after_damage(env.now.mono);
     }
@@ -138,7 +137,7 @@ impl Replica {
     }
 
     /// Rewrites one page in each turn.
-    fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    fn salvage(&mut self, env: &mut Env<'_>) {
         if self.claims.salvage(env) {
             self.timers.end_turn(env.now.mono);
         }

@@ -52,7 +52,7 @@ impl Stability {
     }
 
     /// Works out what has become stable in this shard, and passes on what is stable anywhere.
-    pub(super) fn advance<D>(&mut self, env: &mut Env<'_, D>, claims: &Claims) {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, claims: &Claims) {
         let sharding = &env.layout.causal;
         let Some(me) = claims.actor().filter(|_| sharding.is_settled()) else { return };
         let applied = claims.state().seen.at(me.span.start);
@@ -79,7 +79,7 @@ impl Stability {
 }
 
 /// The replicas that must have a write before it is stable: all of them.
-fn required_replicas<D>(env: &Env<'_, D>, partition: u16) -> impl Iterator<Item = NodeId> {
+fn required_replicas(env: &Env<'_>, partition: u16) -> impl Iterator<Item = NodeId> {
     let replicas = env.layout.causal.replicas(partition);
     replicas
         .filter(|node| !is_injected(Bug::StableWithoutAllReplicas) || env.reachable.contains(node))

@@ -25,7 +25,6 @@ use crate::model::message::causal::Update;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::Progress;
 use crate::model::time::Stamp;
-use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
@@ -95,7 +94,7 @@ impl Claims {
     }
 
     /// The other replicas of a partition that can be reached.
-    pub(super) fn peers<D>(&self, env: &Env<'_, D>, partition: u16) -> Vec<NodeId> {
+    pub(super) fn peers(&self, env: &Env<'_>, partition: u16) -> Vec<NodeId> {
         let replicas = env.layout.causal.replicas(partition);
         replicas.filter(|node| *node != self.me && env.reachable.contains(node)).collect()
     }
@@ -130,7 +129,7 @@ impl Claims {
     }
 
     /// Enters the generation of the layout, if that is possible yet. Returns the one in which the node was last.
-    pub(super) fn enter<D: Disk>(&mut self, env: &mut Env<'_, D>) -> Option<Generation> {
+    pub(super) fn enter(&mut self, env: &mut Env<'_>) -> Option<Generation> {
         let sharding = &env.layout.causal;
         if sharding.shards.is_empty() || !self.open(env) {
             return None;
@@ -153,7 +152,7 @@ impl Claims {
     }
 
     /// Makes sure that the state has been read, and belongs to this admission. Returns whether it does.
-    fn open<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+    fn open(&mut self, env: &mut Env<'_>) -> bool {
         let admission = self.admission(env.layout);
         let empty = State { admission, cleaned: Generation::FIRST, ..State::default() };
         if self.state.admission.is_none() {
@@ -176,7 +175,7 @@ impl Claims {
 
     /// Removes the partitions that this node did not have in the latest settled generation. Returns whether they are
     /// gone. If not, the next tick tries again.
-    pub(super) fn clean<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+    pub(super) fn clean(&mut self, env: &mut Env<'_>) -> bool {
         let settled = env.layout.causal.settled;
         if settled <= self.state.cleaned {
             return true;
@@ -193,9 +192,9 @@ impl Claims {
     }
 
     /// Stores those writes that outrank what their keys hold, together with a new state, and returns them.
-    pub(super) fn merge<'a, D: Disk>(
+    pub(super) fn merge<'a>(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         updates: &'a [Arc<Update>],
         state: State,
     ) -> Result<Vec<&'a Arc<Update>>, RequestError> {
@@ -226,9 +225,9 @@ impl Claims {
     }
 
     /// Writes a batch together with a new state. After an error, nothing has changed.
-    pub(super) fn commit<D: Disk>(
+    pub(super) fn commit(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         batch: Batch,
         state: State,
     ) -> Result<(), RequestError> {
@@ -236,9 +235,9 @@ impl Claims {
     }
 
     /// Like [`Self::commit`]. If the batch adds no values, a full disk accepts it, too.
-    pub(super) fn commit_with_reserve<D: Disk>(
+    pub(super) fn commit_with_reserve(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         mut batch: Batch,
         state: State,
         adds_no_values: bool,
@@ -264,9 +263,9 @@ impl Claims {
     }
 
     /// The write that is stored under a key, and the log position that it depends on.
-    pub(super) fn load<D: Disk>(
+    pub(super) fn load(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         key: &[u8],
     ) -> Result<(Option<Version>, LogPosition), RequestError> {
         let key = stored::version_key(key);

@@ -30,19 +30,19 @@ const UNDECODABLE: ReadFault = ReadFault::Undecodable("a write of the causal key
 
 /// The write that a node stores under a key, for an observer.
 #[must_use]
-pub fn peek(store: &Store, disk: &impl Disk, key: &[u8]) -> Option<Version> {
+pub fn peek(store: &Store, disk: &dyn Disk, key: &[u8]) -> Option<Version> {
     format::decode(&store.peek(&version_key(key), disk).ok()??).ok()
 }
 
 /// The writes that a node claims to have, for an observer.
 #[must_use]
-pub fn peek_seen(store: &Store, disk: &impl Disk) -> Option<Seen> {
+pub fn peek_seen(store: &Store, disk: &dyn Disk) -> Option<Seen> {
     format::decode::<State>(&store.peek(CAUSAL, disk).ok()??).ok().map(|state| state.seen)
 }
 
 /// Whether the store holds any write, or may do so.
 #[must_use]
-pub fn has_keys(store: &Store, disk: &impl Disk) -> bool {
+pub fn has_keys(store: &Store, disk: &dyn Disk) -> bool {
     !matches!(store.scan_prefix(&[VERSIONS], &[]).next(disk), Ok(None))
 }
 
@@ -80,8 +80,8 @@ pub(crate) fn put(update: &Update, batch: &mut Batch) {
 
 /// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to
 /// continue. That position reveals no key, except the one for which `visit` returned false.
-pub(super) fn walk<D: Disk>(
-    env: &Env<'_, D>,
+pub(super) fn walk(
+    env: &Env<'_>,
     start: &Cursor,
     end: u16,
     skips_damage: bool,
@@ -119,8 +119,8 @@ pub(super) fn walk<D: Disk>(
 }
 
 /// Reads the wanted writes from `start` on, as many as belong in one message. Also returns where to continue.
-pub(super) fn page<D: Disk>(
-    env: &Env<'_, D>,
+pub(super) fn page(
+    env: &Env<'_>,
     start: &Cursor,
     end: u16,
     skips_damage: bool,

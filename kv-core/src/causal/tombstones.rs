@@ -32,7 +32,6 @@ use crate::model::request::causal::Cursor;
 use crate::model::ring::sharding::Sharding;
 use crate::model::settings::Settings;
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 
 /// How many tombstones a node keeps track of. It searches its store for the others later.
 const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };
@@ -72,9 +71,9 @@ impl Tombstones {
     }
 
     /// Takes one step, in each tick. After an error, the next tick tries again.
-    pub(super) fn remove_some<D: Disk>(
+    pub(super) fn remove_some(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         claims: &mut Claims,
         stability: &Stability,
         timers: &mut Timers,
@@ -116,9 +115,9 @@ impl Tombstones {
     }
 
     /// Returns a report of each replica, once this one has all writes in them.
-    fn take_reports<D>(
+    fn take_reports(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         claims: &Claims,
         stability: &Stability,
     ) -> Option<Vec<Vector>> {
@@ -137,9 +136,9 @@ impl Tombstones {
     }
 
     /// Reads the next part of the store, if it may hold unknown tombstones and more can be tracked.
-    fn search<D: Disk>(
+    fn search(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         claims: &mut Claims,
         timers: &mut Timers,
     ) -> Result<(), RequestError> {

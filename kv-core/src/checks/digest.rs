@@ -76,7 +76,7 @@ impl Hashing {
         &mut self,
         settings: &Settings,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<PartDigest>, Unreadable> {
         let (mut patience, mut bytes) = (settings.limit(PASSED_MAX), 0);
         let mut scan =

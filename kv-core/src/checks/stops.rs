@@ -31,7 +31,7 @@ pub(super) struct Stops {
 }
 
 impl Stops {
-    pub(super) fn read(store: &Store, disk: &impl Disk) -> Result<Self, OpenError> {
+    pub(super) fn read(store: &Store, disk: &dyn Disk) -> Result<Self, OpenError> {
         let (mut stops, mut scan) = (Self::default(), store.scan_prefix(STOPPED, STOPPED));
         while let Some(item) = scan.next(disk)? {
             let group = item.key[STOPPED.len()..].try_into().map(u64::from_be_bytes);
@@ -44,7 +44,7 @@ impl Stops {
     }
 
     /// Writes what has changed. If the store refuses that, the next call tries again.
-    pub(super) fn write(&mut self, store: &mut Store, disk: &mut impl Disk) {
+    pub(super) fn write(&mut self, store: &mut Store, disk: &mut dyn Disk) {
         if self.unwritten.is_empty() {
             return;
         }

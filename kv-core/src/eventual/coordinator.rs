@@ -35,7 +35,6 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::requests::{Origin, Requests};
-use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
 #[derive(Clone, Debug, Default)]
@@ -74,9 +73,9 @@ impl Coordinator {
 
     /// Starts an operation, or forwards it if it is a write that another node must coordinate.
     /// A `timeout` replaces that of the request: the client of a forwarded one has already waited.
-    pub(super) fn start<D: Disk>(
+    pub(super) fn start(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         origin: Origin,
         request: EventualRequest,
@@ -118,9 +117,9 @@ impl Coordinator {
     }
 
     /// Answers a request that was not started.
-    fn refuse<D: Disk>(
+    fn refuse(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         origin: Origin,
         error: RequestError,
@@ -136,12 +135,7 @@ impl Coordinator {
     }
 
     /// Stops waiting for a peer. The outcome of the requests that were forwarded to it is unknown.
-    pub(super) fn on_link_down<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        peer: NodeId,
-    ) {
+    pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, replica: &mut Replica, peer: NodeId) {
         self.hints.interrupt();
         self.unconfirmed.give_up(env, peer, &mut self.hints);
         for correlation in self.operations.select(|it| it.readers.is_asked(peer)) {
@@ -155,12 +149,7 @@ impl Coordinator {
     }
 
     /// Repeats to a peer the requests that it has not answered.
-    pub(super) fn on_link_up<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        peer: NodeId,
-    ) {
+    pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, replica: &mut Replica, peer: NodeId) {
         for correlation in self.operations.select(|_| true) {
             let Some(operation) = self.operations.get_mut(&correlation) else { continue };
             match &operation.phase {
@@ -183,7 +172,7 @@ impl Coordinator {
 
     /// Starts each read again with the current readers, and sends each write to the current writers that have not
     /// confirmed it.
-    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         for correlation in self.operations.select(|_| true) {
             let Some(operation) = self.operations.get_mut(&correlation) else { continue };
             if let Phase::Write(writers) = &mut operation.phase {
@@ -203,7 +192,7 @@ impl Coordinator {
     }
 
     /// Ends the operations that have timed out, and hedges the reads that are late.
-    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         while let Some(correlation) = self.operations.pop_expired(env.now.mono) {
             let Some(operation) = self.operations.get(&correlation) else { continue };
             let is_removed = is_removed_at_deadline(operation);
@@ -230,9 +219,9 @@ impl Coordinator {
     }
 
     /// Answers an operation and forgets it, unless late answers may still reveal stale replicas.
-    fn finish<D: Disk>(
+    fn finish(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,

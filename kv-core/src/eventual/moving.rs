@@ -39,7 +39,6 @@ use crate::model::ring::layout::{Layout, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
-use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, Step};
 
 /// The size at which a batch is full, in bytes.
@@ -78,8 +77,8 @@ type Batches = Map<NodeId, Vec<(Bytes, Object)>>;
 
 impl HandOff {
     /// Starts, restarts or ends this node's part of a move, as the layout requires.
-    pub(super) fn follow_layout<D>(
-        env: &Env<'_, D>,
+    pub(super) fn follow_layout(
+        env: &Env<'_>,
         replica: &Replica,
         current: Option<Self>,
     ) -> Option<Self> {
@@ -121,7 +120,7 @@ impl HandOff {
     }
 
     /// Sends the next batch, or the current one again if it has stayed unconfirmed for too long.
-    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         if self.next_deadline().is_none_or(|at| env.now.mono < at) {
             return;
         }
@@ -143,9 +142,9 @@ impl HandOff {
     }
 
     /// Records that a new owner has the current batch on disk.
-    pub(super) fn on_handed_off<D: Disk>(
+    pub(super) fn on_handed_off(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         from: NodeId,
         correlation: CorrelationId,
     ) {
@@ -166,7 +165,7 @@ impl HandOff {
     }
 
     /// Collects objects from the cursor on, for the new owners that may lack them.
-    fn next_objects<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &Replica, cursor: Vec<u8>) {
+    fn next_objects(&mut self, env: &mut Env<'_>, replica: &Replica, cursor: Vec<u8>) {
         let (batches, bytes) = match self.read_batches(env, replica, &cursor) {
             Ok(read) => read,
             Err(damage) => {
@@ -186,9 +185,9 @@ impl HandOff {
     }
 
     /// Reads the next objects, and moves the cursor past them. Also returns their size in bytes.
-    fn read_batches<D: Disk>(
+    fn read_batches(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         replica: &Replica,
         cursor: &[u8],
     ) -> Result<(Batches, u64), ReadFault> {
@@ -224,7 +223,7 @@ impl HandOff {
     }
 
     /// Lists the next keys of a partition whose clock the new owners need.
-    fn next_clock<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
+    fn next_clock(&mut self, env: &Env<'_>, replica: &Replica) {
         let Some((partition, seen, start)) = self.clocks.pop() else { return };
         let receivers = receivers(env.layout, replica.id(), partition);
         // If this node has lost objects since the start, the clock is no longer true.
@@ -248,7 +247,7 @@ impl HandOff {
         self.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
     }
 
-    fn send_batch<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    fn send_batch(&mut self, env: &mut Env<'_>) {
         // If nobody has to confirm anything, continue at once, unless the objects cannot be read now.
         let is_immediate = self.awaited.is_empty() && !self.read_failed;
         let pause = if is_immediate {
@@ -286,8 +285,8 @@ fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId>
 }
 
 /// Confirms the objects that a member has handed over, once they are durable.
-pub(super) fn confirm_objects<D>(
-    env: &mut Env<'_, D>,
+pub(super) fn confirm_objects(
+    env: &mut Env<'_>,
     to: NodeId,
     correlation: CorrelationId,
     at: LogPosition,
@@ -297,8 +296,8 @@ pub(super) fn confirm_objects<D>(
 }
 
 /// Handles the clock of a member that has handed over all of its objects.
-pub(super) fn on_clock<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn on_clock(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     from: NodeId,
     epoch: Epoch,
@@ -315,11 +314,7 @@ pub(super) fn on_clock<D: Disk>(
 }
 
 /// Adopts a clock, and removes the values that it shows to be deleted. `None` if the disk prevents this.
-fn adopt_clock<D: Disk>(
-    env: &mut Env<'_, D>,
-    replica: &mut Replica,
-    versions: Versions,
-) -> Option<()> {
+fn adopt_clock(env: &mut Env<'_>, replica: &mut Replica, versions: Versions) -> Option<()> {
     let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
     let Covered { start, end, .. } = covers?;
     let theirs: Map<Bytes, Object> = objects.into_iter().collect();

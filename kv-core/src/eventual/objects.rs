@@ -54,8 +54,8 @@ pub(super) fn range_of(
 
 /// Loads what this node stores under a key, with the log position that it depends on. If it cannot
 /// be read, this records an event and returns an error.
-pub(super) fn load<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn load(
+    env: &mut Env<'_>,
     partition: PartitionId,
     key: &[u8],
 ) -> Result<Option<(Object, LogPosition)>, ReadFault> {
@@ -103,14 +103,14 @@ impl<'a> Objects<'a> {
         Self { scan, on_damage }
     }
 
-    pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Option<StoredObject<'_>>, ReadFault> {
+    pub(super) fn next(&mut self, disk: &dyn Disk) -> Result<Option<StoredObject<'_>>, ReadFault> {
         self.scan.next(disk)?.map(|item| StoredObject::of(item, self.on_damage)).transpose()
     }
 
     /// Like [`Scan::step`].
     pub(super) fn step(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         scan_budget: &mut usize,
     ) -> Result<Option<Step<'_, StoredObject<'_>>>, ReadFault> {
         Ok(match self.scan.step(disk, scan_budget)? {

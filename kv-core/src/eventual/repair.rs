@@ -38,7 +38,6 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::requests::Origin;
-use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
 #[derive(Clone, Debug, Default)]
@@ -60,9 +59,9 @@ impl Repairs {
     }
 
     /// Does what is due. The coordinator has the hints, and deletes the expired values.
-    pub(super) fn on_timer<D: Disk>(
+    pub(super) fn on_timer(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
         is_handing_off: bool,
@@ -97,9 +96,9 @@ impl Repairs {
         self.plan_step(env, replica, coordinator.hints());
     }
 
-    pub(super) fn on_message<D: Disk>(
+    pub(super) fn on_message(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
         from: NodeId,
@@ -131,9 +130,9 @@ impl Repairs {
     }
 
     /// Handles what another owner holds. Returns it unless a recovery has asked for it.
-    pub(super) fn on_scanned<D: Disk>(
+    pub(super) fn on_scanned(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -142,19 +141,14 @@ impl Repairs {
         self.recoveries.on_recovered(env, replica, &mut self.exchange, from, correlation, part)
     }
 
-    pub(super) fn on_link_up<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        peer: NodeId,
-    ) {
+    pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, replica: &mut Replica, peer: NodeId) {
         self.recoveries.repeat(env, replica, |owner| *owner == peer);
         self.prefer(peer, env.now.mono + CONFIRMATION);
     }
 
-    pub(super) fn follow_layout<D: Disk>(
+    pub(super) fn follow_layout(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         hints: &mut Hints,
     ) {
@@ -208,7 +202,7 @@ impl Repairs {
         }
     }
 
-    fn plan_step<D>(&mut self, env: &Env<'_, D>, replica: &Replica, hints: &Hints) {
+    fn plan_step(&mut self, env: &Env<'_>, replica: &Replica, hints: &Hints) {
         let has_work = replica.trees().are_due()
             || self.comparisons.has_listings()
             || hints.are_due(env.reachable)
@@ -227,25 +221,20 @@ impl Repairs {
         }
     }
 
-    fn list_versions<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &Replica) {
+    fn list_versions(&mut self, env: &mut Env<'_>, replica: &Replica) {
         if let Some(peer) = self.comparisons.list_versions(env, replica, &mut self.exchange) {
             // Only a few partitions and buckets are compared at a time, so there may be more differences.
             self.prefer(peer, env.now.mono + Micros(interval(env).0 / 8));
         }
     }
 
-    fn walk_tombstones<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        is_handing_off: bool,
-    ) {
+    fn walk_tombstones(&mut self, env: &mut Env<'_>, replica: &mut Replica, is_handing_off: bool) {
         // New owners get the clocks of the moment when the hand-off began.
         let start = self.next_tombstone.take().filter(|_| !is_handing_off);
         self.next_tombstone = start.and_then(|start| remove_tombstones(env, replica, &start));
     }
 }
 
-fn interval<D>(env: &Env<'_, D>) -> Micros {
+fn interval(env: &Env<'_>) -> Micros {
     env.settings.span(Setting::AntiEntropyIntervalMs)
 }

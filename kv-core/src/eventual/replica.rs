@@ -32,7 +32,6 @@ use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::requests::correlation_base;
 use crate::storage::Store;
-use crate::storage::disk::Disk;
 
 /// The maximum number of objects to examine in one step.
 pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };
@@ -143,9 +142,9 @@ impl Replica {
     }
 
     /// Learns what another owner has seen, because this node holds the same values.
-    pub(super) fn note_equal<D: Disk>(
+    pub(super) fn note_equal(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         partition: PartitionId,
         owner: NodeId,
         theirs: &Clock,
@@ -154,7 +153,7 @@ impl Replica {
         self.learn(env, partition, theirs);
     }
 
-    pub(super) fn claim_own_writes<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn claim_own_writes(&mut self, env: &mut Env<'_>) {
         let (me, layout) = (self.me, env.layout);
         let others = |partition| layout.writers(partition).into_iter().filter(move |it| *it != me);
         for (partition, last) in self.counters.claim(others) {
@@ -164,7 +163,7 @@ impl Replica {
         }
     }
 
-    fn learn<D: Disk>(&mut self, env: &mut Env<'_, D>, partition: PartitionId, theirs: &Clock) {
+    fn learn(&mut self, env: &mut Env<'_>, partition: PartitionId, theirs: &Clock) {
         let mut seen = self.seen(partition);
         if seen.merge(theirs) {
             // If the disk is full, the node learns this later.
@@ -175,9 +174,9 @@ impl Replica {
     /// Reads the objects of a partition in some buckets and within a range, but examines at most `limit`.
     /// Also returns the first key that was not examined, if that is before the end of the range. `None` if
     /// an object cannot be read.
-    pub(super) fn read_range<D: Disk>(
+    pub(super) fn read_range(
         &self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         partition: PartitionId,
         covered: &Covered,
         limit: usize,
@@ -204,9 +203,9 @@ impl Replica {
     }
 
     /// Continues to build the Merkle trees from what is stored.
-    pub(super) fn build_trees<D: Disk>(
+    pub(super) fn build_trees(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         on_damage: &mut dyn FnMut(PartitionId),
     ) {
         let partitions = self.trees.partitions();

@@ -38,7 +38,6 @@ use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
-use crate::storage::disk::Disk;
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;
@@ -200,9 +199,9 @@ impl Scans {
     }
 
     /// Starts to collect a page for a client.
-    pub(super) fn start<D: Disk>(
+    pub(super) fn start(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         id: RequestId,
         mut request: ScanRequest,
@@ -249,7 +248,7 @@ impl Scans {
     }
 
     /// Checks a request, and returns its read quorum.
-    fn check_scan<D>(&self, env: &Env<'_, D>, request: &ScanRequest) -> Result<u64, RequestError> {
+    fn check_scan(&self, env: &Env<'_>, request: &ScanRequest) -> Result<u64, RequestError> {
         if self.open.len() >= SCANS_MAX {
             return Err(RequestError::Busy);
         }
@@ -264,12 +263,7 @@ impl Scans {
     }
 
     /// Asks all readers of the next partitions what they hold.
-    fn begin_round<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        mut scan: Scan,
-    ) {
+    fn begin_round(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut scan: Scan) {
         scan.range.end = scan.range.end.min(env.layout.ring.partitions());
         scan.answers.clear();
         scan.next_round = None;
@@ -324,9 +318,9 @@ impl Scans {
     }
 
     /// Handles the answer of a reader.
-    pub(super) fn on_scanned<D: Disk>(
+    pub(super) fn on_scanned(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -356,9 +350,9 @@ impl Scans {
     }
 
     /// Continues once enough readers of all partitions in the round have answered.
-    fn continue_scan<D: Disk>(
+    fn continue_scan(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -418,7 +412,7 @@ impl Scans {
 
     /// Continues the scan that has waited longest, or ends it if it has timed out. A round may take long, so the others
     /// wait for the next timer, which is then due at once.
-    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let first =
             self.open.iter().map(|(correlation, scan)| (scan.next_deadline(), correlation)).min();
         if let Some((_, correlation)) = first.filter(|(due, _)| *due <= env.now.mono)
@@ -436,7 +430,7 @@ impl Scans {
     }
 
     /// Starts the current round of each scan again, because the layout has changed.
-    pub(super) fn follow_layout<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         for mut scan in self.open.take_all() {
             scan.unowned = None;
             self.begin_round(env, replica, scan);
@@ -444,7 +438,7 @@ impl Scans {
     }
 
     /// Repeats to a node the requests that may have been lost with its previous link.
-    pub(super) fn on_link_up<D: Disk>(&mut self, env: &mut Env<'_, D>, node: NodeId) {
+    pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, node: NodeId) {
         for (correlation, scan) in self.open.iter() {
             if scan.next_round.is_none() && !scan.request.local && !scan.answers.contains_key(&node)
             {
@@ -467,25 +461,25 @@ fn coverage_of(request: &ScanRequest) -> Coverage {
     if is_injected(Bug::IncompleteScan) { Coverage::Usual } else { request.coverage }
 }
 
-fn ask<D>(env: &mut Env<'_, D>, node: NodeId, correlation: CorrelationId, range: &ScanRange) {
+fn ask(env: &mut Env<'_>, node: NodeId, correlation: CorrelationId, range: &ScanRange) {
     let (epoch, range) = (env.layout.epoch, range.clone());
     let message = EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range });
     env.out.send(node, None, LogPosition::START, message);
 }
 
 /// Tells the client to ask again with more room.
-fn end_without_room<D>(env: &mut Env<'_, D>, scan: &Scan, cause: Unavailable) {
+fn end_without_room(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
     deliver(env, scan.origin, None, LogPosition::START, Err(cause.into()));
 }
 
 /// Answers with the records found so far. The next page continues after the last key that was examined.
-fn end_page<D>(env: &mut Env<'_, D>, scan: Scan) {
+fn end_page(env: &mut Env<'_>, scan: Scan) {
     let reply = EventualReply::Page { records: scan.records, next: scan.examined };
     deliver(env, scan.origin, None, scan.after, Ok(reply));
 }
 
 /// Answers a scan that cannot continue: with a short page, or with an error if it has made no progress.
-fn end_early<D>(env: &mut Env<'_, D>, scan: Scan, error: RequestError) {
+fn end_early(env: &mut Env<'_>, scan: Scan, error: RequestError) {
     if scan.examined.is_none() {
         deliver(env, scan.origin, None, scan.after, Err(error));
     } else {

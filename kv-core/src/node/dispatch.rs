@@ -35,7 +35,7 @@ use crate::storage::disk::Disk;
 
 // Messages.
 impl Node {
-    pub(super) fn on_message(&mut self, now: Now, envelope: Envelope, disk: &mut impl Disk) {
+    pub(super) fn on_message(&mut self, now: Now, envelope: Envelope, disk: &mut dyn Disk) {
         let me = self.cluster.hello();
         if envelope.to != me.node || envelope.from == me.node {
             self.out.dropped(envelope.from, DropReason::Misdirected);
@@ -108,7 +108,7 @@ impl Node {
         cluster: Option<ClusterId>,
         sender: Replica,
         message: ClusterMessage,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) {
         let Replica { node: from, incarnation } = sender;
         match message {
@@ -165,7 +165,7 @@ impl Node {
     }
 
     /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
-    fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut impl Disk) {
+    fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut dyn Disk) {
         self.update_holds_keys(&*disk);
         let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
             mine.cluster == layout.cluster
@@ -196,7 +196,7 @@ impl Node {
     }
 
     /// Writes the node's promise to its log. The founder receives it once it is durable.
-    fn write_promise(&mut self, disk: &mut impl Disk) {
+    fn write_promise(&mut self, disk: &mut dyn Disk) {
         let mut batch = Batch::default();
         match self.cluster.promise() {
             Some(promise) => batch.put_record(PROMISE, &promise),
@@ -229,7 +229,7 @@ impl Node {
         self.known_users.on_epoch(now.mono, from, epoch);
     }
 
-    fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut impl Disk) {
+    fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut dyn Disk) {
         match message {
             GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings, wall } => {
                 let digest = Digest { interval, allowed, settings, wall };
@@ -340,7 +340,7 @@ impl Node {
         now: Now,
         from: NodeId,
         message: ExportMessage,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) {
         match message {
             ExportMessage::Read { correlation, cursor, room } => {
@@ -368,7 +368,7 @@ impl Node {
         self.with_witness(now, |witness, env| witness.wait_at_start(env, wait));
     }
 
-    pub(super) fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut impl Disk) {
+    pub(super) fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut dyn Disk) {
         let node = peer.node;
         self.doubt_users_at_link(now, &peer, up);
         if node == self.cluster.hello().node {
@@ -385,7 +385,7 @@ impl Node {
     }
 
     /// Passes on the links that have passed their check, and then the requests that have waited for that.
-    pub(super) fn continue_after_checks(&mut self, now: Now, disk: &mut impl Disk) {
+    pub(super) fn continue_after_checks(&mut self, now: Now, disk: &mut dyn Disk) {
         while let Some(peer) = self.witness.next_link() {
             self.on_link_up(now, peer, disk);
         }
@@ -396,7 +396,7 @@ impl Node {
         }
     }
 
-    fn on_link_up(&mut self, now: Now, peer: Hello, disk: &mut impl Disk) {
+    fn on_link_up(&mut self, now: Now, peer: Hello, disk: &mut dyn Disk) {
         let node = peer.node;
         // The check of the folders may have outlasted the wait for this node's epoch.
         self.doubt_users_at_link(now, &peer, true);
@@ -422,7 +422,7 @@ impl Node {
         }
     }
 
-    fn on_link_down(&mut self, now: Now, node: NodeId, disk: &mut impl Disk) {
+    fn on_link_down(&mut self, now: Now, node: NodeId, disk: &mut dyn Disk) {
         self.gossip.link(node, false);
         self.groups.doubt_leader(now.mono, node);
         self.exports.on_link_down(node, &mut self.out);
@@ -443,7 +443,7 @@ impl Node {
     }
 
     /// Gives the requests in a message that never left to other nodes.
-    pub(super) fn on_unsent<D: Disk>(&mut self, now: Now, envelope: Envelope, disk: &mut D) {
+    pub(super) fn on_unsent(&mut self, now: Now, envelope: Envelope, disk: &mut dyn Disk) {
         let Envelope { to, message, .. } = envelope;
         self.gossip.link(to, false);
         match message {
@@ -496,7 +496,7 @@ impl Node {
         id: RequestId,
         request: Request,
         room: Room,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) {
         let operation = inputs::operation_of(&request);
         self.out.event(EventKind::Requested { request: id, operation });
@@ -534,7 +534,7 @@ impl Node {
         now: Now,
         id: RequestId,
         request: AdminRequest,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<(), RequestError> {
         let (layout, reachable) = (self.cluster.membership(), self.gossip.reachable());
         match request {
@@ -590,7 +590,7 @@ impl Node {
     }
 
     /// Tells the cluster machine whether this node would lose keys by joining another cluster.
-    fn update_holds_keys(&mut self, disk: &impl Disk) {
+    fn update_holds_keys(&mut self, disk: &dyn Disk) {
         // If the store cannot be read, it may contain a key.
         let uses_causal = self.cluster.layout().is_some_and(|it| !it.causal.shards.is_empty());
         let holds_keys = self.strong.has_keys(&self.store, disk).unwrap_or(true)
@@ -605,7 +605,7 @@ impl Node {
         id: RequestId,
         cursor: ExportCursor,
         room: Room,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) {
         let member = cursor.node;
         if member == self.cluster.hello().node {
@@ -623,7 +623,7 @@ impl Node {
         }
     }
 
-    pub(super) fn survey(&mut self, now: Now, purpose: Purpose, disk: &mut impl Disk) {
+    pub(super) fn survey(&mut self, now: Now, purpose: Purpose, disk: &mut dyn Disk) {
         if let Some(id) = purpose.client()
             && !surveys::are_supported(self.cluster.membership())
         {
@@ -635,7 +635,7 @@ impl Node {
         self.with_surveys(now, |surveys, env| surveys.begin(env, correlation, purpose, own));
     }
 
-    fn own_reports(&mut self, now: Now, disk: &mut impl Disk) -> Vec<ReplicaReport> {
+    fn own_reports(&mut self, now: Now, disk: &mut dyn Disk) -> Vec<ReplicaReport> {
         self.with_strong(now, disk, |strong, env| strong.report_replicas(env)).unwrap_or_default()
     }
 
@@ -655,7 +655,7 @@ impl Node {
     }
 
     /// Refuses the requests that have not begun, so that the shell checks their rights again.
-    pub(super) fn recall(&mut self, now: Now, disk: &mut impl Disk) {
+    pub(super) fn recall(&mut self, now: Now, disk: &mut dyn Disk) {
         self.early_requests.recall(&mut self.out);
         self.with_strong(now, disk, |strong, env| strong.recall(env));
     }

@@ -265,7 +265,7 @@ impl Node {
 
     /// The write that this node stores under a key of the causal keyspace.
     #[must_use]
-    pub fn causal_version(&self, key: &[u8], disk: &impl Disk) -> Option<Version> {
+    pub fn causal_version(&self, key: &[u8], disk: &dyn Disk) -> Option<Version> {
         causal::stored::peek(&self.store, disk, key)
     }
 
@@ -297,7 +297,7 @@ impl Node {
 
     /// What this node itself stores under a key of the eventual keyspace.
     #[must_use]
-    pub fn object(&self, key: &[u8], disk: &impl Disk) -> Option<Object> {
+    pub fn object(&self, key: &[u8], disk: &dyn Disk) -> Option<Object> {
         let partition = self.cluster.layout()?.ring.partition_of(key);
         Eventual::peek(&self.store, disk, partition, key)
     }
@@ -310,7 +310,7 @@ impl Node {
 
     /// The revision and the value that this node itself has applied under a key of the strong keyspace.
     #[must_use]
-    pub fn strong_value(&self, key: &[u8], disk: &impl Disk) -> Option<(Revision, Vec<u8>)> {
+    pub fn strong_value(&self, key: &[u8], disk: &dyn Disk) -> Option<(Revision, Vec<u8>)> {
         Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
     }
 
@@ -324,7 +324,7 @@ impl Node {
 
     /// Whether this node stores a write, or knows that it was replaced.
     #[must_use]
-    pub fn has_seen(&self, key: &[u8], dot: Dot, disk: &impl Disk) -> bool {
+    pub fn has_seen(&self, key: &[u8], dot: Dot, disk: &dyn Disk) -> bool {
         self.cluster.layout().is_some_and(|layout| {
             let place = (layout.ring.partition_of(key), key);
             Eventual::has_seen(&self.store, disk, place, dot)
@@ -333,7 +333,7 @@ impl Node {
 
     /// Whether this node cannot tell what it stores under a key, because its disk is damaged there.
     #[must_use]
-    pub fn is_lost(&self, key: &[u8], disk: &impl Disk) -> bool {
+    pub fn is_lost(&self, key: &[u8], disk: &dyn Disk) -> bool {
         let Some(layout) = self.cluster.layout() else { return false };
         let place = eventual::object_key(layout.ring.partition_of(key), key);
         self.store.peek(&place, disk).is_err()
@@ -342,7 +342,7 @@ impl Node {
     /// The shards that this node holds, each with its last applied entry and a digest of its state. It
     /// reads all of that state, so it is for checkers only.
     #[must_use]
-    pub fn shards(&self, disk: &impl Disk) -> Vec<(ShardId, Index, u64)> {
+    pub fn shards(&self, disk: &dyn Disk) -> Vec<(ShardId, Index, u64)> {
         let digest = |shard| Strong::digest(shard, &self.store, disk).ok();
         let shard = |shard| Some((shard, self.strong.applied(shard)?, digest(shard)?));
         self.strong.shards().filter_map(shard).collect()

@@ -147,7 +147,7 @@ impl Metadata {
         known: Option<&Layout>,
         checks: &Checks,
         store: &mut Store,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         out: &mut Outbox,
     ) -> Option<Received> {
         let last = group.to_install()?.last.index;
@@ -210,7 +210,7 @@ pub(super) fn read(
     me: Replica,
     layout: &Layout,
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Opened, OpenError> {
     Ok(Opened::read(METADATA, me, store, disk)?.unwrap_or_else(|| empty(me, layout, store.end())))
 }

@@ -143,7 +143,7 @@ impl OpenError {
     }
 }
 
-pub(super) fn open(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, OpenError> {
+pub(super) fn open(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenError> {
     check(boot)?;
     let opened = match open_folder(boot, now, disk) {
         // A single read may have returned wrong bytes.
@@ -157,7 +157,7 @@ pub(super) fn open(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, 
 }
 
 /// Whether a damaged folder belongs to this node, and to a cluster with other members, as far as that can be known.
-fn has_other_members(boot: &Boot, disk: &impl Disk) -> bool {
+fn has_other_members(boot: &Boot, disk: &dyn Disk) -> bool {
     let (mut identity, mut layout) = (None::<Identity>, None::<Layout>);
     if let Ok((mut store, _)) = Store::open_remains(boot.storage, disk) {
         identity = read(&mut store, disk, IDENTITY, "the identity").ok().flatten();
@@ -173,7 +173,7 @@ fn has_other_members(boot: &Boot, disk: &impl Disk) -> bool {
         && (has_others || layout.is_some_and(|layout| layout.members.len() > 1))
 }
 
-fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, OpenError> {
+fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenError> {
     let (mut store, recovery) = Store::open(boot.storage, disk).map_err(OpenError::Storage)?;
     let mut rng = Rng::new(boot.entropy);
     let identity = identify(&mut store, &*disk, &boot.name, &mut rng)?;
@@ -239,7 +239,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut impl Disk) -> Result<Node, Open
 /// Writes the identity and this start to the log. Returns the position from which on they are durable.
 fn record_start(
     store: &mut Store,
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     identity: &Identity,
     layout: Option<&Layout>,
     entropy: u64,
@@ -264,7 +264,7 @@ fn record_start(
 /// What `eventual` must know before it writes.
 fn counters_and_clocks(
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     boot: BootCount,
 ) -> Result<(Counters, PartitionClocks), OpenError> {
     let counters = Counters::read(store, disk, boot)
@@ -297,7 +297,7 @@ pub(super) fn check_version(layout: Option<&Layout>, release: &Release) -> Resul
 }
 
 /// The cluster to found if a backup was loaded into the store, and whether it has causal keys.
-fn restored(store: &mut Store, disk: &impl Disk) -> Result<Option<(Description, bool)>, OpenError> {
+fn restored(store: &mut Store, disk: &dyn Disk) -> Result<Option<(Description, bool)>, OpenError> {
     match read(store, disk, RESTORE, "the state of a restore")? {
         None => Ok(None),
         Some(Restore::Loading) => Err(OpenError::RestoreInterrupted),
@@ -308,7 +308,7 @@ fn restored(store: &mut Store, disk: &impl Disk) -> Result<Option<(Description, 
 }
 
 /// Opens the metadata group and the shards of which the node has a replica.
-fn open_groups(node: &mut Node, now: Now, disk: &mut impl Disk) -> Result<(), OpenError> {
+fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), OpenError> {
     if let Some(layout) = node.cluster.layout() {
         let opened = metadata::read(node.replica(), layout, &node.store, &*disk)?;
         let limits = metadata::limits(&node.settings, Some(layout));
@@ -332,7 +332,7 @@ fn resume(
     node: &mut Node,
     now: Now,
     at: LogPosition,
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
 ) -> Result<(), OpenError> {
     node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
     let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
@@ -388,7 +388,7 @@ fn check(boot: &Boot) -> Result<(), OpenError> {
 /// The identity found in the folder, with its boot count increased, or a new one.
 fn identify(
     store: &mut Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     name: &str,
     rng: &mut Rng,
 ) -> Result<Identity, OpenError> {
@@ -408,7 +408,7 @@ fn identify(
 
 pub(super) fn read<T: format::Record + DeserializeOwned>(
     store: &mut Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     key: &[u8],
     what: &'static str,
 ) -> Result<Option<T>, OpenError> {

@@ -54,7 +54,7 @@ impl SettingsInForce {
         env: &mut Env<'_>,
         id: RequestId,
         changes: &[(Setting, u64)],
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<(), RequestError> {
         self.0.with(changes).map_err(Invalid::Setting)?;
         let current = self.0.get(Setting::Replicas);
@@ -76,7 +76,7 @@ impl SettingsInForce {
     }
 
     /// Writes the settings document to the log after it has changed.
-    pub(super) fn write(&mut self, env: &mut Env<'_>, disk: &mut impl Disk) {
+    pub(super) fn write(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
         // If the disk is full, the change stays in memory until a later document can be written.
         let document = env.gossip.document().clone();
         if let Ok(at) = log(env.store, &document, disk) {
@@ -104,7 +104,7 @@ impl SettingsInForce {
         &mut self,
         env: &mut Env<'_>,
         changes: &[(Setting, u64)],
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, RequestError> {
         let me = env.cluster.hello().node;
         let mut document = env.gossip.document().clone();
@@ -131,7 +131,7 @@ impl SettingsInForce {
 fn log(
     store: &mut Store,
     document: &SettingsDocument,
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
 ) -> Result<LogPosition, RequestError> {
     let mut batch = Batch::default();
     batch.put_record(SETTINGS, document);

@@ -73,7 +73,7 @@ impl Survivor {
     pub fn read(
         options: StoreOptions,
         release: &Release,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Self, RecoveryError> {
         let (mut store, damage) = Store::open_remains(options, disk).map_err(OpenError::Storage)?;
         let identity: Option<Identity> =
@@ -150,7 +150,7 @@ impl Survivor {
         self,
         keep: &Set<NodeId>,
         entropy: u64,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<(), RecoveryError> {
         let layout = self.plan(keep, entropy)?;
         let me = Replica { incarnation: layout.members[&self.me.node].incarnation, ..self.me };

@@ -47,7 +47,7 @@ impl Upkeep {
         Self { timers, compactions: Set::new() }
     }
 
-    pub(super) fn compact(&mut self, id: RequestId, store: &mut Store, disk: &mut impl Disk) {
+    pub(super) fn compact(&mut self, id: RequestId, store: &mut Store, disk: &mut dyn Disk) {
         self.compactions.insert(id);
         store.end_segment(disk);
         store.reclaim_everything();
@@ -65,7 +65,7 @@ impl Upkeep {
         self.timers.next()
     }
 
-    pub(super) fn on_timer(&mut self, now: Mono, store: &mut Store, disk: &mut impl Disk) {
+    pub(super) fn on_timer(&mut self, now: Mono, store: &mut Store, disk: &mut dyn Disk) {
         if self.timers.take_due(Timer::Scrub, now) {
             store.scrub();
             store.reclaim_if_due();

@@ -174,7 +174,7 @@ impl Groups {
     }
 
     /// Ends the turn: writes the changes of the touched groups and sends their messages.
-    pub fn settle(&mut self, now: Mono, store: &mut Store, disk: &mut impl Disk, out: &mut Outbox) {
+    pub fn settle(&mut self, now: Mono, store: &mut Store, disk: &mut dyn Disk, out: &mut Outbox) {
         while !self.touched.is_empty() {
             let touched = core::mem::take(&mut self.touched);
             self.write(now, &touched, store, disk);
@@ -259,13 +259,7 @@ impl Groups {
     }
 
     /// Writes the changes of the touched groups as one batch.
-    fn write(
-        &mut self,
-        now: Mono,
-        touched: &Set<GroupId>,
-        store: &mut Store,
-        disk: &mut impl Disk,
-    ) {
+    fn write(&mut self, now: Mono, touched: &Set<GroupId>, store: &mut Store, disk: &mut dyn Disk) {
         let mut batch = Batch::default();
         let mut writers = Vec::new();
         for id in touched {

@@ -126,7 +126,7 @@ impl Opened {
         group: GroupId,
         me: Replica,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<Self>, OpenError> {
         let base = read_value(store, disk, &key(group, BASE), "the base entry")?;
         let Some(Base { era, entry: base, membership_at, membership }) = base else {
@@ -199,7 +199,7 @@ impl Opened {
     }
 
     /// The ids of all groups in the store.
-    pub fn list(store: &Store, disk: &impl Disk) -> Result<Vec<GroupId>, OpenError> {
+    pub fn list(store: &Store, disk: &dyn Disk) -> Result<Vec<GroupId>, OpenError> {
         let mut groups = Vec::new();
         // The bare prefix can be the separator of the block before, whose damage must not keep a node from starting.
         let mut start = prefix(GroupId(0)).to_vec();
@@ -268,7 +268,7 @@ impl Group {
         &self,
         number: u32,
         store: &mut Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<Bytes>, Unreadable> {
         let found = store.get(&chunk_key(self.core.group, number), disk)?;
         Ok(found.map(|(bytes, _)| bytes))
@@ -352,7 +352,7 @@ fn write_base(core: &Core, batch: &mut Batch) {
 /// Reads and decodes the value of one key.
 fn read_value<T: format::Record + DeserializeOwned>(
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     key: &[u8],
     what: &'static str,
 ) -> Result<Option<T>, OpenError> {
@@ -366,7 +366,7 @@ fn entries(
     group: GroupId,
     base: EntryId,
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<VecDeque<Entry>, OpenError> {
     let mut entries = VecDeque::new();
     let mut before = base;
@@ -383,7 +383,7 @@ fn entries(
 }
 
 /// How many chunks are stored without a gap, from the first on. An unreadable chunk counts as missing.
-fn count_chunks(group: GroupId, store: &Store, disk: &impl Disk) -> u32 {
+fn count_chunks(group: GroupId, store: &Store, disk: &dyn Disk) -> u32 {
     let prefix = key(group, CHUNK);
     let mut count = 0;
     let mut scan = store.scan_prefix(&prefix, &prefix);

@@ -72,7 +72,7 @@ pub(super) fn flush(
     table: FileId,
     form: TableForm,
     snapshots: &[u64],
-    disk: &mut impl JobDisk,
+    disk: &mut dyn JobDisk,
 ) -> Result<Option<TableMeta>, DiskError> {
     let bounds = Bounds { start: Bytes::new(), end: None };
     let source = Source::memory(Arc::clone(memtable), &bounds, Direction::Forward);
@@ -104,7 +104,7 @@ impl Compaction {
     }
 
     /// Merges the tables, for [`super::Job::Compact`].
-    pub(super) fn run(&self, disk: &mut impl JobDisk) -> Result<JobResult, DiskError> {
+    pub(super) fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         let mut ranges = Ranges::default();
         let mut sources = Vec::new();
         let bounds = Bounds { start: Bytes::new(), end: None };
@@ -146,7 +146,7 @@ impl Compaction {
         mut retain: Retain,
         removed: &Ranges,
         outputs: &mut Outputs,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<Vec<Suspect>, DiskError> {
         // Data that newer removals hide from all readers is not reported as lost.
         let seen = self.snapshots.first().copied().unwrap_or(u64::MAX);
@@ -205,7 +205,7 @@ impl Outputs {
     fn add(
         &mut self,
         version: super::memtable::Version<'_>,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<(), DiskError> {
         let full = self.writer.as_ref().is_some_and(|writer| {
             // All versions of a key must be in the same table, or two tables of a level would overlap.
@@ -228,7 +228,7 @@ impl Outputs {
     }
 
     /// Finishes the last table. Removed ranges need a table even if there are no versions.
-    fn finish(&mut self, disk: &mut impl JobDisk) -> Result<Vec<TableMeta>, DiskError> {
+    fn finish(&mut self, disk: &mut dyn JobDisk) -> Result<Vec<TableMeta>, DiskError> {
         if self.writer.is_none() && !self.ranges.within(&self.start, None).is_empty() {
             self.writer = Some(TableWriter::create(FileId::table(self.next), self.form, disk)?);
             self.next += 1;
@@ -238,7 +238,7 @@ impl Outputs {
     }
 
     /// Finishes a table that ends before this key, and adds its part of the removed ranges.
-    fn end_table(&mut self, end: Option<Bytes>, disk: &mut impl JobDisk) -> Result<(), DiskError> {
+    fn end_table(&mut self, end: Option<Bytes>, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
         let Some(writer) = self.writer.take() else { return Ok(()) };
         let ranges = self.ranges.within(&self.start, end.as_ref());
         self.done.extend(writer.finish(ranges, disk)?);
@@ -247,7 +247,7 @@ impl Outputs {
     }
 
     /// Removes the files written so far. Those that cannot be removed are removed at the next start.
-    fn abandon(&mut self, error: DiskError, first: u64, disk: &mut impl JobDisk) -> DiskError {
+    fn abandon(&mut self, error: DiskError, first: u64, disk: &mut dyn JobDisk) -> DiskError {
         for number in first..self.next.max(first + 1) {
             let _ = disk.remove(FileId::table(number));
         }

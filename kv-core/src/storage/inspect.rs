@@ -1,6 +1,6 @@
 //! Inspects the files of a store without opening it, and without changing or repairing anything.
 //!
-//! All functions take the disk as `&impl Disk`, which allows only reading. They therefore also work for a
+//! All functions take the disk as `&dyn Disk`, which allows only reading. They therefore also work for a
 //! store that cannot be opened, and never affect how it opens later.
 //!
 //! Left out: repair. Other replicas have undamaged copies of the data.
@@ -86,7 +86,7 @@ pub struct SegmentView {
 }
 
 /// Inspects a store. Fails if the disk does, or if no valid root can be read.
-pub fn inspect(disk: &impl Disk) -> Result<Inspection, OpenError> {
+pub fn inspect(disk: &dyn Disk) -> Result<Inspection, OpenError> {
     let slots = root::read(disk)?;
     let installed = slots.root.is_some();
     let root = slots.root.unwrap_or_else(Root::empty);
@@ -119,7 +119,7 @@ pub fn inspect(disk: &impl Disk) -> Result<Inspection, OpenError> {
     })
 }
 
-fn slot_views(disk: &impl Disk) -> Result<[SlotView; 2], OpenError> {
+fn slot_views(disk: &dyn Disk) -> Result<[SlotView; 2], OpenError> {
     let view = |slot| {
         Ok::<_, OpenError>(match root::read_slot(slot, disk)? {
             Slot::Missing => SlotView::Missing,
@@ -153,7 +153,7 @@ impl LogView {
 }
 
 /// The files of this kind, in ascending order.
-fn files(disk: &impl Disk, kind: FileKind) -> Result<Vec<FileId>, DiskError> {
+fn files(disk: &dyn Disk, kind: FileKind) -> Result<Vec<FileId>, DiskError> {
     let mut files = disk.list()?;
     files.retain(|file| file.kind() == Some(kind));
     Ok(files)

@@ -95,7 +95,7 @@ pub enum JobResult {
 impl Job {
     /// Runs the job. After any error but [`DiskError::Full`] and [`DiskError::Exhausted`], the disk can no
     /// longer be trusted.
-    pub fn run(&self, disk: &mut impl JobDisk) -> Result<JobResult, DiskError> {
+    pub fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         match self {
             Self::Flush { memtable, table, form, snapshots } => {
                 compaction::flush(memtable, *table, *form, snapshots, disk)

@@ -109,7 +109,7 @@ impl Log {
         batch: &Batch,
         serials: (u64, u64),
         segment_bytes: u64,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
         if let Some(error) = &self.failed {
             return Err(StoreError::Failed(error.clone()));
@@ -141,7 +141,7 @@ impl Log {
         &mut self,
         serials: (u64, u64),
         segment_bytes: u64,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
         let appendable = core::mem::replace(&mut self.appendable, false);
         let appended = self.append(&Batch::default(), serials, segment_bytes, disk);
@@ -211,7 +211,7 @@ impl Log {
         &mut self,
         writer: &Writer,
         segment_bytes: u64,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<(), StoreError> {
         let (segment, file_bytes) = (writer.segment_id(), segment_bytes.max(writer.end()));
         match disk.create(segment, file_bytes) {

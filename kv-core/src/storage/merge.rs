@@ -84,7 +84,7 @@ impl Merge {
 
     /// Advances by one version. After an error, call [`Self::settle`] to try again, or [`Self::skip`]
     /// first.
-    pub(super) fn step(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    pub(super) fn step(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         let Some(&first) = self.order.last() else { return Ok(()) };
         if let Err(unreadable) = self.sources[first].step(disk) {
             self.order.pop();
@@ -105,7 +105,7 @@ impl Merge {
     }
 
     /// Advances the sources that are not sorted in yet.
-    pub(super) fn settle(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    pub(super) fn settle(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         while let Some(&source) = self.late.last() {
             self.sources[source].step(disk)?;
             self.late.pop();
@@ -193,7 +193,7 @@ impl Source {
     }
 
     /// Advances to the next version. The first call moves to the first version.
-    fn step(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    fn step(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         match self {
             Self::Memory { table, at, direction, entered } => {
                 let first = !core::mem::replace(entered, true);
@@ -210,7 +210,7 @@ impl Source {
 }
 
 impl LevelWalk {
-    fn step(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    fn step(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         match &mut self.walk {
             Some(walk) => walk.step(disk)?,
             None => self.open_table(disk)?,
@@ -231,7 +231,7 @@ impl LevelWalk {
     }
 
     /// Opens the current table, if there is one within the bounds.
-    fn open_table(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    fn open_table(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         let table = self.table.and_then(|table| self.tables.get(table));
         // Tables outside the bounds are not read, so damage to them does not matter.
         let Some(table) = table.filter(|table| self.is_within(&table.meta.properties)) else {

@@ -73,7 +73,7 @@ impl Reader {
     pub(super) fn batch_after(
         &mut self,
         offset: u64,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<RawBatch>, DiskError> {
         self.offset = offset;
         if self.skip_block_end()
@@ -96,7 +96,7 @@ impl Reader {
     }
 
     /// Reads the next item.
-    pub(super) fn next(&mut self, disk: &impl Disk) -> Result<Item, DiskError> {
+    pub(super) fn next(&mut self, disk: &dyn Disk) -> Result<Item, DiskError> {
         let mut open: Option<RawBatch> = None;
         loop {
             if !self.skip_block_end() {
@@ -155,7 +155,7 @@ impl Reader {
     }
 
     /// Reads the record at the current offset, if it is valid and of a kind that may be there.
-    fn record(&mut self, disk: &impl Disk) -> Result<Option<(Header, Place)>, DiskError> {
+    fn record(&mut self, disk: &dyn Disk) -> Result<Option<(Header, Place)>, DiskError> {
         let start = self.offset - self.offset % BLOCK;
         if self.block_start != start {
             self.block = disk.read_at(self.segment, start, BLOCK.min(self.limit - start))?;
@@ -175,7 +175,7 @@ impl Reader {
 
     /// Advances to the next valid record or to the end of the segment. Returns whether all skipped bytes
     /// were zeros and nothing follows them.
-    fn search(&mut self, disk: &impl Disk) -> Result<bool, DiskError> {
+    fn search(&mut self, disk: &dyn Disk) -> Result<bool, DiskError> {
         let mut zeros = true;
         loop {
             let from = (self.offset - self.block_start) as usize;

@@ -171,7 +171,7 @@ pub(super) struct Reading {
 }
 
 /// Reads the log from the position that the root gives.
-pub(super) fn read(root: &Root, disk: &impl Disk) -> Result<Reading, OpenError> {
+pub(super) fn read(root: &Root, disk: &dyn Disk) -> Result<Reading, OpenError> {
     let (chain, mut replay) = replay(root, disk)?;
     let cut = match replay.fault.take() {
         None => None,
@@ -187,7 +187,7 @@ pub(super) fn read(root: &Root, disk: &impl Disk) -> Result<Reading, OpenError> 
     Ok(Reading { chain, replay, cut })
 }
 
-fn replay(root: &Root, disk: &impl Disk) -> Result<(Chain, Replay), OpenError> {
+fn replay(root: &Root, disk: &dyn Disk) -> Result<(Chain, Replay), OpenError> {
     let chain = Chain::read(root.log_start.0, disk)?;
     let mut replay = Replay::new(root);
     for part in &chain.parts {
@@ -210,7 +210,7 @@ pub(super) struct Remains {
 }
 
 /// Reads the log up to its first fault, and changes nothing.
-pub(super) fn remains(root: &Root, disk: &impl Disk) -> Result<Remains, OpenError> {
+pub(super) fn remains(root: &Root, disk: &dyn Disk) -> Result<Remains, OpenError> {
     let (chain, mut replay) = replay(root, disk)?;
     let broken = replay.fault.take().filter(|broken| broken.before <= replay.durable_seq);
     let lost = replay.durable_seq.saturating_sub(replay.last_seq.max(root.flushed_seq));
@@ -224,7 +224,7 @@ pub(super) fn remains(root: &Root, disk: &impl Disk) -> Result<Remains, OpenErro
 }
 
 /// Reads the log from the position that the root gives, and cuts off a torn end.
-pub(super) fn recover(root: &Root, disk: &mut impl Disk) -> Result<Recovered, OpenError> {
+pub(super) fn recover(root: &Root, disk: &mut dyn Disk) -> Result<Recovered, OpenError> {
     let Reading { chain, replay, cut } = read(root, &*disk)?;
     chain.cut(replay.end, cut.is_some(), disk)?;
     Ok(Recovered {
@@ -278,7 +278,7 @@ pub(super) struct Part {
 
 impl Chain {
     /// Reads the chain of segments from `first` on. All earlier segments are completely in tables.
-    pub(super) fn read(first: FileId, disk: &impl Disk) -> Result<Self, OpenError> {
+    pub(super) fn read(first: FileId, disk: &dyn Disk) -> Result<Self, OpenError> {
         let mut files = disk.list()?;
         files.retain(|file| file.kind() == Some(FileKind::Log) && first <= *file);
         let is_own = |file: &&FileId| file.number() < FileId::FOREIGN;
@@ -307,7 +307,7 @@ impl Chain {
 
     /// The number of bytes written after this position. Allocated space that was never written does not
     /// count.
-    fn bytes_after(&self, end: LogPosition, disk: &impl Disk) -> Result<u64, DiskError> {
+    fn bytes_after(&self, end: LogPosition, disk: &dyn Disk) -> Result<u64, DiskError> {
         let mut bytes = 0;
         for part in self.parts.iter().filter(|part| end.segment <= part.segment) {
             let from = if part.segment == end.segment { end.offset } else { 0 };
@@ -319,7 +319,7 @@ impl Chain {
     /// Removes orphan files and the segments after the end of the log. If the log is not torn, those
     /// segments are empty. The last segment is truncated only if it is torn; otherwise its unused space is
     /// kept for new records.
-    fn cut(&self, end: LogPosition, torn: bool, disk: &mut impl Disk) -> Result<(), DiskError> {
+    fn cut(&self, end: LogPosition, torn: bool, disk: &mut dyn Disk) -> Result<(), DiskError> {
         for orphan in &self.orphans {
             disk.remove(*orphan)?;
         }
@@ -338,7 +338,7 @@ impl Chain {
 
 impl Part {
     /// The end of the last byte that is not zero.
-    fn written(&self, disk: &impl Disk) -> Result<u64, DiskError> {
+    fn written(&self, disk: &dyn Disk) -> Result<u64, DiskError> {
         let mut end = self.bytes;
         while end > 0 {
             let start = (end - 1) / BLOCK * BLOCK;
@@ -361,7 +361,7 @@ impl Part {
 fn read_start(
     segment: FileId,
     bytes: u64,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Option<SegmentStart>, OpenError> {
     let block = disk.read_at(segment, 0, bytes.min(BLOCK))?;
     let Some(found) = record::parse(segment, 0, &block) else { return Ok(None) };
@@ -456,7 +456,7 @@ impl Replay {
         }
     }
 
-    fn segment(&mut self, part: &Part, disk: &impl Disk) -> Result<(), DiskError> {
+    fn segment(&mut self, part: &Part, disk: &dyn Disk) -> Result<(), DiskError> {
         let segment = part.segment;
         let end = part.limit();
         let mut reader = Reader::new(segment, end);

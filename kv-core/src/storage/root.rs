@@ -221,7 +221,7 @@ pub(super) struct Slots {
 }
 
 /// Reads both slots.
-pub(super) fn read(disk: &impl Disk) -> Result<Slots, OpenError> {
+pub(super) fn read(disk: &dyn Disk) -> Result<Slots, OpenError> {
     let [a, b] = FileId::ROOTS.map(|slot| read_slot(slot, disk));
     let (a, b) = (a?, b?);
     match (a, b) {
@@ -242,7 +242,7 @@ pub(super) fn read(disk: &impl Disk) -> Result<Slots, OpenError> {
 
 /// Writes both slots, one after the other, for [`super::Job::Install`]. If only one slot holds the newest
 /// root, it is written last, because the store was opened with it.
-pub(super) fn install(payload: &[u8], disk: &mut impl JobDisk) -> Result<(), DiskError> {
+pub(super) fn install(payload: &[u8], disk: &mut dyn JobDisk) -> Result<(), DiskError> {
     let mut slots = FileId::ROOTS;
     let generation = |slot: FileId| match read_slot(slot, &*disk) {
         Ok(Slot::Valid(root)) => Some(root.generation),
@@ -277,7 +277,7 @@ pub(super) enum Slot {
     Valid(alloc::boxed::Box<Root>),
 }
 
-pub(super) fn read_slot(slot: FileId, disk: &impl Disk) -> Result<Slot, OpenError> {
+pub(super) fn read_slot(slot: FileId, disk: &dyn Disk) -> Result<Slot, OpenError> {
     let length = match disk.len(slot) {
         Ok(length) => length,
         Err(DiskError::NotFound) => return Ok(Slot::Missing),

@@ -105,10 +105,7 @@ impl Store {
     /// synced. Nothing in the log therefore counts as durable until the first [`Self::synced`], and the
     /// first sync must cover all existing log files. Request it immediately, not with the first write:
     /// until then the root cannot be written, and writes may be refused because too many merges are due.
-    pub fn open(
-        options: StoreOptions,
-        disk: &mut impl Disk,
-    ) -> Result<(Self, Recovery), OpenError> {
+    pub fn open(options: StoreOptions, disk: &mut dyn Disk) -> Result<(Self, Recovery), OpenError> {
         let slots = root::read(&*disk)?;
         let is_new = slots.root.is_none();
         let mut root = slots.root.unwrap_or_else(root::Root::empty);
@@ -154,11 +151,7 @@ impl Store {
     /// Appends the batch to the log as one record, then applies it. Returns the position up to which the
     /// log must be durable before the batch is. After an error, memory and log are unchanged, but after
     /// [`StoreError::Failed`] the disk may contain part of the record. An empty batch does nothing.
-    pub fn apply(
-        &mut self,
-        batch: &Batch,
-        disk: &mut impl Disk,
-    ) -> Result<LogPosition, StoreError> {
+    pub fn apply(&mut self, batch: &Batch, disk: &mut dyn Disk) -> Result<LogPosition, StoreError> {
         if batch.is_empty() {
             return Ok(self.log.end);
         }
@@ -174,7 +167,7 @@ impl Store {
     pub fn apply_always(
         &mut self,
         batch: &Batch,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
         if self.has_waiting(MEMTABLES_HARD_LIMIT) {
             return Err(self.overloaded());
@@ -191,7 +184,7 @@ impl Store {
 
     /// Makes sure that [`Self::apply_always`] can log this many bytes, or fails like [`Self::apply`]. Call
     /// it before promising something that must then be written.
-    pub fn ensure_space(&mut self, bytes: u64, disk: &mut impl Disk) -> Result<(), StoreError> {
+    pub fn ensure_space(&mut self, bytes: u64, disk: &mut dyn Disk) -> Result<(), StoreError> {
         self.admit(disk)?;
         let bytes = loan::with_headers(bytes);
         if self.log.has_space(bytes) {
@@ -299,10 +292,7 @@ impl Store {
     /// If the whole log is durable but no record says so yet, appends a record that does. It needs a sync
     /// like any other record. Call this when the node is idle: afterwards, damage to
     /// the log cannot be mistaken for a torn end.
-    pub fn mark_durable(
-        &mut self,
-        disk: &mut impl Disk,
-    ) -> Result<Option<LogPosition>, StoreError> {
+    pub fn mark_durable(&mut self, disk: &mut dyn Disk) -> Result<Option<LogPosition>, StoreError> {
         if !self.log.needs_marker() {
             return Ok(None);
         }
@@ -326,7 +316,7 @@ impl Store {
         options: StoreOptions,
         (root, log, work): (root::Root, Log, Work),
         (memtable, serial): (Memtable, u64),
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Self {
         let has_tables = root.tables().next().is_some();
         Self {
@@ -353,7 +343,7 @@ impl Store {
         &mut self,
         batch: &Batch,
         segment_bytes: u64,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
         let serials = (self.serial + 1, self.serial + batch.len());
         let appended = self.log.append(batch, serials, segment_bytes, disk);
@@ -397,7 +387,7 @@ impl Store {
     }
 
     /// Creates the reserve file, unless flushes or sweeps may need the space.
-    fn reserve(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
+    fn reserve(&mut self, disk: &mut dyn Disk) -> Result<(), StoreError> {
         // A crash may have left a shorter file.
         let found = disk.len(FileId::RESERVE).unwrap_or(0);
         if self.options.reserve_bytes <= found {
@@ -433,7 +423,7 @@ impl Store {
     }
 
     /// Removes the reserve file, so that the log can use its space.
-    fn use_reserve(&mut self, disk: &mut impl Disk) {
+    fn use_reserve(&mut self, disk: &mut dyn Disk) {
         if core::mem::take(&mut self.reserved) {
             // If this fails, there is no more space than before, and the next append reports that.
             let _ = disk.remove(FileId::RESERVE);
@@ -451,7 +441,7 @@ impl Store {
 fn orphans(
     root: &root::Root,
     is_new: bool,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<(Vec<FileId>, u64), DiskError> {
     let files = disk.list()?;
     let tables = files.iter().filter(|file| file.kind() == Some(FileKind::Table));

@@ -58,7 +58,7 @@ impl From<Unreadable> for Interrupted {
 
 impl Sweep {
     /// Measures the table and perhaps writes it again, for [`super::Job::Sweep`].
-    pub(super) fn run(&self, disk: &mut impl JobDisk) -> Result<JobResult, DiskError> {
+    pub(super) fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         let table = Arc::new(Table::open(self.table.clone(), &*disk));
         let Ok((needed, dead_bytes)) = self.measure(&table, &*disk) else {
             return Ok(JobResult::Kept);
@@ -81,11 +81,7 @@ impl Sweep {
     }
 
     /// Decides for each version of the table whether it is needed. Also returns the bytes of those that are not.
-    fn measure(
-        &self,
-        table: &Arc<Table>,
-        disk: &impl Disk,
-    ) -> Result<(Vec<bool>, u64), Unreadable> {
+    fn measure(&self, table: &Arc<Table>, disk: &dyn Disk) -> Result<(Vec<bool>, u64), Unreadable> {
         let open = |tables: &[TableMeta]| -> Vec<Table> {
             tables.iter().map(|meta| Table::open(meta.clone(), disk)).collect()
         };
@@ -130,7 +126,7 @@ impl Sweep {
         &self,
         table: &Arc<Table>,
         needed: &[bool],
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<Option<TableMeta>, Interrupted> {
         let mut writer =
             TableWriter::create(self.output, self.form, disk).map_err(Interrupted::Disk)?;

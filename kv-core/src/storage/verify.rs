@@ -10,7 +10,7 @@ use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
 
 /// Verifies every block of a table, for [`super::Job::VerifyTable`].
-pub(super) fn verify_table(disk: &impl Disk, table: &TableMeta) -> JobResult {
+pub(super) fn verify_table(disk: &dyn Disk, table: &TableMeta) -> JobResult {
     match Table::open(table.clone(), disk).verify(disk) {
         Ok(records) => JobResult::Verified { records, damaged_at: None },
         Err(fault) => JobResult::Verified { records: 0, damaged_at: Some(fault.offset) },
@@ -20,7 +20,7 @@ pub(super) fn verify_table(disk: &impl Disk, table: &TableMeta) -> JobResult {
 /// Verifies every record of a segment up to `length`, for
 /// [`Job::VerifySegment`](super::Job::VerifySegment).
 pub fn verify_segment(
-    disk: &impl Disk,
+    disk: &dyn Disk,
     segment: FileId,
     length: u64,
 ) -> Result<JobResult, DiskError> {

@@ -28,7 +28,6 @@ use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
-use crate::storage::disk::Disk;
 use crate::storage::{Loan, StoreError};
 
 /// The maximum size of an entry in the log without its command, in bytes.
@@ -56,9 +55,9 @@ struct Transferred {
 impl SpaceGuard {
     /// Checks that there is space for a command to a shard that this node leads. `pending` is the size of
     /// the commands of this turn so far, and is increased if there is space.
-    pub(super) fn check<D: Disk>(
+    pub(super) fn check(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shard: ShardId,
         command: &[u8],
         pending: &mut u64,
@@ -91,7 +90,7 @@ impl SpaceGuard {
 
     /// Transfers the leadership of a shard to a replica that has not just returned it. Returns false if no other
     /// replica has free space either.
-    fn transfer_leadership_once<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+    fn transfer_leadership_once(&mut self, env: &mut Env<'_>, shard: ShardId) -> bool {
         let Some(group) = env.groups.get(shard.group()) else { return false };
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
         let (now, term) = (env.now.mono, group.term());
@@ -116,8 +115,8 @@ impl SpaceGuard {
 }
 
 /// Whether a follower has or can borrow the space for a message. Adds its size to `bytes`, that of the earlier ones.
-pub(super) fn has_space_for<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn has_space_for(
+    env: &mut Env<'_>,
     message: &RaftMessage,
     payload_bytes: u64,
     bytes: &mut u64,
@@ -129,12 +128,7 @@ pub(super) fn has_space_for<D: Disk>(
 }
 
 /// Whether the snapshot with this chunk would fit without the state of the shard and its applied entries.
-pub(super) fn fits_without_state<D>(
-    env: &Env<'_, D>,
-    shard: ShardId,
-    number: u32,
-    chunk: &[u8],
-) -> bool {
+pub(super) fn fits_without_state(env: &Env<'_>, shard: ShardId, number: u32, chunk: &[u8]) -> bool {
     let Some(group) = env.groups.get(shard.group()) else { return false };
     let Some((manifest, received)) = group.incoming() else { return false };
     let count = manifest.chunks.len() as u64;
@@ -149,7 +143,7 @@ pub(super) fn fits_without_state<D>(
 }
 
 /// Lets the store reclaim the chunks of an unfinished snapshot if the leader offers another one.
-pub(super) fn note_replaced_chunks<D>(env: &mut Env<'_, D>, message: &RaftMessage) {
+pub(super) fn note_replaced_chunks(env: &mut Env<'_>, message: &RaftMessage) {
     if let RaftBody::Offer(offered) = &message.body
         && let Some((manifest, 1..)) = env.groups.get(message.group).and_then(Group::incoming)
         && manifest.last.index < offered.last.index
@@ -159,20 +153,20 @@ pub(super) fn note_replaced_chunks<D>(env: &mut Env<'_, D>, message: &RaftMessag
 }
 
 /// Whether a shard that this node leads accepts only deletes. It then keeps no history.
-pub(super) fn is_out_of_space<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+pub(super) fn is_out_of_space(env: &Env<'_>, shard: ShardId) -> bool {
     let lacks_majority =
         || env.groups.get(shard.group()).is_some_and(|group| lacks_majority_with_space(env, group));
     env.store.is_full() || !env.full.is_empty() && lacks_majority()
 }
 
-fn lacks_majority_with_space<D>(env: &Env<'_, D>, group: &Group) -> bool {
+fn lacks_majority_with_space(env: &Env<'_>, group: &Group) -> bool {
     let voters = &group.membership().voters;
     2 * voters.iter().filter(|voter| env.full.contains(&voter.node)).count() >= voters.len()
 }
 
 /// What a full follower may borrow for a message. It keeps the room for its flushes, unless the shard cannot do
 /// without it. A snapshot gets nothing, because it would not fit anyway.
-fn loan_for<D>(env: &Env<'_, D>, message: &RaftMessage, bytes: u64) -> Option<Loan> {
+fn loan_for(env: &Env<'_>, message: &RaftMessage, bytes: u64) -> Option<Loan> {
     let group = env.groups.get(message.group)?;
     let RaftBody::Append { entries, commit, .. } = &message.body else { return None };
     let adds_values = |entry: &Entry| matches!(&entry.payload, Payload::Command(command) if !Command::only_deletes(command));

@@ -44,7 +44,7 @@ pub enum Remains {
 impl Remains {
     /// Applies the log of a shard to a store from [`Store::open_remains`]. Afterwards, [`Self::ranges`] are consistent
     /// if they are read without their damaged parts.
-    pub fn of(shard: ShardId, me: Replica, now: Wall, store: &mut Store, disk: &impl Disk) -> Self {
+    pub fn of(shard: ShardId, me: Replica, now: Wall, store: &mut Store, disk: &dyn Disk) -> Self {
         let remains = replay(shard, me, now, store, disk).and_then(|remains| {
             let mut ranges = Self::ranges(shard).into_iter();
             let fault = ranges.find_map(|(start, end)| store.first_damage(&start, &end, disk));
@@ -59,7 +59,7 @@ impl Remains {
     }
 
     /// Whether any part of a shard can be read.
-    pub(crate) fn exist(shard: ShardId, store: &Store, disk: &impl Disk) -> bool {
+    pub(crate) fn exist(shard: ShardId, store: &Store, disk: &dyn Disk) -> bool {
         let log = [&GROUPS[..], &shard.group().0.to_be_bytes()].concat();
         [&log[..], &store_key::prefix(shard)].into_iter().any(|prefix| {
             matches!(store.scan_prefix(prefix, prefix).skipping_damage().next(disk), Ok(Some(_)))
@@ -68,7 +68,7 @@ impl Remains {
 
     /// The fewest shards with which the keys of this one belong to it. They also do with any number from that up to
     /// the true one.
-    pub(crate) fn fewest_shards(shard: ShardId, store: &Store, disk: &impl Disk) -> u32 {
+    pub(crate) fn fewest_shards(shard: ShardId, store: &Store, disk: &dyn Disk) -> u32 {
         let (prefix, mut shards) = (store_key::kind(shard, store_key::DATA), shard.0 + 1);
         let mut scan = store.scan_prefix(&prefix, &prefix).skipping_damage();
         while let Ok(Some(item)) = scan.next(disk) {
@@ -93,7 +93,7 @@ fn replay(
     me: Replica,
     now: Wall,
     store: &mut Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Remains, ReadFault> {
     let opened = Opened::read(shard.group(), me, store, disk).map_err(|error| match error {
         OpenError::Unreadable(fault) => fault.into(),
@@ -144,7 +144,7 @@ fn apply(
     state: &mut State,
     entry: &Entry,
     store: &mut Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<(), ReadFault> {
     state.apply(entry, store, disk).map(drop).map_err(|error| match error {
         NotApplied::Unreadable(fault) => fault,
@@ -158,7 +158,7 @@ fn install(
     group: &Group,
     chunks: u32,
     store: &mut Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<(), ReadFault> {
     let (mut batch, (start, end)) = (Batch::default(), Strong::range(shard));
     batch.remove_range(start, end);
@@ -173,7 +173,7 @@ fn install(
 
 /// Makes the indexes of a damaged shard agree with its readable keys, because a replica stops at an index that names a
 /// missing key. A key of a lease expires when that lease would have, or at once if the lease cannot be read.
-fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &impl Disk) {
+fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &dyn Disk) {
     let mut batch = Batch::default();
     for tag in [store_key::LEASED, store_key::LEASES, store_key::EXPIRING] {
         batch.remove_range(store_key::kind(shard, tag), store_key::kind(shard, tag + 1));

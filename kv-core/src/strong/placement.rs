@@ -46,11 +46,7 @@ pub(super) struct Placement {
 
 impl Placement {
     /// Opens the shards that are in the store.
-    pub(super) fn open<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shards: &mut Shards,
-    ) -> Result<(), OpenError> {
+    pub(super) fn open(&mut self, env: &mut Env<'_>, shards: &mut Shards) -> Result<(), OpenError> {
         self.promises = read_promises(env.store, env.disk)?;
         for id in Opened::list(env.store, env.disk)? {
             let Some(shard) = ShardId::of_group(id) else { continue };
@@ -91,9 +87,9 @@ impl Placement {
     }
 
     /// Creates the shards that the layout newly assigns to this node.
-    pub(super) fn follow_layout<D: Disk>(
+    pub(super) fn follow_layout(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
     ) {
@@ -116,9 +112,9 @@ impl Placement {
 
     /// Creates an empty replica in the current era, whose log begins after `base`. `prepare` may change its group before
     /// that is written. Returns false if the disk refuses it.
-    fn create_copy<D: Disk>(
+    fn create_copy(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         shard: ShardId,
         base: EntryId,
@@ -148,9 +144,9 @@ impl Placement {
     }
 
     /// Deletes the shards that are no longer assigned to this node and whose groups no longer need it.
-    pub(super) fn leave_shards<D: Disk>(
+    pub(super) fn leave_shards(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
     ) {
@@ -189,9 +185,9 @@ impl Placement {
     }
 
     /// Removes all shards, because this node joins or founds another cluster. The caller writes the batch.
-    pub(super) fn forget_shards<D: Disk>(
+    pub(super) fn forget_shards(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
         batch: &mut Batch,
@@ -205,9 +201,9 @@ impl Placement {
     }
 
     /// Removes a shard from memory, and adds its removal from the store to a batch.
-    fn forget_shard<D: Disk>(
+    fn forget_shard(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
         shard: ShardId,
@@ -230,9 +226,9 @@ impl Placement {
 
     /// As the leader of shards, makes sure that the assigned members vote in their groups. Returns the
     /// shards for which that is newly the case, each with the epoch of its placement.
-    pub(super) fn review_voters<D>(
+    pub(super) fn review_voters(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &Shards,
     ) -> Vec<(ShardId, Epoch)> {
         let mut settled = Vec::new();
@@ -294,7 +290,7 @@ impl Placement {
 
 /// Creates the shards of a cluster that this node founds. The caller writes the batch, then passes the
 /// shards to [`insert_shards`].
-pub(super) fn create_shards<D: Disk>(env: &mut Env<'_, D>, batch: &mut Batch) -> Vec<NewShard> {
+pub(super) fn create_shards(env: &mut Env<'_>, batch: &mut Batch) -> Vec<NewShard> {
     let first = EntryId { term: Term(1), index: FOUNDED_AT };
     let shards = env.layout.shards.len() as u32;
     let create = |shard: ShardId| {
@@ -309,8 +305,8 @@ pub(super) fn create_shards<D: Disk>(env: &mut Env<'_, D>, batch: &mut Batch) ->
 }
 
 /// Adds new shards whose first records are in the log, which ended at `at` then.
-pub(super) fn insert_shards<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn insert_shards(
+    env: &mut Env<'_>,
     shards: &mut Shards,
     new: Vec<NewShard>,
     at: LogPosition,
@@ -325,22 +321,17 @@ pub(super) fn insert_shards<D: Disk>(
 }
 
 /// Creates a new copy of a shard with its own stream, and adds its records to a batch.
-fn create_shard<D>(
-    env: &mut Env<'_, D>,
-    opened: Opened,
-    shard: ShardId,
-    batch: &mut Batch,
-) -> NewShard {
+fn create_shard(env: &mut Env<'_>, opened: Opened, shard: ShardId, batch: &mut Batch) -> NewShard {
     let stream = records::new_stream(shard, env.rng, batch);
     NewShard { group: open_group(env, opened), stream }
 }
 
-fn open_group<D>(env: &mut Env<'_, D>, opened: Opened) -> Group {
+fn open_group(env: &mut Env<'_>, opened: Opened) -> Group {
     let limits = limits::limits(env.settings, Some(env.layout));
     Group::open(opened, limits, env.rng.any(), env.now.mono)
 }
 
-fn read_promises(store: &Store, disk: &impl Disk) -> Result<Map<ShardId, Promises>, OpenError> {
+fn read_promises(store: &Store, disk: &dyn Disk) -> Result<Map<ShardId, Promises>, OpenError> {
     let (mut all, mut scan) = (Map::new(), store.scan_prefix(PROMISES.0, &[]));
     while let Some(item) = scan.next(disk)? {
         let shard = item.key[PROMISES.0.len()..].try_into().map(u32::from_be_bytes);

@@ -18,7 +18,6 @@ use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{FileId, Index, ShardId};
 use crate::model::message::raft::{RaftBody, RaftMessage};
-use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
 
 impl Strong {
@@ -28,7 +27,7 @@ impl Strong {
     }
 
     /// Stops the replicas that a check has found wrong or doubtful.
-    pub(super) fn follow_checks<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn follow_checks(&mut self, env: &mut Env<'_>) {
         for shard in env.checks.differing().filter_map(ShardId::of_group) {
             self.shards.damage.mark(shard);
         }
@@ -41,7 +40,7 @@ impl Strong {
     }
 
     /// Requests a snapshot for each damaged shard, or transfers its leadership if this node leads it.
-    pub(super) fn recover_damaged<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn recover_damaged(&mut self, env: &mut Env<'_>) {
         self.shards.damage.mark_noted();
         for shard in self.shards.damage.shards().clone() {
             let Some(group) = env.groups.get(shard.group()) else {
@@ -63,7 +62,7 @@ impl Strong {
     }
 
     /// Stops serving a shard until a snapshot replaces its state.
-    fn stop_serving<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    fn stop_serving(&mut self, env: &mut Env<'_>, shard: ShardId) {
         if let Some(replica) = self.shards.get_mut(shard) {
             replica.await_snapshot();
         }
@@ -71,7 +70,7 @@ impl Strong {
     }
 
     /// Ends the transfers of a shard, and sends the operations that wait here to other replicas.
-    fn drop_work<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    fn drop_work(&mut self, env: &mut Env<'_>, shard: ShardId) {
         self.operations.save_watch_positions(&self.shards, shard);
         for (correlation, in_doubt) in self.shards.drop_work(shard, env.store) {
             self.operations.on_failed_attempt(env, &mut self.shards, correlation, in_doubt, None);
@@ -79,7 +78,7 @@ impl Strong {
     }
 
     /// Installs the next chunk of a snapshot that was received.
-    pub(super) fn install_snapshot<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    pub(super) fn install_snapshot(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let Some(group) = env.groups.get(shard.group()) else { return };
         let Some(manifest) = group.to_install() else { return };
         let Some(replica) = self.shards.get(shard) else { return };
@@ -124,7 +123,7 @@ impl Strong {
 
     /// Deletes the state of a shard, because a snapshot replaces it. The new state has its own stream, so the store
     /// does not report it as complete too early. Returns false if the disk refuses even this.
-    fn clear_state<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) -> bool {
+    fn clear_state(&mut self, env: &mut Env<'_>, shard: ShardId) -> bool {
         let mut batch = Batch::default();
         records::remove_state(shard, &mut batch);
         let stream = records::new_stream(shard, env.rng, &mut batch);
@@ -140,7 +139,7 @@ impl Strong {
 
     /// Continues after a snapshot has replaced all entries up to `upto`. The outcome of operations that
     /// waited for one of these entries is unknown.
-    fn on_installed<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, upto: Index) {
+    fn on_installed(&mut self, env: &mut Env<'_>, shard: ShardId, upto: Index) {
         let Some(replica) = self.shards.get_mut(shard) else { return };
         let covered = replica.proposals.take_upto(upto);
         let to_read = self.shards.skip_to(shard, upto);
@@ -153,9 +152,9 @@ impl Strong {
     }
 
     /// Drops the entries and snapshot chunks for which there is no space. The senders repeat them.
-    pub fn drop_entries_without_space<D: Disk>(
+    pub fn drop_entries_without_space(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         messages: &mut Vec<RaftMessage>,
     ) {
         self.shards.set_now(env.now.mono);
@@ -179,9 +178,9 @@ impl Strong {
     /// replaces them would then fit.
     ///
     /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
-    fn make_space_for_snapshot<D: Disk>(
+    fn make_space_for_snapshot(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shard: ShardId,
         number: u32,
         chunk: &[u8],
@@ -204,7 +203,7 @@ impl Strong {
 
     /// Records whether there was space for the latest entries of a shard. While entries are refused, this
     /// replica cannot catch up, so its reads are sent to the leader.
-    fn set_refuses_entries<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId, fits: bool) {
+    fn set_refuses_entries(&mut self, env: &mut Env<'_>, shard: ShardId, fits: bool) {
         let Some(replica) = self.shards.get_mut(shard) else { return };
         replica.set_refuses_entries(!fits);
         if !fits {

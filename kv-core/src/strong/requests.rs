@@ -29,7 +29,6 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::requests::{Origin, Requests};
-use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
 /// The maximum number of open operations on a node, not counting watches.
@@ -75,9 +74,9 @@ impl Operations {
         self.open.len() - self.watches
     }
 
-    pub(super) fn start<D: Disk>(
+    pub(super) fn start(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         origin: Origin,
         request: StrongRequest,
@@ -112,9 +111,9 @@ impl Operations {
     }
 
     /// Handles requests and answers from another member.
-    pub(super) fn on_messages<D: Disk>(
+    pub(super) fn on_messages(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         from: NodeId,
         messages: Vec<StrongMessage>,
@@ -160,7 +159,7 @@ impl Operations {
     }
 
     /// Refuses the requests of clients that wait for another attempt, and cannot have taken effect.
-    pub(super) fn recall<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn recall(&mut self, env: &mut Env<'_>) {
         let waiting = self.open.select(|operation| {
             matches!((operation.origin, operation.phase), (Origin::Client(_), Phase::Waiting(_)))
                 && !operation.in_doubt
@@ -175,7 +174,7 @@ impl Operations {
         earliest(self.open.next_deadline(), self.retries.first().map(|(at, _)| *at))
     }
 
-    pub(super) fn on_timer<D: Disk>(&mut self, env: &mut Env<'_, D>, shards: &mut Shards) {
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>, shards: &mut Shards) {
         let now = env.now.mono;
         while let Some(&(at, correlation)) = self.retries.first()
             && at <= now
@@ -188,12 +187,7 @@ impl Operations {
         }
     }
 
-    fn expire<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
+    fn expire(&mut self, env: &mut Env<'_>, shards: &mut Shards, correlation: CorrelationId) {
         let Some(operation) = self.open.get(&correlation) else { return };
         if operation.is_watch() && operation.phase == Phase::Here {
             self.end_watch(env, shards, correlation);
@@ -212,9 +206,9 @@ impl Operations {
     }
 
     /// Answers an operation and removes it.
-    fn finish<D: Disk>(
+    fn finish(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         result: Result<StrongReply, StrongRefusal>,
     ) {
@@ -232,12 +226,7 @@ impl Operations {
         self.answer(env, origin, result);
     }
 
-    fn fail<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        correlation: CorrelationId,
-        error: RequestError,
-    ) {
+    fn fail(&mut self, env: &mut Env<'_>, correlation: CorrelationId, error: RequestError) {
         self.finish(env, correlation, Err(StrongRefusal::Error(error)));
     }
 
@@ -255,9 +244,9 @@ impl Operations {
         }
     }
 
-    fn answer<D>(
+    fn answer(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         origin: Origin,
         result: Result<StrongReply, StrongRefusal>,
     ) {

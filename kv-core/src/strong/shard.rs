@@ -109,7 +109,7 @@ impl Shards {
         shard: ShardId,
         stream: u64,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(), ReadFault> {
         let replica = ShardReplica::new(State::open(shard, stream, store, disk)?, self.now);
         if replica.state().next_expiry().is_some() {
@@ -152,7 +152,7 @@ impl Shards {
     }
 
     /// Adopts the leader that the group of a shard knows. Returns whether there is a new one.
-    pub(super) fn follow_leader<D>(&mut self, env: &Env<'_, D>, shard: ShardId) -> bool {
+    pub(super) fn follow_leader(&mut self, env: &Env<'_>, shard: ShardId) -> bool {
         let leader = env.groups.get(shard.group()).and_then(Group::leader).map(|it| it.node);
         let Some(replica) = self.replicas.get_mut(&shard) else { return false };
         replica.set_leader(leader, env.me.node, env.now.mono) && leader.is_some()
@@ -190,9 +190,9 @@ impl Shards {
 
     /// Returns the commands to append to the logs in this turn. `change_of` gives the change that an operation
     /// makes, and its size.
-    pub(super) fn next_proposals<D>(
+    pub(super) fn next_proposals(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         change_of: impl Fn(CorrelationId) -> Option<(Change, u64)>,
     ) -> Vec<Proposal> {
         let mut proposals = Vec::new();
@@ -213,7 +213,7 @@ impl Shards {
     }
 
     /// Starts a read round for each shard with waiting reads.
-    pub(super) fn start_rounds<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn start_rounds(&mut self, env: &mut Env<'_>) {
         for shard in core::mem::take(&mut self.gathered) {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             if replica.reads.start_round(self.last_round + 1) {
@@ -247,9 +247,9 @@ impl Shards {
 
     /// Applies the next committed entry of a shard. After an error nothing has changed, and the same entry must be
     /// applied again.
-    pub(super) fn apply<D: Disk>(
+    pub(super) fn apply(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shard: ShardId,
         entry: &Entry,
     ) -> Result<Option<Woken>, NotApplied> {

@@ -103,7 +103,7 @@ impl State {
         shard: ShardId,
         stream: u64,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Self, ReadFault> {
         let mut state = Self::empty(shard, stream);
         if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::INFO), disk)? {
@@ -180,12 +180,12 @@ impl State {
     }
 
     /// Gives access to the records. Their remaining time to live is counted from `now`.
-    pub(super) fn view<'a, D>(
+    pub(super) fn view<'a>(
         &self,
         now: LogTime,
         store: &'a mut Store,
-        disk: &'a D,
-    ) -> View<'a, D> {
+        disk: &'a dyn Disk,
+    ) -> View<'a> {
         View { shard: self.shard, info: self.info, now, store, disk }
     }
 
@@ -194,7 +194,7 @@ impl State {
         &mut self,
         entry: &Entry,
         store: &mut Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Applied, NotApplied> {
         let index = entry.id.index;
         assert!(self.info.applied < index, "each entry is applied once");
@@ -219,11 +219,11 @@ impl State {
         self.commit(draft, store).map(|applied| Applied { answer, ..applied })
     }
 
-    fn carry_out<D: Disk>(
+    fn carry_out(
         &self,
         change: Change,
         draft: &mut Draft,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
     ) -> Result<Option<StrongReply>, Failure> {
         Ok(Some(match change {
             Change::Tick { retention, most } => {

@@ -17,12 +17,11 @@ use super::{Env, Strong};
 use crate::model::id::{Index, ShardId};
 use crate::model::message::raft::EntryId;
 use crate::raft::{ProposeError, ReadId};
-use crate::storage::disk::Disk;
 
 impl Strong {
     /// Passes the writes and reads that have gathered to the Raft groups of their shards. They are written
     /// and sent when the groups settle.
-    pub fn submit<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn submit(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         if self.turn_ended {
             let proposals = self.shards.next_proposals(env, |write| self.operations.change(write));
@@ -39,7 +38,7 @@ impl Strong {
     }
 
     /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
-    pub fn process_results<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub fn process_results(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         self.follow_checks(env);
         let mut active = self.shards.transferring().clone();
@@ -68,9 +67,9 @@ impl Strong {
 
     /// Appends a command to the log of a shard that this node leads. `pending` is the size of the commands
     /// of this turn so far.
-    fn propose<D: Disk>(
+    fn propose(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shard: ShardId,
         command: Bytes,
         pending: &mut u64,
@@ -93,13 +92,7 @@ impl Strong {
 
     /// Handles the result of a round: the entry that must be applied first, or `None` if the leader did not
     /// confirm it.
-    fn on_round<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        round: u64,
-        result: Option<Index>,
-    ) {
+    fn on_round(&mut self, env: &mut Env<'_>, shard: ShardId, round: u64, result: Option<Index>) {
         let leader = self.shards.get(shard).and_then(ShardReplica::leader);
         for read in self.shards.end_round(shard, round, result).unwrap_or_default() {
             match result {
@@ -112,7 +105,7 @@ impl Strong {
     }
 
     /// Applies the committed entries of all shards, and answers the operations that have waited for them.
-    fn apply_committed<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    fn apply_committed(&mut self, env: &mut Env<'_>) {
         let waiting = env.groups.with_committed().filter_map(ShardId::of_group);
         for shard in waiting.collect::<Vec<_>>() {
             while let Some(entry) = env.groups.next_committed(shard.group()) {

@@ -102,7 +102,7 @@ impl Record {
     }
 
     /// Writes the record to the log, unless it is there already or the disk is full.
-    pub(super) fn save(&mut self, store: &mut Store, disk: &mut impl Disk) {
+    pub(super) fn save(&mut self, store: &mut Store, disk: &mut dyn Disk) {
         if self.is_saved {
             return;
         }

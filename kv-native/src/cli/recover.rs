@@ -92,12 +92,12 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
 }
 
-fn read(disk: &impl Disk) -> Result<Survivor, RecoveryError> {
+fn read(disk: &dyn Disk) -> Result<Survivor, RecoveryError> {
     Survivor::read(StoreOptions::SERVER, &Release::default(), disk)
 }
 
 /// What the node has set aside, unless it has joined its cluster again since.
-fn set_aside(folder: &Path, disk: &impl Disk) -> Option<(Survivor, OutdatedFiles)> {
+fn set_aside(folder: &Path, disk: &dyn Disk) -> Option<(Survivor, OutdatedFiles)> {
     let files = OutdatedFiles::latest(folder)?;
     let mut survivor = read(&FileDisk::open_to_read(&files.path).ok()?).ok()?;
     survivor.mark_outdated();
@@ -107,7 +107,7 @@ fn set_aside(folder: &Path, disk: &impl Disk) -> Option<(Survivor, OutdatedFiles
 }
 
 /// Refuses to create files that the node could not read.
-fn check_owner(folder: &Path, disk: &impl Disk) -> Result<(), Exit> {
+fn check_owner(folder: &Path, disk: &dyn Disk) -> Result<(), Exit> {
     let files = disk.list().unwrap_or_default().into_iter();
     let mut owners = files.filter_map(|file| Some(folder.join(file.name()).metadata().ok()?.uid()));
     match owners.next().filter(|owner| *owner != geteuid().as_raw()) {

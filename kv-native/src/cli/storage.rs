@@ -88,7 +88,7 @@ fn open(folder: &Path) -> Result<impl Disk + use<>, Exit> {
     FileDisk::open_to_read(folder).map_err(|error| Exit::misuse(error.to_string()))
 }
 
-fn inspect_disk(disk: &impl Disk) -> Result<Inspection, Exit> {
+fn inspect_disk(disk: &dyn Disk) -> Result<Inspection, Exit> {
     inspect::inspect(disk).map_err(|error| Exit::failed(error.to_string()))
 }
 

@@ -60,7 +60,7 @@ impl Image {
     }
 
     /// The stored state of a Raft group; `None` if the store cannot be opened.
-    pub(crate) fn group(&self, group: GroupId) -> Option<PersistedState<'_, MemoryDisk>> {
+    pub(crate) fn group(&self, group: GroupId) -> Option<PersistedState<'_>> {
         Some(PersistedState::new(group, self.store.as_ref()?, &self.disk))
     }
 }

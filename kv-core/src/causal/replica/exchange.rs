@@ -16,11 +16,10 @@ use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 
 impl Replica {
     /// Handles another replica's report of what it has on disk.
-    pub(in crate::causal) fn on_have<D>(&mut self, env: &mut Env<'_, D>, from: NodeId, seen: Seen) {
+    pub(in crate::causal) fn on_have(&mut self, env: &mut Env<'_>, from: NodeId, seen: Seen) {
         self.stability.note_durable(from, seen.at(self.claims.span().start));
         self.lag.note_report(env, &self.claims, from, &seen);
         self.broadcast.on_have(env, &self.claims, from, seen);
@@ -30,11 +29,7 @@ impl Replica {
         self.stability.note_stable(writes);
     }
 
-    pub(in crate::causal) fn on_updates<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        updates: Vec<Arc<Update>>,
-    ) {
+    pub(in crate::causal) fn on_updates(&mut self, env: &mut Env<'_>, updates: Vec<Arc<Update>>) {
         let Some(me) = self.claims.actor() else { return };
         self.broadcast.receive(me, updates);
         self.apply_held(env);
@@ -43,7 +38,7 @@ impl Replica {
 
     /// Applies all writes whose dependencies have arrived. If that fails, they are still held, and the next tick tries
     /// again.
-    pub(super) fn apply_held<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn apply_held(&mut self, env: &mut Env<'_>) {
         loop {
             let (updates, state) =
                 self.broadcast.deliverable(self.claims.state(), env.store.memtable_bytes());
@@ -59,13 +54,13 @@ impl Replica {
     }
 
     /// Stores the deletes that wait behind writes for which the disk has no space, because they make that space.
-    fn store_deletes_early<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    fn store_deletes_early(&mut self, env: &mut Env<'_>) {
         let held = self.broadcast.held(self.claims.state());
         let deletes: Vec<_> = held.filter(|it| it.version.value.is_none()).cloned().collect();
         let _ = self.merge(env, &deletes, self.claims.state().clone());
     }
 
-    pub(super) fn trim_backlogs<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn trim_backlogs(&mut self, env: &mut Env<'_>) {
         let early = self.broadcast.trim(self.claims.state(), env.settings.share(memory::BACKLOGS));
         if !early.is_empty() && self.merge(env, &early, self.claims.state().clone()).is_err() {
             self.broadcast.forget_early();
@@ -73,9 +68,9 @@ impl Replica {
     }
 
     /// Begins to copy this node's partitions from a member, unless it already does.
-    pub(in crate::causal) fn copy_from<D>(
+    pub(in crate::causal) fn copy_from(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         source: NodeId,
         new_id: NewId<'_>,
     ) {
@@ -85,9 +80,9 @@ impl Replica {
         }
     }
 
-    pub(in crate::causal) fn on_copy<D: Disk>(
+    pub(in crate::causal) fn on_copy(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         from: NodeId,
         correlation: CorrelationId,
         start: &Cursor,
@@ -106,9 +101,9 @@ impl Replica {
     }
 
     /// Stores a page. Returns whether that has ended its copy.
-    pub(in crate::causal) fn on_page<D: Disk>(
+    pub(in crate::causal) fn on_page(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         (from, correlation): (NodeId, CorrelationId),
         updates: &[Arc<Update>],
         next: Cursor,
@@ -139,7 +134,7 @@ impl Replica {
     }
 
     /// Repeats unanswered requests, and draws the conclusions from the copies that have ended.
-    pub(super) fn continue_copies<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn continue_copies(&mut self, env: &mut Env<'_>) {
         let Some(actor) = self.claims.actor() else { return };
         self.copies.ask_for_pages(env, self.claims.state());
         let mut state = self.claims.state().clone();
@@ -158,9 +153,9 @@ impl Replica {
         }
     }
 
-    fn merge<D: Disk>(
+    fn merge(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         updates: &[Arc<Update>],
         state: State,
     ) -> Result<(), RequestError> {

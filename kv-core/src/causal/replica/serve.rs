@@ -24,7 +24,6 @@ use crate::model::request::causal::{
 use crate::model::request::{Coverage, Reply};
 use crate::model::time::Stamp;
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 
 impl Replica {
     pub(in crate::causal) fn serves(&self, partition: u16) -> bool {
@@ -33,9 +32,9 @@ impl Replica {
 
     /// Carries out a request. Returns the reply and the log position that it depends on, or `None` if the
     /// request must wait.
-    pub(in crate::causal) fn serve<D: Disk>(
+    pub(in crate::causal) fn serve(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         request: &CausalRequest,
         partition: u16,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
@@ -51,9 +50,9 @@ impl Replica {
         served
     }
 
-    fn access<D: Disk>(
+    fn access(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         partition: u16,
         key: &Bytes,
         access: &Access,
@@ -95,9 +94,9 @@ impl Replica {
     }
 
     /// Names a write. It outranks what it depends on and what it replaces, whatever the wall clock shows.
-    fn new_version<D>(
+    fn new_version(
         &self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         actor: Actor,
         access: &Access,
         mut context: CausalContext,
@@ -115,7 +114,7 @@ impl Replica {
         Version { dot, context, value }
     }
 
-    fn write<D: Disk>(&mut self, env: &mut Env<'_, D>, update: Update) -> Result<(), RequestError> {
+    fn write(&mut self, env: &mut Env<'_>, update: Update) -> Result<(), RequestError> {
         let (mut batch, mut state) = (Batch::default(), self.claims.state().clone());
         stored::put(&update, &mut batch);
         state.seen.add(update.version.dot);
@@ -128,9 +127,9 @@ impl Replica {
 
     /// Pins the partitions of this shard from one on. In the middle of a copy, the store may have effects without their
     /// causes, so a complete backup waits.
-    fn pin<D>(
+    fn pin(
         &self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         partition: u16,
         coverage: Coverage,
     ) -> Option<(Reply, LogPosition)> {
@@ -146,9 +145,9 @@ impl Replica {
         Some((Reply::Causal(CausalReply::Pinned { cursor, end }), self.claims.state_at()))
     }
 
-    fn scan<D: Disk>(
+    fn scan(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         scan: &CausalScan,
     ) -> Result<(Reply, LogPosition), RequestError> {
         let end = self.claims.state().serving.end;

@@ -10,15 +10,15 @@ use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
-use crate::storage::disk::{Disk, DiskError};
+use crate::storage::disk::DiskError;
 use crate::storage::{Batch, Unreadable};
 
 impl Claims {
     /// Reads from the store. Only what fails twice counts as damage.
-    pub(in crate::causal) fn read<D, T>(
+    pub(in crate::causal) fn read<T>(
         &mut self,
-        env: &mut Env<'_, D>,
-        read: impl Fn(&mut Env<'_, D>) -> Result<T, ReadFault>,
+        env: &mut Env<'_>,
+        read: impl Fn(&mut Env<'_>) -> Result<T, ReadFault>,
     ) -> Result<T, RequestError> {
         read(env).or_else(|_| read(env)).map_err(|fault| {
             env.out.event((&fault).into());
@@ -30,7 +30,7 @@ impl Claims {
     }
 
     /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
-    pub(in crate::causal) fn on_damage<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(in crate::causal) fn on_damage(&mut self, env: &mut Env<'_>) {
         if self.actor().is_none_or(|actor| !self.peers(env, actor.span.start).is_empty()) {
             self.give_up(env);
         }
@@ -41,7 +41,7 @@ impl Claims {
         self.role == Role::Damaged
     }
 
-    pub(super) fn give_up<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn give_up(&mut self, env: &mut Env<'_>) {
         self.role = Role::Damaged;
         self.state = State {
             admission: self.state.admission,
@@ -54,7 +54,7 @@ impl Claims {
     }
 
     /// After damage, replaces the next page by what can be read of it. Returns whether it did.
-    pub(in crate::causal) fn salvage<D: Disk>(&mut self, env: &mut Env<'_, D>) -> bool {
+    pub(in crate::causal) fn salvage(&mut self, env: &mut Env<'_>) -> bool {
         let Some(start) = &self.state.salvage else { return false };
         let Ok((updates, next)) = stored::page(env, start, PARTITIONS, true, &|_| true) else {
             return false;
@@ -79,11 +79,7 @@ impl Claims {
 
     /// Whether a readable write stays after damage. It does not if other replicas may have deleted it and removed the
     /// tombstone. Fails if that cannot be decided for lack of resources.
-    fn is_worth_saving<D: Disk>(
-        &self,
-        env: &Env<'_, D>,
-        update: &Update,
-    ) -> Result<bool, Unreadable> {
+    fn is_worth_saving(&self, env: &Env<'_>, update: &Update) -> Result<bool, Unreadable> {
         let sharding = &env.layout.causal;
         let (partition, generation) =
             (partition_of(&update.key), update.version.dot.actor.generation);

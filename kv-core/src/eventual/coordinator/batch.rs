@@ -18,10 +18,7 @@ use crate::model::request::eventual::KeyWrite;
 const KEYS_MAX: usize = 128;
 
 /// Checks that these writes can be a batch. Returns the first key.
-pub(super) fn check<'a, D>(
-    env: &Env<'_, D>,
-    writes: &'a [KeyWrite],
-) -> Result<&'a Bytes, RequestError> {
+pub(super) fn check<'a>(env: &Env<'_>, writes: &'a [KeyWrite]) -> Result<&'a Bytes, RequestError> {
     let Some(first) = writes.first().filter(|_| writes.len() <= KEYS_MAX) else {
         return Err(
             Invalid::BatchLength { operations: writes.len() as u64, max: KEYS_MAX as u64 }.into()

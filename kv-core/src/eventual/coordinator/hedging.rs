@@ -49,9 +49,9 @@ pub(super) struct Hedging {
 impl Hedging {
     /// Chooses the readers that a new read does not ask at first. `open` is the number of open operations.
     /// Moves, stand-ins and restores are rare, and have more conditions than one `quorum`. They ask all.
-    pub(super) fn spare<D>(
+    pub(super) fn spare(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         correlation: CorrelationId,
         me: NodeId,
         plan: &Plan,

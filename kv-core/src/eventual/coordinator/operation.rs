@@ -104,8 +104,8 @@ impl OpenRequest for Box<Operation> {
 
 impl Operation {
     /// Pins the settings and checks the request against them.
-    pub(super) fn new<D>(
-        env: &Env<'_, D>,
+    pub(super) fn new(
+        env: &Env<'_>,
         me: NodeId,
         origin: Origin,
         request: &EventualRequest,
@@ -187,7 +187,7 @@ impl Operation {
     }
 
     /// Asks the spare readers, if the read still waits.
-    pub(super) fn hedge<D>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+    pub(super) fn hedge(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
         if self.hedges_at().is_some() {
             let asked = self.readers.ask_spare(env, correlation, &self.plan);
             env.out.event(EventKind::Hedged { key: hash::of(&self.plan.key) });
@@ -208,9 +208,9 @@ impl Operation {
     }
 
     /// Sends the objects to those of the writers that have not confirmed them.
-    pub(super) fn ask_writers<D>(
+    pub(super) fn ask_writers(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         among: impl Fn(NodeId) -> bool,
     ) {
@@ -229,9 +229,9 @@ impl Operation {
     }
 
     /// Hands a write to an owner, after those in `refused` could not carry it out.
-    pub(super) fn forward<D>(
+    pub(super) fn forward(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         request: EventualRequest,
         to: NodeId,

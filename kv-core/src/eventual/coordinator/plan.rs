@@ -34,8 +34,8 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn new<D>(
-        env: &Env<'_, D>,
+    pub(super) fn new(
+        env: &Env<'_>,
         key: &Bytes,
         options: &QuorumOptions,
         room: Option<Room>,
@@ -79,7 +79,7 @@ impl Plan {
         self.room.is_none()
     }
 
-    pub(super) fn stand_ins<D>(&self, env: &Env<'_, D>) -> StandIns {
+    pub(super) fn stand_ins(&self, env: &Env<'_>) -> StandIns {
         if self.sloppy { StandIns::choose(env, self.partition) } else { StandIns::default() }
     }
 }
@@ -168,7 +168,7 @@ pub(crate) fn check_nodes(
 }
 
 /// How long an operation may take, if its client asks for this timeout.
-pub(crate) fn timeout<D>(env: &Env<'_, D>, asked: Option<Micros>) -> Micros {
+pub(crate) fn timeout(env: &Env<'_>, asked: Option<Micros>) -> Micros {
     let default = env.settings.span(Setting::RequestTimeoutMs);
     asked.unwrap_or(default).min(TIMEOUT_MAX)
 }

@@ -32,7 +32,7 @@ pub(super) struct StandIns(Vec<(NodeId, NodeId)>);
 
 impl StandIns {
     /// Chooses the next members on the ring that can be reached.
-    pub(super) fn choose<D>(env: &Env<'_, D>, partition: PartitionId) -> Self {
+    pub(super) fn choose(env: &Env<'_>, partition: PartitionId) -> Self {
         let owners = env.layout.writers(partition);
         let is_free = |node: &NodeId| env.reachable.contains(node) && !owners.contains(node);
         let all = env.layout.ring.preference_list(partition, u64::MAX);

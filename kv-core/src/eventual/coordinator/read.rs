@@ -34,13 +34,12 @@ use crate::model::request::Room;
 use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions};
 use crate::model::version::{Clock, Context, Object};
 use crate::requests::Origin;
-use crate::storage::disk::Disk;
 
 impl Coordinator {
     /// Asks the current readers, including this node if it is one.
-    pub(super) fn begin_read<D: Disk>(
+    pub(super) fn begin_read(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -84,9 +83,9 @@ impl Coordinator {
     }
 
     /// Handles a refusal. A read that has too little room ends, and its client asks again with more.
-    fn on_refused_read<D: Disk>(
+    fn on_refused_read(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         refusal: Refusal,
@@ -103,7 +102,7 @@ impl Coordinator {
     }
 
     /// Lets the reads that are late ask their spare readers.
-    pub(super) fn hedge_late_reads<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn hedge_late_reads(&mut self, env: &mut Env<'_>) {
         let now = env.now.mono;
         if !self.hedging.take_search(now) {
             return;
@@ -121,9 +120,9 @@ impl Coordinator {
     }
 
     /// Handles the answer of a reader whose copy equals that of this node.
-    pub(crate) fn on_fetched_equal<D: Disk>(
+    pub(crate) fn on_fetched_equal(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -136,9 +135,9 @@ impl Coordinator {
     }
 
     /// Handles the answer of a reader.
-    pub(crate) fn on_fetched<D: Disk>(
+    pub(crate) fn on_fetched(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -186,12 +185,7 @@ impl Coordinator {
     }
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
-    fn check_read<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
+    fn check_read(&mut self, env: &mut Env<'_>, replica: &mut Replica, correlation: CorrelationId) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         if !operation.readers.have_enough_answers(operation.plan.quorums.owner_reads) {
             return;
@@ -222,9 +216,9 @@ impl Coordinator {
     }
 
     /// Answers once enough replicas hold what was found.
-    pub(super) fn check_repair<D: Disk>(
+    pub(super) fn check_repair(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -236,9 +230,9 @@ impl Coordinator {
     }
 
     /// Compares all answers again when no more are expected, and repairs stale replicas.
-    pub(super) fn repair_late_answers<D: Disk>(
+    pub(super) fn repair_late_answers(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -257,9 +251,9 @@ impl Coordinator {
     }
 
     /// Answers with the merged object. `seen` is what the client knows of the key from now on.
-    fn answer_read<D: Disk>(
+    fn answer_read(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         merged: &Object,
@@ -281,9 +275,9 @@ impl Coordinator {
     }
 
     /// Sends a replica the merged object. Its confirmation comes back under `reply_correlation`.
-    pub(super) fn repair_replica<D: Disk>(
+    pub(super) fn repair_replica(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         reply_correlation: CorrelationId,
@@ -313,12 +307,7 @@ impl Coordinator {
     }
 
     /// Starts to restore a key that this node should hold but cannot read, unless that is in progress.
-    pub(crate) fn restore<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        key: &Bytes,
-    ) {
+    pub(crate) fn restore(&mut self, env: &mut Env<'_>, replica: &mut Replica, key: &Bytes) {
         if !replica.restores_mut().may_begin(key) {
             return;
         }
@@ -337,9 +326,9 @@ impl Coordinator {
     }
 
     /// Merges objects into the local copies, all or none. Restores a copy that cannot be read.
-    pub(crate) fn store_or_restore<D: Disk>(
+    pub(crate) fn store_or_restore(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         objects: &[(Bytes, Object)],
     ) -> Result<LogPosition, Refusal> {
@@ -352,9 +341,9 @@ impl Coordinator {
     }
 
     /// Returns the local copy to another coordinator. If it cannot be read, that one waits until it is restored.
-    pub(crate) fn fetch_or_restore<D: Disk>(
+    pub(crate) fn fetch_or_restore(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         sender: Sender,
         key: &Bytes,
@@ -369,9 +358,9 @@ impl Coordinator {
     }
 
     /// Writes the merged answers of all other replicas.
-    fn end_restore<D: Disk>(
+    fn end_restore(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         merged: &Object,
@@ -393,7 +382,7 @@ impl Coordinator {
     }
 
     /// Continues the reads of this node that lack its own copy of a key.
-    fn resume_reads<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica, key: &Bytes) {
+    fn resume_reads(&mut self, env: &mut Env<'_>, replica: &mut Replica, key: &Bytes) {
         let lacks_own_copy = |operation: &Operation| {
             operation.plan.key == *key
                 && matches!(operation.phase, Phase::Read)

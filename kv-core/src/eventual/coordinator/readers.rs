@@ -47,7 +47,7 @@ pub(super) enum Spare {
 }
 
 impl Readers {
-    pub(super) fn choose<D>(env: &Env<'_, D>, me: NodeId, plan: &Plan) -> Self {
+    pub(super) fn choose(env: &Env<'_>, me: NodeId, plan: &Plan) -> Self {
         let Plan { quorums, partition, .. } = *plan;
         let nodes = quorums.counted(env.layout.readers(partition));
         let mut need = env.layout.read_need(quorums.read, quorums.write).min(nodes.len() as u64);
@@ -138,9 +138,9 @@ impl Readers {
         self.answers.contains(node)
     }
 
-    pub(super) fn ask<D>(
+    pub(super) fn ask(
         &self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         plan: &Plan,
         node: NodeId,
@@ -152,9 +152,9 @@ impl Readers {
     }
 
     /// Asks the spare readers, and returns them.
-    pub(super) fn ask_spare<D>(
+    pub(super) fn ask_spare(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         plan: &Plan,
     ) -> &[NodeId] {

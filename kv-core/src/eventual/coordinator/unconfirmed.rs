@@ -33,9 +33,9 @@ struct Awaited {
 
 impl Unconfirmed {
     /// Begins to wait for the remaining owners of a write that has just been answered.
-    pub(super) fn track<D>(
+    pub(super) fn track(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         write: CorrelationId,
         operation: &Operation,
         hints: &mut Hints,
@@ -71,7 +71,7 @@ impl Unconfirmed {
     }
 
     /// Turns the copies whose time is up into hints.
-    pub(super) fn expire<D>(&mut self, env: &Env<'_, D>, hints: &mut Hints) {
+    pub(super) fn expire(&mut self, env: &Env<'_>, hints: &mut Hints) {
         while self.next_deadline().is_some_and(|at| at <= env.now.mono)
             && let Some(((_, owner), copy)) = self.0.pop_first()
         {
@@ -80,7 +80,7 @@ impl Unconfirmed {
     }
 
     /// Turns the copies that an owner has not confirmed into hints, because its link was lost.
-    pub(super) fn give_up<D>(&mut self, env: &Env<'_, D>, peer: NodeId, hints: &mut Hints) {
+    pub(super) fn give_up(&mut self, env: &Env<'_>, peer: NodeId, hints: &mut Hints) {
         self.0.retain(|(_, owner), copy| {
             if *owner == peer {
                 hints.remember(env, peer, copy.partition, &copy.keys);

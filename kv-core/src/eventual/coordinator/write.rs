@@ -26,14 +26,13 @@ use crate::model::request::eventual::{Basis, EventualReply, EventualRequest};
 use crate::model::time::Micros;
 use crate::model::version::Context;
 use crate::requests::Origin;
-use crate::storage::disk::Disk;
 
 impl Coordinator {
     /// Writes to the local copy, then asks the other owners to store the result. `seen` is what a read
     /// quorum held, if one was asked first.
-    pub(super) fn begin_write<D: Disk>(
+    pub(super) fn begin_write(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         seen: Option<Context>,
@@ -66,9 +65,9 @@ impl Coordinator {
     }
 
     /// Handles the answer of a replica that was asked to store an object.
-    pub(crate) fn on_stored<D: Disk>(
+    pub(crate) fn on_stored(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -97,9 +96,9 @@ impl Coordinator {
     }
 
     /// Answers a write that has its quorums, or can no longer get them.
-    pub(super) fn check_write<D: Disk>(
+    pub(super) fn check_write(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -112,9 +111,9 @@ impl Coordinator {
     }
 
     /// Reads all keys of a batch that have no context, in parallel.
-    pub(super) fn read_contexts<D: Disk>(
+    pub(super) fn read_contexts(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
@@ -138,9 +137,9 @@ impl Coordinator {
     }
 
     /// Handles the result of one of these reads. After the last one, writes the batch.
-    pub(super) fn on_context<D: Disk>(
+    pub(super) fn on_context(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         write: usize,
@@ -158,9 +157,9 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn forward<D: Disk>(
+    pub(super) fn forward(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         request: EventualRequest,
@@ -182,9 +181,9 @@ impl Coordinator {
 
     /// Ends a write with an error. But if a full or damaged disk is the cause, the node that the client has asked
     /// forwards the write to an owner that has not `refused` it yet.
-    fn pass_on_or_fail<D: Disk>(
+    fn pass_on_or_fail(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         correlation: CorrelationId,
         error: RequestError,
@@ -214,9 +213,9 @@ impl Coordinator {
         );
     }
 
-    pub(crate) fn on_forward<D: Disk>(
+    pub(crate) fn on_forward(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -228,9 +227,9 @@ impl Coordinator {
         }
     }
 
-    pub(crate) fn on_forwarded<D: Disk>(
+    pub(crate) fn on_forwarded(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
@@ -252,9 +251,9 @@ impl Coordinator {
     }
 
     /// Starts a write again if the message that forwarded it never left.
-    pub(crate) fn on_unsent<D: Disk>(
+    pub(crate) fn on_unsent(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         peer: NodeId,
         message: EventualMessage,
@@ -271,7 +270,7 @@ impl Coordinator {
 }
 
 /// Whether this node may coordinate a write: it is an owner, or it stands in while all owners are down.
-pub(super) fn may_coordinate<D>(env: &Env<'_, D>, me: NodeId, operation: &Operation) -> bool {
+pub(super) fn may_coordinate(env: &Env<'_>, me: NodeId, operation: &Operation) -> bool {
     let partition = operation.plan.partition;
     // A former owner has handed over its clock already, so nobody would learn of its later writes.
     let is_leaving = env.layout.moving.is_some()
@@ -285,8 +284,8 @@ pub(super) fn may_coordinate<D>(env: &Env<'_, D>, me: NodeId, operation: &Operat
 }
 
 /// An owner of a partition that can be reached, other than this node and those in `except`.
-fn other_reachable_owner<D>(
-    env: &Env<'_, D>,
+fn other_reachable_owner(
+    env: &Env<'_>,
     me: NodeId,
     partition: PartitionId,
     except: &[NodeId],
@@ -298,7 +297,7 @@ fn other_reachable_owner<D>(
 }
 
 /// Whether a new write must wait, because this node or another owner is behind with the earlier ones.
-pub(super) fn must_wait<D>(env: &Env<'_, D>, partition: PartitionId) -> bool {
+pub(super) fn must_wait(env: &Env<'_>, partition: PartitionId) -> bool {
     env.store.is_behind()
         || !env.slow.is_empty()
             && env.layout.writers(partition).iter().any(|owner| env.slow.contains(owner))

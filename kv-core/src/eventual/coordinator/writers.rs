@@ -57,12 +57,7 @@ impl Writers {
     }
 
     /// Continues with the quorums of a new layout.
-    pub(super) fn follow_layout<D>(
-        &mut self,
-        env: &Env<'_, D>,
-        plan: &Plan,
-        receipt: &mut Receipt,
-    ) {
+    pub(super) fn follow_layout(&mut self, env: &Env<'_>, plan: &Plan, receipt: &mut Receipt) {
         self.groups = groups(env, plan, plan.quorums);
         // A node that has confirmed may have lost its disk since, and been admitted with a new one.
         let (asked_in, members) = (receipt.epoch, &env.layout.members);
@@ -103,10 +98,7 @@ fn has_quorum(group: &Group, confirmed: &[NodeId]) -> bool {
 }
 
 /// The groups of a new write. Refuses one that cannot reach its quorums, before anything has changed.
-pub(super) fn reachable_groups<D>(
-    env: &Env<'_, D>,
-    plan: &Plan,
-) -> Result<Vec<Group>, RequestError> {
+pub(super) fn reachable_groups(env: &Env<'_>, plan: &Plan) -> Result<Vec<Group>, RequestError> {
     let groups = groups(env, plan, pinned_quorums(plan, env.settings));
     for group in &groups {
         let reachable = group.count(|node| env.reachable.contains(node));
@@ -130,7 +122,7 @@ fn pinned_quorums(plan: &Plan, settings: &Settings) -> Quorums {
 }
 
 /// The groups of nodes that must confirm a write, each with how many of them.
-fn groups<D>(env: &Env<'_, D>, plan: &Plan, quorums: Quorums) -> Vec<Group> {
+fn groups(env: &Env<'_>, plan: &Plan, quorums: Quorums) -> Vec<Group> {
     let partition = plan.partition;
     let owners = Some(env.layout.filled_owners(partition));
     let stand_ins = plan.stand_ins(env);

@@ -29,7 +29,6 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, 
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::storage::disk::Disk;
 
 /// How long the node waits before it looks at a difference again, and before it compares its copies with
 /// those of a member that has returned.
@@ -127,9 +126,9 @@ impl Comparisons {
     }
 
     /// Compares with the reachable member after the last one, in the order of ids.
-    pub(super) fn compare_next<D: Disk>(
+    pub(super) fn compare_next(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &Replica,
         exchange: &mut Exchange,
     ) {
@@ -142,9 +141,9 @@ impl Comparisons {
     }
 
     /// Sends the roots of the partitions that both nodes store.
-    fn send_roots<D: Disk>(
+    fn send_roots(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &Replica,
         exchange: &mut Exchange,
         peer: NodeId,
@@ -171,9 +170,9 @@ impl Comparisons {
     }
 
     /// Compares partitions again in which a difference was found.
-    pub(super) fn compare_again<D: Disk>(
+    pub(super) fn compare_again(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &Replica,
         exchange: &mut Exchange,
     ) {
@@ -191,9 +190,9 @@ impl Comparisons {
         }
     }
 
-    pub(super) fn on_roots<D: Disk>(
+    pub(super) fn on_roots(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
         from: NodeId,
@@ -224,9 +223,9 @@ impl Comparisons {
         }
     }
 
-    pub(super) fn on_buckets<D: Disk>(
+    pub(super) fn on_buckets(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &Replica,
         from: NodeId,
         partition: PartitionId,
@@ -277,9 +276,9 @@ impl Comparisons {
     }
 
     /// Lists the next versions for another owner. Returns that owner if its list is now complete.
-    pub(super) fn list_versions<D: Disk>(
+    pub(super) fn list_versions(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &Replica,
         exchange: &mut Exchange,
     ) -> Option<NodeId> {

@@ -18,7 +18,6 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::settings::Setting;
 use crate::model::version::Object;
-use crate::storage::disk::Disk;
 use crate::{codec, hash};
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
@@ -44,15 +43,15 @@ impl Exchange {
     }
 
     /// Whether the rate allows another step.
-    pub(super) fn may_continue<D>(&self, env: &Env<'_, D>) -> bool {
+    pub(super) fn may_continue(&self, env: &Env<'_>) -> bool {
         let rate = env.settings.get(Setting::RepairBytesPerSecond);
         self.throttle.wait(env.now.mono, rate).is_none()
     }
 
     /// Sends a message of anti-entropy once the log is durable up to `after`.
-    pub(super) fn send<D>(
+    pub(super) fn send(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         to: NodeId,
         about: Option<PartitionId>,
         after: LogPosition,
@@ -69,7 +68,7 @@ impl Exchange {
         env.out.send(to, about, after, EventualMessage::AntiEntropy(message));
     }
 
-    pub(super) fn record_traffic<D>(&mut self, env: &Env<'_, D>, message: &AntiEntropy) {
+    pub(super) fn record_traffic(&mut self, env: &Env<'_>, message: &AntiEntropy) {
         let bytes = codec::encode(message).len() as u64;
         self.bytes += bytes;
         // The interval limits the hashes. If they counted for the rate, they could use all of it.
@@ -81,9 +80,9 @@ impl Exchange {
 
     /// Compares the versions of another node with those of this one. Sends what the other one lacks, and asks
     /// for what this one lacks. Fails with a key that must be restored first.
-    pub(super) fn on_versions<D: Disk>(
+    pub(super) fn on_versions(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         from: NodeId,
         versions: Versions,
@@ -122,9 +121,9 @@ impl Exchange {
     }
 
     /// Sends objects that another node lacks.
-    pub(super) fn send_objects<D: Disk>(
+    pub(super) fn send_objects(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         to: NodeId,
         keys: &[Bytes],
@@ -154,8 +153,8 @@ impl Exchange {
 /// What this node holds under the keys that another node has listed, and under those that the list would
 /// contain if the other node had them. If there are too many, also returns where they end. `None` if they
 /// cannot be compared now.
-fn counterparts<D: Disk>(
-    env: &mut Env<'_, D>,
+fn counterparts(
+    env: &mut Env<'_>,
     replica: &Replica,
     versions: &Versions,
 ) -> Result<Option<Page>, Bytes> {
@@ -177,8 +176,8 @@ fn counterparts<D: Disk>(
     Ok(Some((held, None)))
 }
 
-fn report_repairs<D>(
-    env: &mut Env<'_, D>,
+fn report_repairs(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     to: NodeId,
     objects: &[(Bytes, Object)],

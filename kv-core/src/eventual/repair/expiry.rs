@@ -19,7 +19,6 @@ use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::Context;
-use crate::storage::disk::Disk;
 
 /// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
 const GRACE: Micros = Micros::from_millis(10_000);
@@ -28,10 +27,10 @@ const GRACE: Micros = Micros::from_millis(10_000);
 const STEP_KEYS: Limit = Limit { usual: 64, lowest: 1 };
 
 /// Deletes some of the values that have expired. Returns whether there may be more.
-pub(super) fn delete_expired<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn delete_expired(
+    env: &mut Env<'_>,
     replica: &mut Replica,
-    mut coordinate: impl FnMut(&mut Env<'_, D>, &mut Replica, EventualRequest),
+    mut coordinate: impl FnMut(&mut Env<'_>, &mut Replica, EventualRequest),
 ) -> bool {
     let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
     let write_quorum = env.settings.get(Setting::WriteQuorum);

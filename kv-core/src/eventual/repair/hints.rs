@@ -29,7 +29,6 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versio
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
-use crate::storage::disk::Disk;
 
 /// How long an owner may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(2_000);
@@ -129,12 +128,7 @@ impl Hints {
     }
 
     /// Remembers a write for the owners that cannot be reached now.
-    pub(crate) fn remember_missed<D>(
-        &mut self,
-        env: &Env<'_, D>,
-        partition: PartitionId,
-        key: &Bytes,
-    ) {
+    pub(crate) fn remember_missed(&mut self, env: &Env<'_>, partition: PartitionId, key: &Bytes) {
         let all_are_reachable = env.reachable.len() == env.layout.members.len();
         if all_are_reachable {
             return;
@@ -147,9 +141,9 @@ impl Hints {
     }
 
     /// Remembers that an owner may lack the latest writes of some keys.
-    pub(crate) fn remember<D>(
+    pub(crate) fn remember(
         &mut self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         owner: NodeId,
         partition: PartitionId,
         keys: &[Bytes],
@@ -177,7 +171,7 @@ impl Hints {
     }
 
     /// Looks for objects in partitions that this node does not own.
-    pub(super) fn find_unowned<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
+    pub(super) fn find_unowned(&mut self, env: &Env<'_>, replica: &Replica) {
         if env.layout.moving.is_some() {
             return; // The members are handing over everything to the new owners.
         }
@@ -190,16 +184,16 @@ impl Hints {
     }
 
     /// Forgets the hints for nodes that are no longer members.
-    pub(super) fn follow_layout<D: Disk>(&mut self, env: &Env<'_, D>, replica: &Replica) {
+    pub(super) fn follow_layout(&mut self, env: &Env<'_>, replica: &Replica) {
         self.interrupt();
         self.missed.retain(|owner, _| env.layout.members.contains_key(owner));
         self.find_unowned(env, replica);
     }
 
     /// Begins the next delivery, unless there is one.
-    pub(super) fn deliver_next<D: Disk>(
+    pub(super) fn deliver_next(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
     ) {
@@ -216,9 +210,9 @@ impl Hints {
     }
 
     /// Begins to deliver writes that an owner has missed, if there are any.
-    fn deliver_missed<D: Disk>(
+    fn deliver_missed(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
     ) {
@@ -243,9 +237,9 @@ impl Hints {
     }
 
     /// Begins to hand over objects of a partition that this node does not own, from a key on.
-    fn deliver_unowned<D: Disk>(
+    fn deliver_unowned(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
         partition: PartitionId,
@@ -270,16 +264,16 @@ impl Hints {
         }
     }
 
-    fn inject_early_removal<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    fn inject_early_removal(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         if let Some(delivery) = self.delivery.take_if(|_| is_injected(Bug::HintRemovedEarly)) {
             self.remove_unowned(env, replica, &delivery);
         }
     }
 
     /// Asks all owners of the current delivery what they lack.
-    fn ask_what_is_missing<D: Disk>(
+    fn ask_what_is_missing(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
     ) {
@@ -301,9 +295,9 @@ impl Hints {
     }
 
     /// Handles an owner's answer. It has just been sent what it lacks.
-    pub(super) fn on_missing<D: Disk>(
+    pub(super) fn on_missing(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
         from: NodeId,
@@ -341,7 +335,7 @@ impl Hints {
         }
     }
 
-    fn forget_missed<D: Disk>(&mut self, env: &mut Env<'_, D>, owner: NodeId, delivery: &Delivery) {
+    fn forget_missed(&mut self, env: &mut Env<'_>, owner: NodeId, delivery: &Delivery) {
         let Some(keys) = self.missed.get_mut(&owner) else { return };
         for (key, _) in &delivery.objects {
             keys.remove(&(delivery.partition, key.clone()));
@@ -354,12 +348,7 @@ impl Hints {
     }
 
     /// Removes objects that all owners have, unless they have changed since.
-    fn remove_unowned<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        delivery: &Delivery,
-    ) {
+    fn remove_unowned(&mut self, env: &mut Env<'_>, replica: &mut Replica, delivery: &Delivery) {
         let partition = delivery.partition;
         let (mut changes, mut removed, mut has_own_writes) = (Changes::default(), 0, false);
         for (key, version) in &delivery.objects {

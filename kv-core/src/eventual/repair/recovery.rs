@@ -29,7 +29,6 @@ use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scann
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::storage::Direction;
-use crate::storage::disk::Disk;
 
 /// How long the other owners may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(5_000);
@@ -83,7 +82,7 @@ impl Recoveries {
     }
 
     /// Begins to recover the next damaged partition, if there is one and its other owners can be reached.
-    pub(super) fn recover_next<D: Disk>(&mut self, env: &mut Env<'_, D>, replica: &mut Replica) {
+    pub(super) fn recover_next(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         if !self.are_due() {
             return;
         }
@@ -95,9 +94,9 @@ impl Recoveries {
     }
 
     /// Asks for the current page again if it awaits one of these owners, whose answer may never come.
-    pub(super) fn repeat<D: Disk>(
+    pub(super) fn repeat(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         among: impl Fn(&NodeId) -> bool,
     ) {
@@ -107,12 +106,7 @@ impl Recoveries {
     }
 
     /// Asks all other owners for the current page.
-    fn request_page<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        replica: &mut Replica,
-        mut recovery: Recovery,
-    ) {
+    fn request_page(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut recovery: Recovery) {
         let partition = recovery.partition;
         // While the partition moves, these are its old and its new owners.
         let mut others = env.layout.writers(partition);
@@ -146,9 +140,9 @@ impl Recoveries {
     }
 
     /// Handles what another owner holds. Returns it if it belongs to a scan.
-    pub(super) fn on_recovered<D: Disk>(
+    pub(super) fn on_recovered(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
         from: NodeId,
@@ -171,9 +165,9 @@ impl Recoveries {
     }
 
     /// Replaces a page by what all owners hold together, and continues with the next one.
-    fn replace_page<D: Disk>(
+    fn replace_page(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         replica: &mut Replica,
         exchange: &mut Exchange,
         mut recovery: Recovery,
@@ -219,8 +213,8 @@ impl Recoveries {
 
 /// Records keys in the feeds of all owners. This may be how a write first reaches this node, after a watch has
 /// relied on it to report that write. The other owners record every key that they are told is missing.
-fn record_recovered<D>(
-    env: &mut Env<'_, D>,
+fn record_recovered(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     exchange: &mut Exchange,
     partition: PartitionId,
@@ -239,8 +233,8 @@ fn record_recovered<D>(
 ///
 /// The damaged objects may have contained writes that nobody else has. So with the first page, this node
 /// forgets what it has seen of the partition, until it has written the last one.
-fn write_page<D: Disk>(
-    env: &mut Env<'_, D>,
+fn write_page(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     partition: PartitionId,
     (start, end): &(Vec<u8>, Vec<u8>),
@@ -275,8 +269,8 @@ fn changed_keys<'a>(
 }
 
 /// Reads the objects in a range, either all of them or only those that are not damaged.
-fn read<D: Disk>(
-    env: &Env<'_, D>,
+fn read(
+    env: &Env<'_>,
     (start, end): &(Vec<u8>, Vec<u8>),
     on_damage: OnDamage,
 ) -> Result<Map<Bytes, Object>, ReadFault> {

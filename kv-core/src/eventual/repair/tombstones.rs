@@ -17,11 +17,10 @@ use crate::model::event::EventKind;
 use crate::model::id::PartitionId;
 use crate::model::message::eventual::Refusal;
 use crate::model::version::Clock;
-use crate::storage::disk::Disk;
 
 /// Examines some tombstones from `start` on. Returns where to continue, unless the walk has ended.
-pub(super) fn remove_tombstones<D: Disk>(
-    env: &mut Env<'_, D>,
+pub(super) fn remove_tombstones(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     start: &(PartitionId, Bytes),
 ) -> Option<(PartitionId, Bytes)> {
@@ -50,8 +49,8 @@ pub(super) fn remove_tombstones<D: Disk>(
     None
 }
 
-fn remove_obsolete<D: Disk>(
-    env: &mut Env<'_, D>,
+fn remove_obsolete(
+    env: &mut Env<'_>,
     replica: &mut Replica,
     partition: PartitionId,
     keys: &[Bytes],

@@ -25,7 +25,6 @@ use crate::model::request::eventual::watch::WatchRequest;
 use crate::model::request::{RECORD_BYTES, Room};
 use crate::model::version::Object;
 use crate::requests::Origin;
-use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, Step};
 
 /// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
@@ -48,9 +47,9 @@ pub(crate) struct Sender {
 
 impl Replica {
     /// Returns the copy of a key to a coordinator. If it cannot be read, nothing is sent.
-    pub(crate) fn on_fetch<D: Disk>(
+    pub(crate) fn on_fetch(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         sender: Sender,
         key: &Bytes,
         (room, digest): (Option<Room>, Option<u64>),
@@ -89,9 +88,9 @@ impl Replica {
         Ok(())
     }
 
-    pub(crate) fn refuse_fetch<D>(
+    pub(crate) fn refuse_fetch(
         &self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         Sender { from, correlation, .. }: Sender,
         key: &Bytes,
         refusal: Refusal,
@@ -102,12 +101,7 @@ impl Replica {
         env.out.send(from, Some(partition), LogPosition::START, message);
     }
 
-    pub(crate) fn watch<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        origin: Origin,
-        request: WatchRequest,
-    ) {
+    pub(crate) fn watch(&mut self, env: &mut Env<'_>, origin: Origin, request: WatchRequest) {
         if !self.feed.accepts_watches() {
             return deliver(env, origin, None, LogPosition::START, Err(RequestError::Busy));
         }
@@ -115,7 +109,7 @@ impl Replica {
         self.feed.watch(env, self.me, correlation, origin, request);
     }
 
-    pub(crate) fn on_scan<D: Disk>(&self, env: &mut Env<'_, D>, sender: Sender, range: &ScanRange) {
+    pub(crate) fn on_scan(&self, env: &mut Env<'_>, sender: Sender, range: &ScanRange) {
         let Sender { from, correlation, epoch } = sender;
         let part = match refuses_epoch(env, from, epoch) {
             true => Err(Refusal::StaleEpoch),
@@ -133,9 +127,9 @@ impl Replica {
 
     /// What this node holds in a range, and the log position that this depends on. Unless it is for this node
     /// alone, only the partitions that the range asks for count.
-    pub(crate) fn part<D: Disk>(
+    pub(crate) fn part(
         &self,
-        env: &Env<'_, D>,
+        env: &Env<'_>,
         range: &ScanRange,
         local: bool,
         on_damage: OnDamage,
@@ -188,8 +182,8 @@ impl Replica {
 }
 
 /// Confirms objects once they are durable, or refuses them.
-pub(crate) fn answer_store<D>(
-    env: &mut Env<'_, D>,
+pub(crate) fn answer_store(
+    env: &mut Env<'_>,
     Sender { from, correlation, .. }: Sender,
     partition: Option<PartitionId>,
     stored: Result<LogPosition, Refusal>,
@@ -203,7 +197,7 @@ pub(crate) fn answer_store<D>(
 }
 
 /// Whether it is enough to tell a coordinator that its copy, which has this digest, equals this one.
-fn may_omit<D>(env: &Env<'_, D>, object: &Object, digest: u64) -> bool {
+fn may_omit(env: &Env<'_>, object: &Object, digest: u64) -> bool {
     env.settings.limit(OMITTED_FROM_BYTES) <= object.value_bytes()
         && (object.digest() == digest || is_injected(Bug::DifferentCopyCalledEqual))
 }
@@ -231,7 +225,7 @@ fn check_room(room: Room, bytes: u64) -> Result<(), Refusal> {
 }
 
 /// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.
-pub(crate) fn refuses_epoch<D>(env: &mut Env<'_, D>, from: NodeId, epoch: Epoch) -> bool {
+pub(crate) fn refuses_epoch(env: &mut Env<'_>, from: NodeId, epoch: Epoch) -> bool {
     let stale = epoch < env.layout.epoch;
     if stale {
         let layout = Box::new(env.layout.clone());

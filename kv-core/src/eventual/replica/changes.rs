@@ -19,7 +19,6 @@ use crate::model::message::eventual::Refusal;
 use crate::model::request::eventual::{Basis, KeyWrite};
 use crate::model::time::Wall;
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
-use crate::storage::disk::Disk;
 use crate::storage::{Batch, StoreError};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
@@ -103,9 +102,9 @@ pub(crate) struct Written {
 
 impl Replica {
     /// Writes new values under one dot, in one log record. `seen` is the context of a write that has none.
-    pub(crate) fn write<D: Disk>(
+    pub(crate) fn write(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         partition: PartitionId,
         writes: &[KeyWrite],
         mut seen: Option<Context>,
@@ -182,9 +181,9 @@ impl Replica {
     }
 
     /// Merges objects into the local copies, all or none. Returns the log position that the copies depend on.
-    pub(crate) fn store_merged<D: Disk>(
+    pub(crate) fn store_merged(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         objects: &[(Bytes, Object)],
     ) -> Result<LogPosition, Failure<Refusal>> {
         let mut changes = Changes::default();
@@ -204,9 +203,9 @@ impl Replica {
 
     /// Adds the merged copy to `changes`. If the node already knows everything in the object, returns the log
     /// position of that knowledge instead.
-    fn merge_into<D: Disk>(
+    fn merge_into(
         &self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         key: &Bytes,
         object: &Object,
         changes: &mut Changes,
@@ -237,9 +236,9 @@ impl Replica {
 
     /// Writes an object in place of one that cannot be read. That one may have contained writes that nobody
     /// else has, so this node no longer claims to have seen the whole partition.
-    pub(crate) fn replace_damaged<D: Disk>(
+    pub(crate) fn replace_damaged(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         partition: PartitionId,
         key: &Bytes,
         object: &Object,
@@ -259,9 +258,9 @@ impl Replica {
     }
 
     /// Writes changes in one log record with what this node has seen of their partition from now on.
-    pub(crate) fn write_with_clock<D: Disk>(
+    pub(crate) fn write_with_clock(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         mut changes: Changes,
         partition: PartitionId,
         loss: Option<Loss>,
@@ -289,9 +288,9 @@ impl Replica {
         Ok(at)
     }
 
-    fn write_objects<D: Disk>(
+    fn write_objects(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         changes: &Changes,
     ) -> Result<LogPosition, Refusal> {
         if env.store.unsynced_bytes() > UNSYNCED_MAX {
@@ -305,11 +304,7 @@ impl Replica {
     }
 
     /// Writes objects to the store, and updates the Merkle trees.
-    fn apply<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        changes: &Changes,
-    ) -> Result<LogPosition, StoreError> {
+    fn apply(&mut self, env: &mut Env<'_>, changes: &Changes) -> Result<LogPosition, StoreError> {
         let at = match changes.summaries.iter().all(Change::is_delete) {
             true => env.store.apply_deletes(&changes.batch, env.disk)?,
             false => env.store.apply(&changes.batch, env.disk)?,
@@ -331,8 +326,8 @@ fn dot_for(object: &Object, reserved: Dot) -> Dot {
 }
 
 /// Adds the value of a write to an object, in place of what the context covers.
-fn add_value<D>(
-    env: &mut Env<'_, D>,
+fn add_value(
+    env: &mut Env<'_>,
     object: &mut Object,
     write: &KeyWrite,
     context: &Context,

@@ -67,7 +67,7 @@ impl Counters {
     /// to count from the beginning would use dots again.
     pub fn read(
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         boot: BootCount,
     ) -> Result<Option<Self>, Unreadable> {
         let mut counters = Self { has_past: boot > BootCount(1), ..Self::default() };

@@ -26,7 +26,6 @@ use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
-use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
 /// The maximum number of keys in one answer.
@@ -105,9 +104,9 @@ impl Feed {
     }
 
     /// Lets a request wait for this node's feed, or forwards it to the member whose feed it follows.
-    pub(super) fn watch<D: Disk>(
+    pub(super) fn watch(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         me: NodeId,
         correlation: CorrelationId,
         origin: Origin,
@@ -133,7 +132,7 @@ impl Feed {
     }
 
     /// Records that the values of a key have changed.
-    pub(crate) fn push<D>(&mut self, env: &Env<'_, D>, key: &[u8]) {
+    pub(crate) fn push(&mut self, env: &Env<'_>, key: &[u8]) {
         if self.state == State::Paused {
             return;
         }
@@ -152,7 +151,7 @@ impl Feed {
 
     /// Records that this node gives a key to an owner that lacked it. A watch may have forgotten a gap because that owner
     /// had none. So the key is in this feed, too, in case the owner restarts before the watch has read it there.
-    pub(crate) fn push_repaired<D>(&mut self, env: &Env<'_, D>, key: &[u8], object: &Object) {
+    pub(crate) fn push_repaired(&mut self, env: &Env<'_>, key: &[u8], object: &Object) {
         // A move sends every key, although none has changed.
         if env.layout.moving.is_some() || self.state == State::Paused {
             return;
@@ -181,7 +180,7 @@ impl Feed {
     }
 
     /// Answers the watches that have changes to report, or have waited long enough.
-    pub(crate) fn answer_watches<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(crate) fn answer_watches(&mut self, env: &mut Env<'_>) {
         if self.due.take_if(|due| *due <= env.now.mono).is_some() {
             let mut watches = core::mem::take(&mut self.watches);
             watches.extract(&mut |watch| self.try_answer(env, watch));
@@ -190,9 +189,9 @@ impl Feed {
     }
 
     /// Gives a client the answer of another member.
-    pub(crate) fn pass_on<D>(
+    pub(crate) fn pass_on(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         result: Result<EventualReply, RequestError>,
     ) {
@@ -205,7 +204,7 @@ impl Feed {
 
     /// Ends the waits for a member whose link is lost. If it has restarted, watches must find its gap before the next
     /// owner restarts or is replaced.
-    pub(crate) fn on_link_down<D>(&mut self, env: &mut Env<'_, D>, peer: NodeId) {
+    pub(crate) fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
         let mut waits = |it: &mut Watch| it.request.member == peer;
         for watch in self.watches.extract(&mut waits) {
             deliver(env, watch.origin, None, LogPosition::START, Err(unreachable_member()));
@@ -228,7 +227,7 @@ impl Feed {
     }
 
     /// Returns whether the watch was answered. Otherwise, sets the timer for its deadline.
-    fn try_answer<D>(&mut self, env: &mut Env<'_, D>, watch: &mut Watch) -> bool {
+    fn try_answer(&mut self, env: &mut Env<'_>, watch: &mut Watch) -> bool {
         let has_expired = watch.deadline <= env.now.mono;
         if !watch.is_forwarded {
             let page = self.page(&watch.request, env.settings.limit(PAGE_KEYS));

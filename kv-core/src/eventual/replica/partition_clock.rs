@@ -35,7 +35,7 @@ impl PartitionClocks {
     /// Reads all clocks of a node that is being opened. Clocks that cannot be read count as empty: the node
     /// learns them again. Returns `None` if an intact one cannot be decoded.
     #[must_use]
-    pub fn read(store: &Store, disk: &impl Disk) -> Option<Self> {
+    pub fn read(store: &Store, disk: &dyn Disk) -> Option<Self> {
         let mut clocks = Self::default();
         let mut scan = store.scan_prefix(CLOCKS, &[]);
         while let Ok(Some(item)) = scan.next(disk) {

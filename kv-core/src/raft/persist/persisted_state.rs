@@ -14,17 +14,17 @@ use crate::storage::Store;
 use crate::storage::disk::Disk;
 
 /// A Raft group in a store.
-#[derive(Clone, Copy, Debug)]
-pub struct PersistedState<'a, D> {
+#[derive(Clone, Copy)]
+pub struct PersistedState<'a> {
     group: GroupId,
     store: &'a Store,
-    disk: &'a D,
+    disk: &'a dyn Disk,
 }
 
-impl<'a, D: Disk> PersistedState<'a, D> {
+impl<'a> PersistedState<'a> {
     /// The group with this id.
     #[must_use]
-    pub fn new(group: GroupId, store: &'a Store, disk: &'a D) -> Self {
+    pub fn new(group: GroupId, store: &'a Store, disk: &'a dyn Disk) -> Self {
         Self { group, store, disk }
     }
 

@@ -30,7 +30,7 @@ impl<T: FnMut(Result<Entry<'_>, Unreadable>) -> ControlFlow<()>> Visitor for T {
 
 /// Lists all versions of a table in order of their keys, then its removed ranges. Continues after blocks
 /// that cannot be read.
-pub fn dump_table(file: FileId, disk: &impl Disk, visit: &mut impl Visitor) -> ControlFlow<()> {
+pub fn dump_table(file: FileId, disk: &dyn Disk, visit: &mut impl Visitor) -> ControlFlow<()> {
     let table = match Table::open_file(file, disk) {
         Ok(table) => Arc::new(table),
         Err(fault) => return visit(Err(fault)),
@@ -64,7 +64,7 @@ pub fn dump_table(file: FileId, disk: &impl Disk, visit: &mut impl Visitor) -> C
 
 /// Lists all changes in the log that are not in tables, oldest first. Continues after records that cannot
 /// be read. Fails if the disk does, or if the root cannot be read.
-pub fn dump_log(disk: &impl Disk, visit: &mut impl Visitor) -> Result<ControlFlow<()>, OpenError> {
+pub fn dump_log(disk: &dyn Disk, visit: &mut impl Visitor) -> Result<ControlFlow<()>, OpenError> {
     let root = root::read(disk)?.root.unwrap_or_else(Root::empty);
     for part in &Chain::read(root.log_start.0, disk)?.parts {
         let mut reader = Reader::new(part.segment, part.limit());

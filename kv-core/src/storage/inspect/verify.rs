@@ -100,7 +100,7 @@ impl fmt::Display for Flaw {
 /// Verifies every file: the roots, the log, and then the tables, each in the order of their numbers.
 /// Returns the first flaw. Fails only if the disk cannot list its files.
 pub fn verify(
-    disk: &impl Disk,
+    disk: &dyn Disk,
     report: &mut impl FnMut(&FileReport),
 ) -> Result<Option<Flaw>, DiskError> {
     let mut first = None;
@@ -124,7 +124,7 @@ pub fn verify(
     Ok(first)
 }
 
-fn check_slot(slot: FileId, disk: &impl Disk) -> Checked {
+fn check_slot(slot: FileId, disk: &dyn Disk) -> Checked {
     match root::read_slot(slot, disk) {
         Ok(Slot::Valid(_)) => Checked::Valid(1),
         Ok(Slot::Missing) => Checked::Unwritten,
@@ -137,7 +137,7 @@ fn check_slot(slot: FileId, disk: &impl Disk) -> Checked {
 
 fn check_log(
     root: &Root,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     add: &mut impl FnMut(FileId, Checked),
 ) -> Result<(), DiskError> {
     let mut files: Set<FileId> = super::files(disk, FileKind::Log)?.into_iter().collect();
@@ -176,7 +176,7 @@ fn segment_result(file: FileId, log: &LogView) -> Checked {
 }
 
 /// Verifies a segment on its own, because the log as a whole cannot be read.
-fn read_through(segment: FileId, disk: &impl Disk) -> Checked {
+fn read_through(segment: FileId, disk: &dyn Disk) -> Checked {
     let failed = |error| Checked::Flawed(Flaw::Disk(segment, error));
     let length = match disk.len(segment) {
         Ok(length) => length,
@@ -199,7 +199,7 @@ fn read_through(segment: FileId, disk: &impl Disk) -> Checked {
 
 fn check_tables(
     root: &Root,
-    disk: &impl Disk,
+    disk: &dyn Disk,
     add: &mut impl FnMut(FileId, Checked),
 ) -> Result<(), DiskError> {
     let present = super::files(disk, FileKind::Table)?;
@@ -219,7 +219,7 @@ fn check_tables(
     Ok(())
 }
 
-fn check_table(table: Result<Table, Unreadable>, disk: &impl Disk) -> Checked {
+fn check_table(table: Result<Table, Unreadable>, disk: &dyn Disk) -> Checked {
     /// The filter, the index, the properties and the footer.
     const OTHER_SECTIONS: u64 = 4;
     match table.and_then(|table| table.verify(disk)) {

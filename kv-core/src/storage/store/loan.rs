@@ -25,7 +25,7 @@ impl Store {
     pub fn apply_deletes(
         &mut self,
         batch: &Batch,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
         match self.apply(batch, disk) {
             Err(StoreError::Full) => {
@@ -41,7 +41,7 @@ impl Store {
         &mut self,
         bytes: u64,
         loan: Loan,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<(), StoreError> {
         if self.has_waiting(MEMTABLES_SOFT_LIMIT)
             || LEVEL_0_MAX + LEVEL_0_EXTRA <= self.tables.root.levels[0].len()

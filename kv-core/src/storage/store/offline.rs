@@ -23,7 +23,7 @@ impl Store {
         &mut self,
         batch: &Batch,
         flush: bool,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<(), DiskError> {
         if self.durable() < self.end() {
             self.log.segments.keys().try_for_each(|segment| disk.sync(*segment))?;
@@ -44,7 +44,7 @@ impl Store {
     /// damage. Also returns that damage, with the number of durable batches from there on.
     pub(crate) fn open_remains(
         options: StoreOptions,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(Self, Option<(Damage, u64)>), OpenError> {
         let slots = root::read(disk)?;
         let is_new = slots.root.is_none();
@@ -73,7 +73,7 @@ impl Store {
     ///
     /// Returns false if the log does not simply go on in the same segment. The store must then be opened again.
     #[cfg_attr(not(internals), doc(hidden))]
-    pub fn follow_log(&mut self, disk: &impl Disk) -> Result<bool, DiskError> {
+    pub fn follow_log(&mut self, disk: &dyn Disk) -> Result<bool, DiskError> {
         let segment = self.log.end.segment;
         let last = disk.list()?.into_iter().rfind(|file| file.kind() == Some(FileKind::Log));
         if !self.log.appendable || last != Some(segment) {
@@ -96,7 +96,7 @@ impl Store {
         &self,
         start: &[u8],
         end: &[u8],
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Option<Unreadable> {
         let mut scan = self.scan(start, Some(end), Direction::Forward);
         loop {
@@ -112,7 +112,7 @@ impl Store {
     pub(crate) fn replace_log(
         mut self,
         batch: &Batch,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<(), DiskError> {
         self.apply_in_memory(batch);
         let (mut root, seq) = (self.tables.root.clone(), self.log.last_seq);

@@ -72,7 +72,7 @@ impl Store {
     pub fn get(
         &mut self,
         key: &[u8],
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<(Bytes, LogPosition)>, Unreadable> {
         self.read(key, u64::MAX, disk, |value| value.into_shared())
     }
@@ -81,7 +81,7 @@ impl Store {
     pub fn get_with<R>(
         &mut self,
         key: &[u8],
-        disk: &impl Disk,
+        disk: &dyn Disk,
         make: impl FnOnce(&[u8]) -> R,
     ) -> Result<Option<(R, LogPosition)>, Unreadable> {
         self.read(key, u64::MAX, disk, |value| make(value.bytes()))
@@ -92,13 +92,13 @@ impl Store {
         &mut self,
         snapshot: &Snapshot,
         key: &[u8],
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<(Bytes, LogPosition)>, Unreadable> {
         self.read(key, snapshot.0, disk, |value| value.into_shared())
     }
 
     /// Returns the value of a key without changing the counters or the cache.
-    pub fn peek(&self, key: &[u8], disk: &impl Disk) -> Result<Option<Bytes>, Unreadable> {
+    pub fn peek(&self, key: &[u8], disk: &dyn Disk) -> Result<Option<Bytes>, Unreadable> {
         let Self { active, frozen, tables, .. } = self;
         let seen =
             look_up(active, frozen, tables, key, u64::MAX, None, &mut Counts::default(), disk)?;
@@ -109,7 +109,7 @@ impl Store {
         &mut self,
         key: &[u8],
         upto: u64,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         make: impl FnOnce(Value<'_>) -> R,
     ) -> Result<Option<(R, LogPosition)>, Unreadable> {
         let Self { active, frozen, tables, cache, counts, log, .. } = self;
@@ -127,7 +127,7 @@ fn look_up<'a>(
     upto: u64,
     cache: Option<&mut Cache>,
     counts: &mut Counts,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Seen<'a>, Unreadable> {
     let memtables = frozen.iter().rev().map(|frozen| frozen.memtable.as_ref());
     for memtable in core::iter::once(active).chain(memtables) {
@@ -147,12 +147,12 @@ fn look_up<'a>(
 
 impl Tables {
     /// Opens the tables that a root names.
-    pub(super) fn open(root: Root, disk: &impl Disk) -> Self {
+    pub(super) fn open(root: Root, disk: &dyn Disk) -> Self {
         Self { root: Root::empty(), levels: Vec::new(), level_0_blocks: 0 }.replaced(root, disk)
     }
 
     /// Opens the tables of another root, and reuses those that are already open.
-    pub(super) fn replaced(&self, root: Root, disk: &impl Disk) -> Self {
+    pub(super) fn replaced(&self, root: Root, disk: &dyn Disk) -> Self {
         let mut open: Map<FileId, &Arc<Table>> = Map::new();
         open.extend(self.levels.iter().flat_map(|level| level.iter()).map(|t| (t.meta.file, t)));
         let levels = root.levels.iter().map(|level| {
@@ -182,7 +182,7 @@ impl Tables {
         upto: u64,
         mut cache: Option<&mut Cache>,
         counts: &mut Counts,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Option<(u64, Bytes)>, Unreadable> {
         let hash = filter::hash(key);
         for table in self.spanning(key) {

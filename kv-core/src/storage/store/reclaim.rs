@@ -127,7 +127,7 @@ impl Store {
     }
 
     /// Continues the log in a new segment, and schedules a flush that frees the current one. Does nothing on a full disk.
-    pub fn end_segment(&mut self, disk: &mut impl Disk) {
+    pub fn end_segment(&mut self, disk: &mut dyn Disk) {
         if self.reserved && !self.is_full() && self.failure.is_none() {
             let begun = self.log.begin_next(
                 (self.serial + 1, self.serial),

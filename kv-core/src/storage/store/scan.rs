@@ -190,7 +190,7 @@ impl Scan<'_> {
     }
 
     /// Returns the next key. After an error the scan is over, because keys may be missing from there on.
-    pub fn next(&mut self, disk: &impl Disk) -> Result<Option<Item<'_>>, Unreadable> {
+    pub fn next(&mut self, disk: &dyn Disk) -> Result<Option<Item<'_>>, Unreadable> {
         let mut patience = usize::MAX;
         Ok(match self.step(disk, &mut patience)? {
             Some(Step::Found(item)) => Some(item),
@@ -202,7 +202,7 @@ impl Scan<'_> {
     /// subtracted from `patience`, and it pauses when none is left.
     pub fn step(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         patience: &mut usize,
     ) -> Result<Option<Step<'_>>, Unreadable> {
         if self.state == State::Done {
@@ -232,7 +232,7 @@ impl Scan<'_> {
     /// Versions come newest first, so the first one that is visible at `upto` decides.
     fn find_forward(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         patience: &mut usize,
     ) -> Result<Option<Reached>, Unreadable> {
         match self.state {
@@ -263,10 +263,10 @@ impl Scan<'_> {
     }
 
     /// Advances the scan. Skips unreadable blocks if newer removals hide everything in them.
-    fn move_on<D: Disk>(
+    fn move_on(
         &mut self,
-        disk: &D,
-        step: impl FnOnce(&mut Merge, &D) -> Result<(), Unreadable>,
+        disk: &dyn Disk,
+        step: impl FnOnce(&mut Merge, &dyn Disk) -> Result<(), Unreadable>,
     ) -> Result<(), Unreadable> {
         let mut moved = step(&mut self.merge, disk);
         while let Err(unreadable) = moved {
@@ -295,7 +295,7 @@ impl Scan<'_> {
     }
 
     /// Versions come oldest first, so the last one of each key that is visible at `upto` decides.
-    fn find_backward(&mut self, disk: &impl Disk) -> Result<Option<u64>, Unreadable> {
+    fn find_backward(&mut self, disk: &dyn Disk) -> Result<Option<u64>, Unreadable> {
         if self.state == State::Fresh {
             self.move_on(disk, Merge::settle)?;
             self.state = State::Started;

@@ -145,7 +145,7 @@ impl Store {
         &mut self,
         id: JobId,
         result: Result<JobResult, DiskError>,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Option<Outcome> {
         match (self.work.running.remove(&id)?, result) {
             (Running::Flush, Ok(JobResult::Flushed(table))) => {
@@ -200,7 +200,7 @@ impl Store {
 
     /// Tries again whatever failed for lack of resources. Call this regularly while [`Self::wants_retry`]
     /// is true.
-    pub fn retry(&mut self, disk: &mut impl Disk) {
+    pub fn retry(&mut self, disk: &mut dyn Disk) {
         self.work.shortages = Shortages::default();
         self.log.full = false;
         if !self.reserved {
@@ -379,7 +379,7 @@ impl Store {
         &mut self,
         sweep: &Sweep,
         result: Result<JobResult, DiskError>,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Option<Outcome> {
         self.work.compacting = false;
         if result.is_err() {
@@ -497,7 +497,7 @@ impl Store {
     }
 
     /// Makes a root current after both slots have become durable.
-    fn publish(&mut self, root: Root, edits: usize, garbage: Vec<FileId>, disk: &impl Disk) {
+    fn publish(&mut self, root: Root, edits: usize, garbage: Vec<FileId>, disk: &dyn Disk) {
         if self.work.pending.iter().take(edits).any(|pending| pending.edit.flushed.is_some()) {
             self.repay();
         }
@@ -528,7 +528,7 @@ impl Store {
     }
 
     /// Gives the space of the reserve to the jobs. If they already have it, they must wait.
-    fn release_reserve(&mut self, failed: &Running, disk: &mut impl Disk) {
+    fn release_reserve(&mut self, failed: &Running, disk: &mut dyn Disk) {
         let released = self.reserved && disk.remove(FileId::RESERVE).is_ok();
         self.reserved = false;
         if !released {

@@ -180,7 +180,7 @@ impl Store {
 
     /// Looks for a key in every readable table, without changing the counters or the cache.
     #[must_use]
-    pub fn probe(&self, key: &[u8], disk: &impl Disk) -> Vec<Probe> {
+    pub fn probe(&self, key: &[u8], disk: &dyn Disk) -> Vec<Probe> {
         let hash = filter::hash(key);
         let tables = self.tables.levels.iter().flat_map(|level| level.iter());
         let probes = tables.filter_map(|table| {

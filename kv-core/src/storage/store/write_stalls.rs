@@ -54,7 +54,7 @@ impl Store {
     }
 
     /// Checks whether a write of a client may be accepted.
-    pub(super) fn admit(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
+    pub(super) fn admit(&mut self, disk: &mut dyn Disk) -> Result<(), StoreError> {
         if let Some(error) = &self.failure {
             return Err(StoreError::Failed(error.clone()));
         }

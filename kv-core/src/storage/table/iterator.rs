@@ -56,7 +56,7 @@ impl TableWalk {
         table: &Arc<Table>,
         start: &[u8],
         reads_all: bool,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> (Self, Result<(), Unreadable>) {
         let block = table.index().map_or(0, |index| index.seek(start));
         let window = if reads_all { WINDOW.end } else { 0 };
@@ -77,7 +77,7 @@ impl TableWalk {
     pub(in super::super) fn backward(
         table: &Arc<Table>,
         end: Option<&[u8]>,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> (Self, Result<(), Unreadable>) {
         let blocks = table.index().map_or(0, |index| index.len());
         let block = match (end, table.index()) {
@@ -123,7 +123,7 @@ impl TableWalk {
     }
 
     /// Advances by one version. After an error, the position is before the block that could not be read.
-    pub(in super::super) fn step(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    pub(in super::super) fn step(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         match &mut self.way {
             Way::Forward(walk, valid) => {
                 *valid = walk.step();
@@ -171,7 +171,7 @@ impl TableWalk {
     }
 
     /// Reads the current block.
-    fn enter(&mut self, disk: &impl Disk) -> Result<(), Unreadable> {
+    fn enter(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         let index = self.table.index()?;
         let Some(span) = index.span(self.block) else {
             self.way = Way::Forward(Walk::default(), false);
@@ -213,7 +213,7 @@ impl ReadAhead {
         table: &Table,
         span: Span,
         upto: Option<u64>,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Bytes, Unreadable> {
         if let Some(from) = span.offset.checked_sub(self.at)
             && from + span.length <= self.bytes.len() as u64

@@ -41,13 +41,13 @@ pub(in super::super) enum Found {
 
 impl Table {
     /// Opens a table that the root lists.
-    pub(in super::super) fn open(meta: TableMeta, disk: &impl Disk) -> Self {
+    pub(in super::super) fn open(meta: TableMeta, disk: &dyn Disk) -> Self {
         let parts = Self::read(meta.file, Some(&meta), disk).map(|(_, parts)| parts);
         Self { meta, parts }
     }
 
     /// Opens a file that should be a table, without information from the root.
-    pub(in super::super) fn open_file(file: FileId, disk: &impl Disk) -> Result<Self, Unreadable> {
+    pub(in super::super) fn open_file(file: FileId, disk: &dyn Disk) -> Result<Self, Unreadable> {
         let (meta, parts) = Self::read(file, None, disk)?;
         Ok(Self { meta, parts: Ok(parts) })
     }
@@ -91,7 +91,7 @@ impl Table {
         hash: u64,
         upto: u64,
         mut cache: Option<&mut Cache>,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Found, Unreadable> {
         let parts = self.parts()?;
         if !parts.filter.may_contain(hash) {
@@ -112,7 +112,7 @@ impl Table {
     }
 
     /// Verifies every block, and returns their number.
-    pub(in super::super) fn verify(&self, disk: &impl Disk) -> Result<u64, Unreadable> {
+    pub(in super::super) fn verify(&self, disk: &dyn Disk) -> Result<u64, Unreadable> {
         let parts = self.parts()?;
         for number in 0..parts.index.len() {
             if let Some(span) = parts.index.span(number) {
@@ -137,7 +137,7 @@ impl Table {
         &self,
         span: Span,
         cache: Option<&mut Cache>,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<Block, Unreadable> {
         let file = self.meta.file;
         let read = || {
@@ -157,7 +157,7 @@ impl Table {
     fn read(
         file: FileId,
         expected: Option<&TableMeta>,
-        disk: &impl Disk,
+        disk: &dyn Disk,
     ) -> Result<(TableMeta, Parts), Unreadable> {
         let damaged = |offset| Unreadable { file, offset, error: None };
         let bytes = match expected {
@@ -208,7 +208,7 @@ fn is_valid(properties: &Properties) -> bool {
     properties.first <= properties.end
 }
 
-fn read(file: FileId, span: Span, disk: &impl Disk) -> Result<Bytes, Unreadable> {
+fn read(file: FileId, span: Span, disk: &dyn Disk) -> Result<Bytes, Unreadable> {
     disk.read_at(file, span.offset, span.length)
         .map(Bytes::from)
         .map_err(|error| failed(file, span.offset, error))

@@ -39,7 +39,7 @@ impl TableWriter {
     pub(in super::super) fn create(
         file: FileId,
         form: TableForm,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<Self, DiskError> {
         disk.create(file, 0)?;
         Ok(Self {
@@ -73,7 +73,7 @@ impl TableWriter {
     pub(in super::super) fn add(
         &mut self,
         version: Version<'_>,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<(), DiskError> {
         let key = version.key;
         if let Some((last, length)) = self.pending.take() {
@@ -103,7 +103,7 @@ impl TableWriter {
     pub(in super::super) fn finish(
         mut self,
         ranges: Ranges,
-        disk: &mut impl JobDisk,
+        disk: &mut dyn JobDisk,
     ) -> Result<Option<TableMeta>, DiskError> {
         if self.properties.versions == 0 && ranges.is_empty() {
             disk.remove(self.file)?;
@@ -158,7 +158,7 @@ impl TableWriter {
         self.properties.newest = self.properties.newest.max(newest.copied().unwrap_or(0));
     }
 
-    fn finish_block(&mut self, disk: &mut impl JobDisk) -> Result<(), DiskError> {
+    fn finish_block(&mut self, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
         let last = self.block.last_key().to_vec();
         let payload = self.block.finish();
         let from = self.offset();
@@ -179,7 +179,7 @@ impl TableWriter {
         self.written + self.buffer.len() as u64
     }
 
-    fn write(&mut self, disk: &mut impl JobDisk) -> Result<(), DiskError> {
+    fn write(&mut self, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
         disk.append(self.file, &self.buffer)?;
         self.written += self.buffer.len() as u64;
         self.buffer.clear();

@@ -26,7 +26,6 @@ use crate::model::ring::layout::FOUNDED_AT;
 use crate::model::time::{LogTime, Wall};
 use crate::raft::Group;
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 use crate::strong::Env;
 use crate::strong::command::{Change, Command};
 use crate::strong::requests::Operations;
@@ -34,9 +33,9 @@ use crate::strong::shard::Shards;
 
 impl Placement {
     /// Drops the messages of past eras. One of the current era replaces an outdated replica.
-    pub(crate) fn sort_out_eras<D: Disk>(
+    pub(crate) fn sort_out_eras(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
         messages: &mut Vec<RaftMessage>,
@@ -57,9 +56,9 @@ impl Placement {
     }
 
     /// Begins the era of the layout if this node is the survivor. Deletes an outdated replica once the era has settled.
-    pub(super) fn follow_era<D: Disk>(
+    pub(super) fn follow_era(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
         shard: ShardId,
@@ -96,9 +95,9 @@ impl Placement {
     }
 
     /// Deletes a replica. If a crash or a full disk undoes that, it is found to be outdated again.
-    fn discard<D: Disk>(
+    fn discard(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         operations: &mut Operations,
         shard: ShardId,
@@ -110,7 +109,7 @@ impl Placement {
 }
 
 /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
-pub(crate) fn report_replicas<D>(env: &Env<'_, D>, shards: &Shards) -> Vec<ReplicaReport> {
+pub(crate) fn report_replicas(env: &Env<'_>, shards: &Shards) -> Vec<ReplicaReport> {
     let report = |shard: ShardId| {
         let group = env.groups.get(shard.group())?;
         Some(ReplicaReport {
@@ -162,13 +161,13 @@ fn rewrite(key: Bytes) -> Change {
 }
 
 /// Whether this node has a replica of a shard from before its last recovery.
-pub(crate) fn is_outdated<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+pub(crate) fn is_outdated(env: &Env<'_>, shard: ShardId) -> bool {
     let era = env.layout.era_of(shard);
     era.0 > 0
         && env.groups.get(shard.group()).is_some_and(|group| group.era() < era)
         && !is_injected(Bug::OutdatedReplicaServes)
 }
 
-fn is_survivor<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+fn is_survivor(env: &Env<'_>, shard: ShardId) -> bool {
     env.layout.shards.get(shard.0 as usize).is_some_and(|shard| shard.survivor == Some(env.me))
 }

@@ -17,7 +17,6 @@ use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::request::strong::StrongReply;
 use crate::model::time::Micros;
 use crate::requests::Origin;
-use crate::storage::disk::Disk;
 use crate::strong::Env;
 use crate::strong::shard::Shards;
 
@@ -35,9 +34,9 @@ const WATCH_WAIT: Micros = Micros::from_millis(10_000);
 const WATCH_TRIES: u32 = 64;
 
 impl Operations {
-    pub(super) fn forward_to_another<D: Disk>(
+    pub(super) fn forward_to_another(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         leader: Option<NodeId>,
     ) {
@@ -69,7 +68,7 @@ impl Operations {
         self.forward(env, correlation, to);
     }
 
-    fn forward<D>(&mut self, env: &Env<'_, D>, correlation: CorrelationId, to: NodeId) {
+    fn forward(&mut self, env: &Env<'_>, correlation: CorrelationId, to: NodeId) {
         // Each attempt has its own id, because the receiver drops a request whose id it has seen before.
         let attempt = self.open.new_correlation();
         let Some(operation) = self.open.get_mut(&correlation) else { return };
@@ -92,7 +91,7 @@ impl Operations {
 
     /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can
     /// choose another node.
-    fn retry_later<D: Disk>(&mut self, env: &mut Env<'_, D>, correlation: CorrelationId) {
+    fn retry_later(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
         let Some(operation) = self.open.get_mut(&correlation) else { return };
         if operation.is_watch() && WATCH_TRIES <= operation.tries {
             let error = operation.timeout_error();
@@ -106,9 +105,9 @@ impl Operations {
     }
 
     /// Continues after a pause, or after another node has not answered in time.
-    pub(super) fn try_again<D: Disk>(
+    pub(super) fn try_again(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
     ) {
@@ -129,12 +128,7 @@ impl Operations {
     }
 
     /// Retries the operations that wait for a leader of this shard.
-    pub(crate) fn retry_waiting<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shards: &mut Shards,
-        shard: ShardId,
-    ) {
+    pub(crate) fn retry_waiting(&mut self, env: &mut Env<'_>, shards: &mut Shards, shard: ShardId) {
         let waiting = self.open.select(|operation| {
             operation.shard == shard && matches!(operation.phase, Phase::Waiting(_))
         });
@@ -145,9 +139,9 @@ impl Operations {
 
     /// Handles a failed attempt. If `is_unknown` is set, it may still take effect. `hint` is the node to
     /// ask next.
-    pub(crate) fn on_failed_attempt<D: Disk>(
+    pub(crate) fn on_failed_attempt(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
         is_unknown: bool,
@@ -182,9 +176,9 @@ impl Operations {
         }
     }
 
-    pub(super) fn on_answer<D: Disk>(
+    pub(super) fn on_answer(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         from: NodeId,
         correlation: CorrelationId,
@@ -211,9 +205,9 @@ impl Operations {
     }
 
     /// Handles the answer to an attempt that has been repeated since. On slow links, every answer is late.
-    fn on_late_answer<D: Disk>(
+    fn on_late_answer(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         correlation: CorrelationId,
         result: Result<StrongReply, StrongRefusal>,
     ) {
@@ -238,9 +232,9 @@ impl Operations {
     }
 
     /// Tries again with the requests in a message that never left.
-    pub(crate) fn on_unsent<D: Disk>(
+    pub(crate) fn on_unsent(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         peer: NodeId,
         messages: &[StrongMessage],
@@ -253,9 +247,9 @@ impl Operations {
     }
 
     /// Fails all requests to the lost nodes, with an unknown outcome.
-    pub(crate) fn fail_attempts<D: Disk>(
+    pub(crate) fn fail_attempts(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         is_lost: impl Fn(NodeId) -> bool,
     ) {

@@ -13,7 +13,6 @@ use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::status::Agreement;
 use crate::raft::Group;
-use crate::storage::disk::Disk;
 use crate::strong::command::Change;
 use crate::strong::placement::era::is_outdated;
 use crate::strong::shard::Shards;
@@ -25,9 +24,9 @@ use crate::strong::{Env, store_key};
 
 impl Operations {
     /// Carries out an operation here, asks another node, or waits.
-    pub(super) fn route<D: Disk>(
+    pub(super) fn route(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
     ) {
@@ -95,9 +94,9 @@ impl Operations {
     }
 
     /// Lets a write wait for the end of the turn, on the leader of its shard.
-    fn queue_proposal<D: Disk>(
+    fn queue_proposal(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
     ) {
@@ -120,9 +119,9 @@ impl Operations {
     }
 
     /// Handles the result of appending a command to the log of its shard.
-    pub(crate) fn on_proposed<D: Disk>(
+    pub(crate) fn on_proposed(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
         result: Result<EntryId, NotProposed>,
@@ -148,12 +147,7 @@ impl Operations {
     }
 
     /// Answers the operations that have waited for an entry.
-    pub(crate) fn on_applied<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shards: &mut Shards,
-        woken: Woken,
-    ) {
+    pub(crate) fn on_applied(&mut self, env: &mut Env<'_>, shards: &mut Shards, woken: Woken) {
         match woken.write {
             Some((write, Some(answer))) => {
                 self.finish(env, write, answer.map_err(StrongRefusal::Error))
@@ -172,9 +166,9 @@ impl Operations {
     }
 
     /// Answers an operation from the applied entries. A watch without changes continues to wait.
-    pub(crate) fn read<D: Disk>(
+    pub(crate) fn read(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
     ) {
@@ -242,9 +236,9 @@ impl Operations {
     }
 
     /// Ends a watch that has timed out without a change.
-    pub(super) fn end_watch<D: Disk>(
+    pub(super) fn end_watch(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shards: &mut Shards,
         correlation: CorrelationId,
     ) {
@@ -258,7 +252,7 @@ impl Operations {
 }
 
 /// Whether a replica on this node may serve a shard. An error means that no other replica may either.
-fn may_serve<D>(env: &Env<'_, D>, shard: ShardId) -> Result<bool, RequestError> {
+fn may_serve(env: &Env<'_>, shard: ShardId) -> Result<bool, RequestError> {
     let group = shard.group();
     match env.checks.agreement(group) {
         _ if is_outdated(env, shard) => Ok(false),
@@ -269,7 +263,7 @@ fn may_serve<D>(env: &Env<'_, D>, shard: ShardId) -> Result<bool, RequestError> 
 
 /// Whether the leader must refuse a new write, because it or every majority is behind with the earlier ones. If it
 /// accepted the write, that might time out with an unknown outcome.
-fn must_wait<D>(env: &Env<'_, D>, shard: ShardId) -> bool {
+fn must_wait(env: &Env<'_>, shard: ShardId) -> bool {
     let holders = || env.layout.holders(shard);
     let is_ready = |node: &NodeId| env.reachable.contains(node) && !env.slow.contains(node);
     let needs_slow = !env.slow.is_empty()

@@ -85,8 +85,8 @@ pub(super) enum Need {
 
 impl Operation {
     /// Creates an operation for a request, or returns why the request is invalid.
-    pub(super) fn new<D>(
-        env: &Env<'_, D>,
+    pub(super) fn new(
+        env: &Env<'_>,
         origin: Origin,
         request: StrongRequest,
         timeout: Option<Micros>,

@@ -8,7 +8,6 @@ use crate::model::limit::Limit;
 use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, StrongRequest};
 use crate::model::time::Mono;
 use crate::storage::PASSED_MAX;
-use crate::storage::disk::Disk;
 use crate::strong::Env;
 use crate::strong::shard::feed::Feed;
 use crate::strong::shard::replica::ShardReplica;
@@ -18,16 +17,16 @@ use crate::strong::state::{Failure, View};
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
 
 /// A replica, with the limits of one answer.
-pub(super) struct Reader<'a, D> {
-    view: View<'a, D>,
+pub(super) struct Reader<'a> {
+    view: View<'a>,
     feed: &'a Feed,
     revision: Revision,
     bytes_max: u64,
     scan_budget: usize,
 }
 
-impl<'a, D: Disk> Reader<'a, D> {
-    pub(super) fn new(env: &'a mut Env<'_, D>, replica: &'a ShardReplica, now: Mono) -> Self {
+impl<'a> Reader<'a> {
+    pub(super) fn new(env: &'a mut Env<'_>, replica: &'a ShardReplica, now: Mono) -> Self {
         Self {
             view: replica.state().view(replica.log_time(now), env.store, &*env.disk),
             feed: &replica.feed,

@@ -18,10 +18,7 @@ use crate::strong::Env;
 /// The least revision that cannot be skipped to. Clients of etcd count with signed numbers.
 const REVISION_END: u64 = 1 << 62;
 
-pub(super) fn shard_of<D>(
-    env: &Env<'_, D>,
-    request: &StrongRequest,
-) -> Result<ShardId, RequestError> {
+pub(super) fn shard_of(env: &Env<'_>, request: &StrongRequest) -> Result<ShardId, RequestError> {
     let count = env.layout.shards.len() as u64;
     let of_lease = |LeaseId(id)| id.checked_rem(count).map(|shard| ShardId(shard as u32));
     let shard = match request {
@@ -67,7 +64,7 @@ fn common(mut shards: impl Iterator<Item = Option<ShardId>>) -> Result<Option<Sh
 }
 
 /// Rejects a request that is invalid whatever the shard contains.
-pub(super) fn check<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<(), RequestError> {
+pub(super) fn check(env: &Env<'_>, request: &StrongRequest) -> Result<(), RequestError> {
     match request {
         StrongRequest::Get { key, .. } => check_key(key),
         StrongRequest::Write { operations, session } => {
@@ -102,7 +99,7 @@ pub(super) fn check<D>(env: &Env<'_, D>, request: &StrongRequest) -> Result<(), 
     }
 }
 
-fn check_session<D>(env: &Env<'_, D>, session: Option<&SessionSeq>) -> Result<(), RequestError> {
+fn check_session(env: &Env<'_>, session: Option<&SessionSeq>) -> Result<(), RequestError> {
     match session {
         Some(name) if name.session.0.len() != env.layout.shards.len() => {
             Err(Conflict::ForeignSession.into())
@@ -111,7 +108,7 @@ fn check_session<D>(env: &Env<'_, D>, session: Option<&SessionSeq>) -> Result<()
     }
 }
 
-fn check_transaction<D>(env: &Env<'_, D>, transaction: &Transaction) -> Result<(), RequestError> {
+fn check_transaction(env: &Env<'_>, transaction: &Transaction) -> Result<(), RequestError> {
     transaction.check_shape()?;
     for step in &transaction.0 {
         if let Step::Put { key, value, lifetime, .. } = step {
@@ -123,7 +120,7 @@ fn check_transaction<D>(env: &Env<'_, D>, transaction: &Transaction) -> Result<(
     check_total(env, transaction.bytes())
 }
 
-fn check_value<D>(env: &Env<'_, D>, value: &[u8], ttl: Option<Micros>) -> Result<(), RequestError> {
+fn check_value(env: &Env<'_>, value: &[u8], ttl: Option<Micros>) -> Result<(), RequestError> {
     let max = env.settings.get(Setting::ValueBytesMax);
     if ttl.is_some_and(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
         return Err(Invalid::Ttl.into());
@@ -134,15 +131,12 @@ fn check_value<D>(env: &Env<'_, D>, value: &[u8], ttl: Option<Micros>) -> Result
     Ok(())
 }
 
-fn check_total<D>(env: &Env<'_, D>, bytes: u64) -> Result<(), RequestError> {
+fn check_total(env: &Env<'_>, bytes: u64) -> Result<(), RequestError> {
     let max = env.settings.get(Setting::ValueBytesMax) + BATCH_EXTRA;
     if max < bytes { Err(Invalid::BatchSize { bytes, max }.into()) } else { Ok(()) }
 }
 
-fn check_operations<D>(
-    env: &Env<'_, D>,
-    operations: &[WriteOperation],
-) -> Result<(), RequestError> {
+fn check_operations(env: &Env<'_>, operations: &[WriteOperation]) -> Result<(), RequestError> {
     let mut bytes = 0_u64;
     for operation in operations {
         check_key(&operation.key)?;

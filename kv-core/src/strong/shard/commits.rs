@@ -27,7 +27,7 @@ impl CommitNote {
 }
 
 /// The index that was last noted for a shard. Zero if none can be read, which is always safe.
-pub(crate) fn noted(shard: ShardId, store: &Store, disk: &impl Disk) -> Index {
+pub(crate) fn noted(shard: ShardId, store: &Store, disk: &dyn Disk) -> Index {
     let bytes = store.peek(&commit_key(shard), disk).ok().flatten();
     bytes.and_then(|bytes| format::decode(&bytes).ok()).map_or(Index(0), |NotedCommit(index)| index)
 }

@@ -28,7 +28,7 @@ impl Compaction {
 
     /// Compacts the log of a shard if it is long, or holds many values that have been deleted since. This node holds
     /// `shards` shards.
-    pub(super) fn run<D>(&mut self, env: &mut Env<'_, D>, state: &State, shards: u64) {
+    pub(super) fn run(&mut self, env: &mut Env<'_>, state: &State, shards: u64) {
         let shard = state.shard();
         let Some(group) = env.groups.get(shard.group()) else { return };
         let (is_long, bytes) = (group.log_is_long(), group.log().bytes());
@@ -83,7 +83,7 @@ impl Compaction {
 }
 
 /// Whether the logs may keep the entries that replicas which are behind still need.
-fn has_memory_for_catch_up<D>(env: &Env<'_, D>) -> bool {
+fn has_memory_for_catch_up(env: &Env<'_>) -> bool {
     env.groups.log_bytes() < env.settings.share(memory::LOGS_FOR_CATCH_UP) as u64
         && !is_injected(Bug::LogCompactedDuringTransfer)
 }

@@ -32,12 +32,7 @@ impl Leadership {
     }
 
     /// Hands over to the preferred leader, if that is ready.
-    pub(super) fn offer<D>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        preferred: Option<NodeId>,
-    ) {
+    pub(super) fn offer(&mut self, env: &mut Env<'_>, shard: ShardId, preferred: Option<NodeId>) {
         self.since = env.now.mono;
         let Some(group) = env.groups.get(shard.group()) else { return };
         let successor = group.successor(|node| {
@@ -55,8 +50,8 @@ impl Leadership {
 /// Transfers the leadership of a shard to the suitable voter that has most of the log, because one that lacks the
 /// state might wait for it forever. If the transfer fails, or another one is in progress, the next turn tries
 /// again. Returns whether there is such a voter.
-pub(crate) fn transfer_leadership<D>(
-    env: &mut Env<'_, D>,
+pub(crate) fn transfer_leadership(
+    env: &mut Env<'_>,
     shard: ShardId,
     is_suitable: impl Fn(NodeId) -> bool,
 ) -> bool {

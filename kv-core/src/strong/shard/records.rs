@@ -49,7 +49,7 @@ pub(crate) fn stream_key(shard: ShardId) -> Vec<u8> {
 pub(crate) fn stream_of(
     shard: ShardId,
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Option<u64>, Unreadable> {
     let found = store.peek(&stream_key(shard), disk)?;
     Ok(found.and_then(|bytes| format::decode(&bytes).ok()).map(|Stream(stream)| stream))

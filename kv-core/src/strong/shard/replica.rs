@@ -135,9 +135,9 @@ impl ShardReplica {
     }
 
     /// Applies the next committed entry. The feed may keep `feed_bytes` of changes.
-    pub(super) fn apply<D: Disk>(
+    pub(super) fn apply(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         entry: &Entry,
         feed_bytes: u64,
     ) -> Result<Woken, NotApplied> {
@@ -165,7 +165,7 @@ impl ShardReplica {
     }
 
     /// Returns whether the shard needs ticks.
-    pub(super) fn review_ticks<D>(&mut self, env: &Env<'_, D>) -> bool {
+    pub(super) fn review_ticks(&mut self, env: &Env<'_>) -> bool {
         let stamp = (self.leader() == Some(env.me.node)).then(|| self.stamp(env.now));
         self.ticks.review(env, &self.state, stamp)
     }
@@ -174,11 +174,11 @@ impl ShardReplica {
         Some(self.ticks.next(&self.state)? - self.stamp(now))
     }
 
-    pub(super) fn tick_if_due<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(super) fn tick_if_due(&mut self, env: &mut Env<'_>) {
         self.ticks.propose_if_due(env, &self.state, self.stamp(env.now));
     }
 
-    pub(super) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shards: u64) {
+    pub(super) fn compact_log(&mut self, env: &mut Env<'_>, shards: u64) {
         self.compaction.run(env, &self.state, shards);
     }
 
@@ -193,9 +193,9 @@ impl ShardReplica {
         self.awaits_snapshot = true;
     }
 
-    pub(super) fn install_chunk<D: Disk>(
+    pub(super) fn install_chunk(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         bytes: &[u8],
         last: Option<Index>,
     ) -> Result<(), NotApplied> {
@@ -208,7 +208,7 @@ impl ShardReplica {
 
         last: Index,
         store: &Store,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         now: Mono,
     ) -> Result<(), ReadFault> {
         self.state = State::open(self.state.shard(), self.state.stream(), store, disk)?;

@@ -83,12 +83,7 @@ enum Installation {
 impl Transfer {
     /// As the leader, offers a snapshot to replicas that lack entries, and sends its chunks. Returns whether one was
     /// requested that [`Self::hash_chunk`] must make first.
-    pub(super) fn send<D: Disk>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        shard: ShardId,
-        applied: Index,
-    ) -> bool {
+    pub(super) fn send(&mut self, env: &mut Env<'_>, shard: ShardId, applied: Index) -> bool {
         let is_needed = env.groups.get(shard.group()).is_some_and(Group::has_snapshot_requests);
         // A copy of a doubtful state would count as a second opinion.
         if !is_needed && self.source.is_none() || env.checks.is_stopped(shard.group()) {
@@ -133,11 +128,7 @@ impl Transfer {
     }
 
     /// Hashes one more chunk of the snapshot that is being made, if that is due. Returns whether it was the last.
-    pub(super) fn hash_chunk<D: Disk>(
-        &mut self,
-        env: &Env<'_, D>,
-        shard: ShardId,
-    ) -> Result<bool, Unreadable> {
+    pub(super) fn hash_chunk(&mut self, env: &Env<'_>, shard: ShardId) -> Result<bool, Unreadable> {
         if env.now.mono < self.next_step_at {
             return Ok(false);
         }
@@ -216,7 +207,7 @@ impl Transfer {
         bytes: &[u8],
         last: Option<Index>,
         store: &mut Store,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
     ) -> Result<(), NotApplied> {
         let mut batch = Batch::default();
         let Chunk(entries) = format::decode_borrowed(bytes)
@@ -263,7 +254,7 @@ fn read_chunk(
     first_key: &[u8],
     settings: &Settings,
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<(Bytes, Option<Vec<u8>>), Unreadable> {
     let end = store_key::end(shard);
     let prefix = store_key::prefix(shard).len();

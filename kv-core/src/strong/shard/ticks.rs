@@ -48,12 +48,7 @@ impl Ticks {
     }
 
     /// Looks at the history, and returns whether the shard needs ticks. Only its leader has a `stamp`.
-    pub(super) fn review<D>(
-        &mut self,
-        env: &Env<'_, D>,
-        state: &State,
-        stamp: Option<LogTime>,
-    ) -> bool {
+    pub(super) fn review(&mut self, env: &Env<'_>, state: &State, stamp: Option<LogTime>) -> bool {
         self.has_excess_history =
             stamp.is_some_and(|now| state.has_excess_history(retention(env, state.shard()), now));
         self.due_at(state).is_some()
@@ -64,12 +59,7 @@ impl Ticks {
         self.due_at(state).filter(|_| self.in_log.is_none())
     }
 
-    pub(super) fn propose_if_due<D>(
-        &mut self,
-        env: &mut Env<'_, D>,
-        state: &State,
-        stamp: LogTime,
-    ) {
+    pub(super) fn propose_if_due(&mut self, env: &mut Env<'_>, state: &State, stamp: LogTime) {
         if self.next(state).is_none_or(|at| stamp < at) {
             return;
         }
@@ -104,7 +94,7 @@ fn lag_max() -> Micros {
 }
 
 /// How much history a shard should keep now.
-fn retention<D>(env: &Env<'_, D>, shard: ShardId) -> Retention {
+fn retention(env: &Env<'_>, shard: ShardId) -> Retention {
     let mut age = env.settings.span(Setting::HistoryMs);
     if is_out_of_space(env, shard) {
         age = Micros(0);

@@ -9,7 +9,6 @@ use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono, Now};
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 use crate::strong::Env;
 use crate::strong::state::NotApplied;
 use crate::timers::earliest;
@@ -19,7 +18,7 @@ const INTERVAL_MIN: Micros = Micros::from_millis(10);
 
 impl Shards {
     /// Does what depends on time alone. Call this about once a second.
-    pub(crate) fn review<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    pub(crate) fn review(&mut self, env: &mut Env<'_>) {
         // A compaction loses the changes that it cannot read.
         self.mark_damaged(|start, end| env.store.has_suspects(start, end));
         self.balance_leaders(env);
@@ -32,7 +31,7 @@ impl Shards {
     }
 
     /// Offers the shards that this node leads to their preferred leaders.
-    fn balance_leaders<D>(&mut self, env: &mut Env<'_, D>) {
+    fn balance_leaders(&mut self, env: &mut Env<'_>) {
         let mut preferred = None;
         for (shard, replica) in self.replicas.iter_mut() {
             if 1 < env.layout.shards.len()
@@ -45,7 +44,7 @@ impl Shards {
     }
 
     /// Writes the commit indexes that have grown. If that fails, the earlier ones are still true.
-    fn note_commits<D: Disk>(&mut self, env: &mut Env<'_, D>) {
+    fn note_commits(&mut self, env: &mut Env<'_>) {
         let mut batch = Batch::default();
         for (shard, replica) in self.replicas.iter_mut() {
             if !env.store.is_full() {
@@ -57,14 +56,14 @@ impl Shards {
         }
     }
 
-    pub(crate) fn compact_log<D>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    pub(crate) fn compact_log(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let shards = self.replicas.len() as u64;
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         replica.compact_log(env, shards);
     }
 
     /// Notes whether a shard needs ticks.
-    pub(super) fn review_ticks<D>(&mut self, env: &Env<'_, D>, shard: ShardId) {
+    pub(super) fn review_ticks(&mut self, env: &Env<'_>, shard: ShardId) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.review_ticks(env) {
             self.ticking.insert(shard);
@@ -83,7 +82,7 @@ impl Shards {
         self.tick_at = next.and_then(|at| earliest(self.tick_at, Some(at)));
     }
 
-    pub(crate) fn propose_ticks<D>(&mut self, env: &mut Env<'_, D>) {
+    pub(crate) fn propose_ticks(&mut self, env: &mut Env<'_>) {
         if self.tick_at.take_if(|at| *at <= env.now.mono).is_none() {
             return;
         }
@@ -105,7 +104,7 @@ impl Shards {
         replicas.map(|replica| replica.transfer.next_step_at().max(self.now)).min()
     }
 
-    pub(crate) fn send_snapshot<D: Disk>(&mut self, env: &mut Env<'_, D>, shard: ShardId) {
+    pub(crate) fn send_snapshot(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.transfer.send(env, shard, replica.state().applied()) {
             self.transferring.insert(shard);
@@ -113,7 +112,7 @@ impl Shards {
     }
 
     /// Hashes one more chunk of each snapshot that is being made.
-    pub(crate) fn make_snapshots<D: Disk>(&mut self, env: &Env<'_, D>) {
+    pub(crate) fn make_snapshots(&mut self, env: &Env<'_>) {
         for shard in self.transferring.iter().copied().collect::<Vec<_>>() {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             match replica.transfer.hash_chunk(env, shard) {
@@ -136,9 +135,9 @@ impl Shards {
     }
 
     /// Installs the next chunk of a snapshot. The final one comes with the `last` entry that the snapshot covers.
-    pub(crate) fn install_chunk<D: Disk>(
+    pub(crate) fn install_chunk(
         &mut self,
-        env: &mut Env<'_, D>,
+        env: &mut Env<'_>,
         shard: ShardId,
         bytes: &[u8],
         last: Option<Index>,
@@ -172,7 +171,7 @@ impl Shards {
     }
 
     /// Serves the checks of the shards that have no entry left to apply.
-    pub(crate) fn digest_idle_shards<D>(&self, env: &mut Env<'_, D>) {
+    pub(crate) fn digest_idle_shards(&self, env: &mut Env<'_>) {
         for shard in env.checks.waiting().filter_map(ShardId::of_group).collect::<Vec<_>>() {
             if let Some(group) = env.groups.get(shard.group())
                 && env.groups.unapplied(shard.group()) == 0
@@ -184,7 +183,7 @@ impl Shards {
     }
 
     /// Lets a check hash the state, if it waits for the entry that was applied last.
-    pub(crate) fn digest_if_wanted<D>(&self, env: &mut Env<'_, D>, shard: ShardId, applied: Index) {
+    pub(crate) fn digest_if_wanted(&self, env: &mut Env<'_>, shard: ShardId, applied: Index) {
         let Some(at) = env.checks.wanted_at(shard.group()).filter(|at| *at <= applied) else {
             return;
         };

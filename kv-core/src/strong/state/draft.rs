@@ -13,7 +13,6 @@ use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
 use crate::storage::Batch;
-use crate::storage::disk::Disk;
 
 use crate::strong::store_key::{self, End, Expiring, Stored};
 use crate::timers::earliest;
@@ -73,9 +72,9 @@ impl Draft {
 
     /// Replaces the encoded record `old` of a key by a value with its end, or deletes it. The draft must not have
     /// changed that key before.
-    pub(super) fn change<D: Disk>(
+    pub(super) fn change(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         key: &Bytes,
         old: Option<&[u8]>,
         new: Option<(Bytes, End)>,

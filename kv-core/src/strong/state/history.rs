@@ -18,7 +18,6 @@ use crate::model::id::{Revision, ShardId};
 use crate::model::request::RECORD_BYTES;
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::{LogTime, Micros};
-use crate::storage::disk::Disk;
 use crate::storage::{Item, Scan, Store};
 use crate::strong::command::Retention;
 use crate::strong::store_key::{self, Stored};
@@ -87,9 +86,9 @@ impl Event {
 
 impl Draft {
     /// Removes at most this many of the events that are compacted, too old or too many.
-    pub(super) fn remove_history<D: Disk>(
+    pub(super) fn remove_history(
         &mut self,
-        view: &View<'_, D>,
+        view: &View<'_>,
         Retention { age, bytes }: Retention,
         most: u32,
     ) -> Result<(), ReadFault> {
@@ -122,7 +121,7 @@ impl Draft {
     }
 }
 
-impl<D: Disk> View<'_, D> {
+impl View<'_> {
     /// Refuses a watch of the changes after a revision if some of them are compacted.
     pub(in crate::strong) fn check_watch(&self, after: Revision) -> Result<(), Conflict> {
         let oldest = self.info.history.oldest;

@@ -24,11 +24,7 @@ const UNDECODABLE: ReadFault = ReadFault::Undecodable("an expiry of a shard");
 
 impl Draft {
     /// Deletes about this many keys that are due. Each lease gets a revision of its own.
-    pub(super) fn expire<D: Disk>(
-        &mut self,
-        view: &mut View<'_, D>,
-        most: u32,
-    ) -> Result<(), Failure> {
+    pub(super) fn expire(&mut self, view: &mut View<'_>, most: u32) -> Result<(), Failure> {
         let mut entries = Vec::new();
         let mut scan = scan(self.shard, self.info.expiries_from, view.store);
         while let Some(item) = scan.next(view.disk)? {
@@ -73,7 +69,7 @@ pub(super) fn first(
     shard: ShardId,
     from: LogTime,
     store: &Store,
-    disk: &impl Disk,
+    disk: &dyn Disk,
 ) -> Result<Option<LogTime>, ReadFault> {
     let mut scan = scan(shard, from, store);
     let Some(first) = scan.next(disk)? else { return Ok(None) };

@@ -18,16 +18,15 @@ use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
 use crate::model::time::LogTime;
-use crate::storage::disk::Disk;
 use crate::strong::store_key::{self, Expiring};
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a lease of a shard");
 
 impl Draft {
     /// Grants, renews or revokes a lease, and returns its state afterwards.
-    pub(super) fn change_lease<D: Disk>(
+    pub(super) fn change_lease(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         id: LeaseId,
         action: LeaseAction,
         scope: &Scope,
@@ -61,9 +60,9 @@ impl Draft {
     }
 
     /// Removes a lease, and deletes its keys in one revision.
-    pub(super) fn end_lease<D: Disk>(
+    pub(super) fn end_lease(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         id: LeaseId,
         lease: &StoredLease,
     ) -> Result<(), Failure> {
@@ -78,9 +77,9 @@ impl Draft {
     }
 
     /// Adds a key, whose record has this size, to a lease.
-    pub(super) fn attach<D: Disk>(
+    pub(super) fn attach(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         id: LeaseId,
         key: &[u8],
         bytes: u64,
@@ -95,9 +94,9 @@ impl Draft {
     }
 
     /// Undoes [`Self::attach`].
-    pub(super) fn detach<D: Disk>(
+    pub(super) fn detach(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         id: LeaseId,
         key: &[u8],
         bytes: u64,
@@ -108,9 +107,9 @@ impl Draft {
         Ok(())
     }
 
-    fn lease_to_change<D: Disk>(
+    fn lease_to_change(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         id: LeaseId,
     ) -> Result<Option<&mut StoredLease>, ReadFault> {
         if !self.leases.contains_key(&id) {
@@ -120,7 +119,7 @@ impl Draft {
     }
 }
 
-impl<D: Disk> View<'_, D> {
+impl View<'_> {
     /// The state of a lease, with its keys if `lists_keys` is set.
     pub(in crate::strong) fn inspect(
         &mut self,

@@ -23,19 +23,19 @@ use crate::strong::store_key::{self, Stored};
 const BYTES_PER_KEY: usize = 1 << 10;
 
 /// The state of a shard as of the last applied entry.
-pub(in crate::strong) struct View<'a, D> {
+pub(in crate::strong) struct View<'a> {
     pub(super) shard: ShardId,
     pub(super) info: Info,
     /// The time from which lifetimes are counted.
     pub(super) now: LogTime,
     pub(super) store: &'a mut Store,
-    pub(super) disk: &'a D,
+    pub(super) disk: &'a dyn Disk,
 }
 
 /// Gets a key with its encoded record, and returns whether to go on.
 pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, Failure> + 'a;
 
-impl<D: Disk> View<'_, D> {
+impl View<'_> {
     /// The current record under a key.
     pub(in crate::strong) fn get(&mut self, key: &[u8]) -> Result<Option<Record>, ReadFault> {
         let now = self.now;

@@ -12,10 +12,10 @@ use crate::strong::store_key;
 /// After this many values of one key, a new scan is faster than further steps.
 const STEPS_MAX: usize = 8;
 
-pub(super) struct Replaced<'a, D> {
+pub(super) struct Replaced<'a> {
     shard: ShardId,
     store: &'a Store,
-    disk: &'a D,
+    disk: &'a dyn Disk,
     at: Revision,
     /// The scan, with the end of its range.
     scan: Option<(Scan<'a>, Vec<u8>)>,
@@ -30,12 +30,12 @@ struct Old {
     encoded: Option<Vec<u8>>,
 }
 
-impl<'a, D: Disk> Replaced<'a, D> {
+impl<'a> Replaced<'a> {
     /// Without `keys`, it finds nothing.
     pub(super) fn new(
         shard: ShardId,
         store: &'a Store,
-        disk: &'a D,
+        disk: &'a dyn Disk,
         keys: Option<&KeyRange>,
         at: Revision,
     ) -> Result<Self, ReadFault> {

@@ -85,7 +85,7 @@ impl Machine {
         changes.into_iter().map(|it| (it.revision.0, it.key)).collect()
     }
 
-    fn view(&mut self) -> View<'_, MemoryDisk> {
+    fn view(&mut self) -> View<'_> {
         self.state.view(self.now, &mut self.store, &self.disk)
     }
 

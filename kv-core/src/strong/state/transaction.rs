@@ -18,7 +18,6 @@ use crate::model::request::strong::{
     Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, REVISION_KEYS_MAX,
     Range, Scope, Step, Transaction,
 };
-use crate::storage::disk::Disk;
 use crate::strong::store_key::{End, Stored};
 
 /// The most bytes of records that a transaction may examine.
@@ -28,9 +27,9 @@ const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
 const PASSED_MAX: usize = 500_000;
 
 /// A transaction in progress.
-struct Run<'a, 'v, D> {
+struct Run<'a, 'v> {
     draft: &'a mut Draft,
-    view: &'a mut View<'v, D>,
+    view: &'a mut View<'v>,
     effects: Vec<Effect>,
     cost: Cost,
 }
@@ -46,9 +45,9 @@ struct Cost {
 
 impl Draft {
     /// Adds the changes of a transaction, as one revision.
-    pub(super) fn transact<D: Disk>(
+    pub(super) fn transact(
         &mut self,
-        view: &mut View<'_, D>,
+        view: &mut View<'_>,
         transaction: &Transaction,
         scope: &Scope,
     ) -> Result<Outcome, Failure> {
@@ -64,7 +63,7 @@ impl Draft {
     }
 }
 
-impl<D: Disk> View<'_, D> {
+impl View<'_> {
     /// Carries out a transaction that cannot write.
     pub(in crate::strong) fn transact(
         &mut self,
@@ -106,7 +105,7 @@ impl<D: Disk> View<'_, D> {
     }
 }
 
-impl<D: Disk> Run<'_, '_, D> {
+impl Run<'_, '_> {
     fn steps(&mut self, mut steps: &[Step]) -> Result<(), Failure> {
         while let Some((step, following)) = steps.split_first() {
             let [first, second, rest] =

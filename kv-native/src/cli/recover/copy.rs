@@ -10,7 +10,7 @@ use kv_core::storage::disk::Disk;
 use crate::server::disk::{FileDisk, make_folder, sync_folder};
 
 /// Copies the files of a data folder into a new folder inside it, durably, and returns that folder.
-pub(super) fn save(folder: &Path, disk: &impl Disk) -> io::Result<PathBuf> {
+pub(super) fn save(folder: &Path, disk: &dyn Disk) -> io::Result<PathBuf> {
     // Only a complete copy gets its final name.
     let unfinished = folder.join("before-recovery.unfinished");
     if unfinished.exists() {
@@ -22,7 +22,7 @@ pub(super) fn save(folder: &Path, disk: &impl Disk) -> io::Result<PathBuf> {
 }
 
 /// Replaces the files of a data folder, which `disk` has opened, by copies of those that its node has set aside.
-pub(super) fn put_back(outdated: &Path, folder: &Path, disk: &mut impl Disk) -> io::Result<()> {
+pub(super) fn put_back(outdated: &Path, folder: &Path, disk: &mut dyn Disk) -> io::Result<()> {
     let files = disk.list().map_err(io::Error::other)?;
     files.into_iter().try_for_each(|file| disk.remove(file)).map_err(io::Error::other)?;
     copy_files(&FileDisk::open_to_read(outdated).map_err(io::Error::other)?, outdated, folder)
@@ -36,7 +36,7 @@ pub(super) fn name(copy: &Path, folder: &Path) -> io::Result<PathBuf> {
     sync_folder(folder).map(|()| finished)
 }
 
-fn copy_files(disk: &impl Disk, source: &Path, target: &Path) -> io::Result<()> {
+fn copy_files(disk: &dyn Disk, source: &Path, target: &Path) -> io::Result<()> {
     for file in disk.list().map_err(io::Error::other)? {
         let (from, to) = (source.join(file.name()), target.join(file.name()));
         match file.kind() {

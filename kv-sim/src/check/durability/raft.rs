@@ -9,7 +9,6 @@ use kv_core::model::id::{GroupId, Index, NodeId, Replica, Term};
 use kv_core::model::message::Envelope;
 use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
 use kv_core::raft::{GroupView, PersistedState};
-use kv_core::storage::disk::Disk;
 
 use crate::testbed::durable_disk::Image;
 
@@ -84,12 +83,12 @@ impl Sent {
         self.entries.insert((receiver, message.group, message.term, last.index), last.term);
     }
 
-    fn is_durable<D: Disk>(
+    fn is_durable(
         &self,
         message: &RaftMessage,
         (sender, receiver): (Replica, Replica),
         (durable, vote): (Term, Option<Replica>),
-        stored: &PersistedState<'_, D>,
+        stored: &PersistedState<'_>,
     ) -> bool {
         let RaftMessage { group, term, body, .. } = message;
         let voted = |candidate| *term < durable || (*term == durable && vote == Some(candidate));
@@ -114,10 +113,10 @@ impl Sent {
 /// Whether the claim no longer matters: the sender no longer has a replica of the group, or asks for votes in
 /// a term that it has left, or whose leader it already follows. A leader may have replaced the entries that the
 /// message refers to.
-fn is_obsolete<D: Disk>(
+fn is_obsolete(
     message: &RaftMessage,
     sender: Replica,
-    stored: &PersistedState<'_, D>,
+    stored: &PersistedState<'_>,
     view: impl Fn(GroupId) -> Option<GroupView>,
 ) -> bool {
     let Some(view) = view(message.group) else { return !stored.exists() };

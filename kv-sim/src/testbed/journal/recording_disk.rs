@@ -11,15 +11,14 @@ use kv_core::storage::disk::{Disk, DiskError};
 use super::{Answer, Notes, Recorder};
 
 /// A disk that is lent to a node for one step. If there is a recorder, it records every answer.
-#[derive(Debug)]
-pub struct RecordingDisk<'a, D> {
-    disk: &'a mut D,
+pub struct RecordingDisk<'a> {
+    disk: &'a mut dyn Disk,
     notes: Option<&'a RefCell<Notes>>,
 }
 
-impl<'a, D: Disk> RecordingDisk<'a, D> {
+impl<'a> RecordingDisk<'a> {
     /// Wraps a disk, with an optional recorder.
-    pub fn new(disk: &'a mut D, recorder: Option<&'a Recorder>) -> Self {
+    pub fn new(disk: &'a mut dyn Disk, recorder: Option<&'a Recorder>) -> Self {
         let recorder = recorder.filter(|recorder| !recorder.full);
         Self { disk, notes: recorder.map(|recorder| &recorder.notes) }
     }
@@ -70,7 +69,7 @@ pub(super) const TRUNCATE: u8 = 6;
 pub(super) const REMOVE: u8 = 7;
 pub(super) const LIST: u8 = 8;
 
-impl<D: Disk> Disk for RecordingDisk<'_, D> {
+impl Disk for RecordingDisk<'_> {
     fn create(&mut self, file: FileId, room: u64) -> Result<(), DiskError> {
         let answer = self.disk.create(file, room);
         self.record(Call::of(CREATE, file, 0, room), answer, |()| Answer::Done)
