@@ -262,7 +262,9 @@ impl Checks {
     pub fn review(&mut self, env: &mut Env<'_>) {
         self.stops.write(env.store, env.disk);
         let now = env.now;
-        for (_, task) in self.tasks.extract(|_, task| task.asked_at + PATIENCE + PATIENCE <= now) {
+        for (_, task) in
+            self.tasks.extract_if(.., |_, task| task.asked_at + PATIENCE + PATIENCE <= now)
+        {
             task.stage.release(env.store);
         }
         let verdicts = self.rounds.end(now, env.settings);

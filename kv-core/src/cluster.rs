@@ -514,7 +514,7 @@ impl Cluster {
             let known = layout.shards.get(shard.0 as usize);
             known.is_none_or(|known| known.settled || *since < known.since)
         };
-        self.settled.extract(is_known);
+        self.settled.extract_if(.., is_known).for_each(drop);
         for (shard, since) in self.settled.clone() {
             // If the leader cannot be reached, the report is repeated until the layout contains it.
             let _ = self.propose(ClusterCommand::ShardSettled { shard, since }, out);

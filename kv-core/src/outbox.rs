@@ -192,7 +192,8 @@ impl Outbox {
 
     /// Answers the clients whose replies are held with an error instead, because the disk hangs.
     pub fn fail_held_replies(&mut self, error: &RequestError) {
-        for (_, output) in self.held.extract(|_, output| matches!(output, Output::Reply { .. })) {
+        let replies = self.held.extract_if(.., |_, output| matches!(output, Output::Reply { .. }));
+        for (_, output) in replies.collect::<Vec<_>>() {
             if let Output::Reply { id, .. } = output {
                 self.reply(id, LogPosition::START, Err(error.clone()));
             }

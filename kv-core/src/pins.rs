@@ -103,7 +103,7 @@ impl Pins {
 
     /// Ends the pins that nobody reads any more.
     pub fn expire(&mut self, now: Mono, store: &mut Store) {
-        for (_, pin) in self.pins.extract(|_, pin| pin.read_at + PATIENCE <= now) {
+        for (_, pin) in self.pins.extract_if(.., |_, pin| pin.read_at + PATIENCE <= now) {
             store.release(pin.snapshot);
         }
     }

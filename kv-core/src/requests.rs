@@ -158,7 +158,7 @@ impl<T: OpenRequest> Requests<T> {
 
     /// Removes the matching requests, and returns them.
     pub(crate) fn extract(&mut self, matches: &mut dyn FnMut(&mut T) -> bool) -> Vec<T> {
-        let extracted = self.open.extract(|_, request| matches(request));
+        let extracted: Vec<_> = self.open.extract_if(.., |_, request| matches(request)).collect();
         extracted.into_iter().map(|(id, request)| self.release(id, request)).collect()
     }
 

@@ -140,8 +140,8 @@ impl PendingChanges {
 
     /// Takes out the clients that wait for this change.
     pub(super) fn take(&mut self, wanted: &PendingChange) -> Vec<RequestId> {
-        let taken = self.waiting.extract(|_, (change, _)| change == wanted);
-        taken.into_iter().map(|(id, _)| id).collect()
+        let taken = self.waiting.extract_if(.., |_, (change, _)| change == wanted);
+        taken.map(|(id, _)| id).collect()
     }
 
     /// The commands to propose again.
@@ -160,7 +160,7 @@ impl PendingChanges {
         at: LogPosition,
         out: &mut Outbox,
     ) {
-        for (id, (change, _)) in self.waiting.extract(|_, (_, deadline)| *deadline <= now) {
+        for (id, (change, _)) in self.waiting.extract_if(.., |_, (_, deadline)| *deadline <= now) {
             if layout.is_some_and(|layout| change.is_in_force(layout, self.me)) {
                 out.reply(id, at, Ok(Reply::InProgress));
                 continue;
@@ -209,7 +209,9 @@ impl PendingChanges {
             PendingChange::Auth(change) if !auth.is_after(change) => auth.after(change).err(),
             _ => None,
         };
-        for (id, (change, _)) in self.waiting.extract(|_, (change, _)| refusal(change).is_some()) {
+        for (id, (change, _)) in
+            self.waiting.extract_if(.., |_, (change, _)| refusal(change).is_some())
+        {
             if let Some(error) = refusal(&change) {
                 out.reply(id, at, Err(error));
             }

@@ -41,7 +41,7 @@ impl Exports {
     }
 
     fn fail(&mut self, is_lost: impl Fn(&Waiting) -> bool, out: &mut Outbox) {
-        for (_, Waiting { id, .. }) in self.waiting.extract(|_, waiting| is_lost(waiting)) {
+        for (_, Waiting { id, .. }) in self.waiting.extract_if(.., |_, waiting| is_lost(waiting)) {
             out.reply(id, LogPosition::START, Err(Unavailable::PinLost.into()));
         }
     }

@@ -185,11 +185,11 @@ impl Counters {
         &mut self,
         others: impl Fn(PartitionId) -> I,
     ) -> Vec<(PartitionId, Dot)> {
-        let claimed = self.unclaimed.extract(|partition, unclaimed| {
+        let claimed = self.unclaimed.extract_if(.., |partition, unclaimed| {
             others(*partition).all(|owner| unclaimed.equal.contains(&owner))
                 || is_injected(Bug::LostWritesClaimed)
         });
-        claimed.into_iter().filter_map(|(partition, it)| Some((partition, it.retired?))).collect()
+        claimed.filter_map(|(partition, it)| Some((partition, it.retired?))).collect()
     }
 
     /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.

@@ -350,7 +350,7 @@ mod tests {
                 let in_partition = |key: &Bytes| {
                     crate::model::ring::partition_of(key, PARTITIONS) == building.partition.0
                 };
-                let rest = objects.range::<Bytes>(building.next.clone()..);
+                let rest = objects.range::<Bytes, _>(building.next.clone()..);
                 let rest: Vec<_> = rest.filter(|(key, _)| in_partition(key)).take(8).collect();
                 for (key, object) in rest.iter().take(7) {
                     building.add(key, PARTITIONS, object);

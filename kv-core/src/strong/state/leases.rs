@@ -3,6 +3,7 @@
 //! A lease counts its keys and their bytes, and refuses more than one revision may delete. So it can always end at once.
 //! Its time is the clock of the log, which stands still without a leader: an outage ends no lease.
 
+use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -112,8 +113,8 @@ impl Draft {
         view: &mut View<'_>,
         id: LeaseId,
     ) -> Result<Option<&mut StoredLease>, ReadFault> {
-        if !self.leases.contains_key(&id) {
-            self.leases.insert(id, view.lease(id)?);
+        if let Entry::Vacant(unknown) = self.leases.entry(id) {
+            unknown.insert(view.lease(id)?);
         }
         Ok(self.leases.get_mut(&id).and_then(Option::as_mut))
     }

@@ -233,7 +233,7 @@ impl Run<'_, '_> {
             cost.examined_bytes += encoded.len() as u64;
             visit(key, encoded, cost).and_then(|()| cost.check())
         };
-        let own = self.draft.written.range::<Bytes>(&keys.from..);
+        let own = self.draft.written.range::<Bytes, _>(&keys.from..);
         let mut own =
             own.take_while(|(key, _)| revision.is_none() && keys.contains(key)).peekable();
         self.view.walk(keys, at, &mut { usize::MAX }, &mut |key, encoded| {

@@ -355,7 +355,7 @@ impl<'a> Writes<'a> {
 
     fn deletes_a_put_of(&self, other: &Self) -> bool {
         let covers_a_put = |keys: &&KeyRange| {
-            other.puts.range::<&Bytes>(&keys.from..).next().is_some_and(|key| keys.contains(key))
+            other.puts.range::<&Bytes, _>(&keys.from..).next().is_some_and(|key| keys.contains(key))
         };
         !other.puts.is_empty() && self.deletes.iter().any(covers_a_put)
     }
