@@ -34,7 +34,7 @@ mod testbed;
 mod world;
 
 #[doc(inline)]
-pub use self::{search::fault::Faults, search::trial, testbed::config::ActionRefused};
+pub use self::{search::plan::Faults, search::trial, testbed::config::ActionRefused};
 
 // Not part of the API: only for kv's own commands, page and tests.
 // These may change in any release, and are documented only with `--cfg internals`.

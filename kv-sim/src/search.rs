@@ -1,11 +1,13 @@
 //! The search for violations.
 //!
-//! In a [`trial`], the [`nemesis`] injects faults at random; a [`drill`] stages one incident. [`shrink`] makes a
+//! In a [`trial`], the [`nemesis`] injects [`fault`]s at random; a [`drill`] stages one incident. [`shrink`] makes a
 //! failed trial small, and [`scenario`] turns it into a script.
 
 pub mod drill;
 pub mod fault;
 pub mod nemesis;
+pub(crate) mod plan;
 pub mod scenario;
+mod shape;
 pub mod shrink;
 pub mod trial;

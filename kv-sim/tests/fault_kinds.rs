@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_sim::checker::Property;
-use kv_sim::fault::{Fault, Faults};
+use kv_sim::fault::KINDS;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
 
@@ -59,27 +59,31 @@ fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
 /// Some bugs show only if little else goes wrong.
 #[test]
 fn there_is_no_violation_with_a_single_kind_of_fault() {
-    for fault in Fault::ALL {
-        let plan = Plan { faults: Faults::from_iter([fault]), ..Plan::default() };
-        check_seeds(fault.name(), seeds(24).into_iter().step_by(8).collect(), &plan);
+    for kind in KINDS {
+        let plan = Plan { faults: kind.parse().unwrap(), ..Plan::default() };
+        check_seeds(kind, seeds(24).into_iter().step_by(8).collect(), &plan);
     }
 }
 
 /// If a search is restricted to some kinds of faults, these occur more often.
 #[test]
 fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
-    let faults: Faults = "wipe,drift".parse().unwrap();
+    let faults = "wipe,drift".parse().unwrap();
     let mut injected = 0;
     let seeds = test_or_soak(6, 20);
     for seed in 0..seeds {
         let report = trial::of_seed(seed, &Plan { faults, ..Plan::default() }).unwrap();
-        let kinds: Vec<_> =
-            report.schedule.actions.iter().filter_map(|timed| Fault::of(&timed.action)).collect();
-        assert!(kinds.iter().all(|kind| matches!(kind, Fault::Wipe | Fault::Drift)), "{kinds:?}");
         assert_eq!(report.violation, None, "seed {seed}");
-        injected += kinds.len();
+        for (name, times) in report.faults {
+            match name {
+                "wipe" | "clock drift" | "clock jump" => injected += times,
+                // A wipe includes a loss of power.
+                _ if name == "restart" || name.ends_with("by a crash") => {}
+                _ => assert_eq!(times, 0, "seed {seed}: {name}"),
+            }
+        }
     }
-    assert!(injected as u64 > 5 * seeds, "only {injected} faults were injected");
+    assert!(injected > 5 * seeds, "only {injected} faults were injected");
 }
 
 /// Checks the run of each seed, and reports all that failed. Returns how often each kind of fault and of
@@ -91,8 +95,7 @@ fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<&'static st
         assert!(report.run.steps > 100, "seed {seed} did nothing");
         failed.extend(report.violation.map(|violation| format!("seed {seed}: {violation}")));
         failed.extend(report.undecided.map(|reason| format!("seed {seed} is undecided: {reason}")));
-        let faults = report.faults.into_iter().map(|(kind, times)| (kind.name(), times));
-        for (kind, times) in faults.chain(report.requests) {
+        for (kind, times) in report.faults.into_iter().chain(report.requests) {
             *counts.entry(kind).or_default() += times;
         }
     }

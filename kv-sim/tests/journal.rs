@@ -13,18 +13,15 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use kv_sim::World;
 use kv_sim::journal::{End, JournalError, Recorder, RecordingDisk, Replayed, is_journal, replay};
 use kv_sim::nemesis::Nemesis;
+use kv_sim::trial::Plan;
 
 use crate::test_or_soak;
 
 /// A recorded run under attack.
 fn attacked(seed: u64, rounds: u32) -> World {
-    let mut nemesis = Nemesis::new(seed);
-    let mut world = World::recorded(nemesis.config(seed)).unwrap();
-    for _ in 0..rounds {
-        nemesis.play_round(&mut world);
-    }
-    Nemesis::end_faults(&mut world);
-    world.run_until(Mono(world.now().0 + 1_000_000), u64::MAX);
+    let nemesis = Nemesis::new(seed, &Plan::default());
+    let mut world = World::recorded(nemesis.config()).unwrap();
+    nemesis.attack(&mut world, rounds);
     world
 }
 

@@ -10,6 +10,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
 use kv_sim::nemesis::{self, Nemesis};
+use kv_sim::trial::Plan;
 use kv_sim::{
     Action, ClientOperation, LinkConfig, NetworkConfig, OperationRecord, Run, SimConfig,
     TimedAction, Workload, World, share_link,
@@ -108,10 +109,10 @@ fn a_clone_takes_the_same_course_if_it_gets_the_same_actions() {
 fn an_interactive_run_can_be_replayed_from_its_share_link() {
     for seed in 0..20 {
         let mut rng = Rng::new(seed);
-        let mut nemesis = Nemesis::new(seed);
+        let mut nemesis = Nemesis::new(seed, &Plan::default());
         let (latency_min, latency_max) = (Micros(50), Micros(100));
         let config = NetworkConfig { latency_min, latency_max, ..NetworkConfig::default() };
-        let mut live = world(SimConfig { network: config, ..nemesis.config(seed) });
+        let mut live = world(SimConfig { network: config, ..nemesis.config() });
         for _ in 0..30 {
             for _ in 0..rng.below(200) {
                 live.step();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, value_parser};
 use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::model::time::Micros;
-use kv_sim::fault::{Fault, Faults};
+use kv_sim::Faults;
 use kv_sim::trial::{self, Plan};
 use kv_sim::{SimConfig, Workload};
 use serde_json::json;
@@ -198,7 +198,7 @@ fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
         ));
     }
     let changes_settings = args.settings_every.is_some()
-        || args.faults.is_none_or(|faults| faults.contains(Fault::Settings));
+        || args.faults.is_none_or(|faults| faults.contains("settings"));
     if args.moves && !changes_settings {
         return Err(Exit::misuse(
             "--moves has no effect unless settings change; add settings to --faults, or use --settings-every",

@@ -535,14 +535,15 @@ mod tests {
 
     use super::*;
     use crate::search::nemesis::Nemesis;
+    use crate::search::plan::Plan;
     use crate::testbed::action::{ClientOperation, StrongOperation};
 
     #[test]
     fn actions_of_the_nemesis_are_the_same_after_conversion_to_commands_and_back() {
         let mut kinds = alloc::collections::BTreeSet::new();
         for seed in 0..100 {
-            let mut nemesis = Nemesis::moving_partitions(seed, 5).with_causal(seed);
-            let config = nemesis.config(seed);
+            let mut nemesis = Nemesis::new(seed, &Plan { moves: true, ..Plan::default() });
+            let config = nemesis.config();
             let pairs = config.pairs();
             let pairs: Vec<_> = pairs.iter().filter_map(|pair| pair.split_once('=')).collect();
             assert_eq!(SimConfig::default().with_pairs(&pairs), Ok(config.clone()));

@@ -1,169 +1,169 @@
-//! The kinds of faults, so that users can choose which ones a search injects.
+//! The table of all faults: in which runs each occurs, how often, and how it is drawn, ended and counted.
+//!
+//! A new fault is a `Fault` in one of these modules, and a line in `FAULTS`.
 
-/// Declares an enum from a table of its variants and their names, so that a new kind is one line.
-macro_rules! named_kinds {
-    ($(#[$meta:meta])* pub enum $type:ident { $($(#[$doc:meta])* $kind:ident = $name:literal,)* }) => {
-        $(#[$meta])*
-        pub enum $type { $($(#[$doc])* $kind,)* }
+mod data_loss;
+mod disk;
+mod machine;
+mod network;
+mod operator;
+mod rollback;
 
-        impl $type {
-            /// All kinds, in the order in which they are listed for users.
-            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$kind),*];
+use alloc::vec::Vec;
 
-            /// The name that users see.
-            #[must_use]
-            pub fn name(self) -> &'static str {
-                match self { $(Self::$kind => $name,)* }
-            }
-        }
+use kv_core::collections::Map;
+use kv_core::model::id::Incarnation;
+use kv_core::model::time::Micros;
+use kv_core::rng::Rng;
+pub(super) use operator::change_settings;
+
+pub use crate::search::plan::KINDS;
+use crate::search::shape::Shape;
+use crate::testbed::action::Action;
+use crate::world::World;
+
+/// Faults are ended from the last to the first, so that nodes restart when everything else works.
+pub(super) const FAULTS: &[Fault] = &[
+    machine::CRASH,
+    network::CUT,
+    network::BAD_NETWORK,
+    disk::SHORTAGE,
+    disk::SLOW,
+    operator::SETTINGS,
+    machine::PAUSE,
+    network::BAD_LINK,
+    network::SINGLE_MESSAGE,
+    disk::FAILED_SYNC,
+    machine::WRONG_CLOCK,
+    operator::REMOVAL,
+    data_loss::WIPE,
+    data_loss::DAMAGED_TABLE,
+    rollback::ROLLBACK,
+    operator::RESHARDING,
+    machine::PLANNED_STOP,
+    machine::LOST_ZONE,
+    disk::HUNG,
+    network::CONGESTION,
+];
+
+pub(super) struct Fault {
+    /// One of [`KINDS`].
+    pub(super) kind: &'static str,
+    pub(super) occurs_in: fn(&Shape) -> bool,
+    pub(super) draws: &'static [(Chance, Draw)],
+    /// The actions that end the fault on a node. The world refuses them if there is nothing to end.
+    pub(super) end: Option<End>,
+    /// Its rows in reports.
+    counts: &'static [(&'static str, Count)],
+}
+
+/// How often something is drawn.
+#[derive(Clone, Copy)]
+pub(super) enum Chance {
+    /// Each round has one main draw. This is the weight in it.
+    Weight(u64),
+    /// The same for a repair. It stays if its kind is left out, because other faults may need it.
+    Repair(u64),
+    /// Before the main draw, in one of this many rounds.
+    OneIn(u64),
+}
+
+/// Chooses actions; none if the fault would be unsafe now. The world refuses those that are not possible.
+pub(super) type Draw = fn(&mut Round<'_>) -> Vec<Action>;
+type End = fn(&World, u16) -> Vec<Action>;
+type Count = fn(&World) -> u64;
+
+/// What a [`Draw`] works with.
+pub(super) struct Round<'a> {
+    pub(super) world: &'a World,
+    pub(super) shape: &'a Shape,
+    pub(super) rng: &'a mut Rng,
+    pub(super) memory: &'a mut Memory,
+    /// A random node.
+    pub(super) node: u16,
+    /// A second one, which may be the same.
+    pub(super) other: u16,
+}
+
+/// What faults remember between rounds, to stay within what a cluster can survive.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// The node whose tables are damaged, once there is one.
+    damaged_node: Option<u16>,
+    /// The incarnation that each node had when it last lost its disk.
+    wiped: Map<u16, Incarnation>,
+    /// For how long nothing more may happen.
+    pub(super) calm: Option<Micros>,
+}
+
+impl Round<'_> {
+    fn on_all_nodes(&self, action: fn(u16) -> Action) -> Vec<Action> {
+        (0..self.world.nodes()).map(action).collect()
+    }
+
+    fn end_everywhere(&self, end: End) -> Vec<Action> {
+        (0..self.world.nodes()).flat_map(|node| end(self.world, node)).collect()
+    }
+}
+
+/// The names under which reports count faults, in their order.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    FAULTS.iter().flat_map(|fault| fault.counts).map(|(name, _)| *name)
+}
+
+/// How often each fault has occurred so far.
+pub(super) fn count(world: &World) -> Map<&'static str, u64> {
+    let counts = FAULTS.iter().flat_map(|fault| fault.counts);
+    counts.map(|(name, count)| (*name, count(world))).collect()
+}
+
+/// A [`Count`] of the actions that match a pattern.
+macro_rules! actions {
+    ($($pattern:tt)+) => {
+        |world| world.actions().iter().filter(|it| matches!(it.action, $($pattern)+)).count() as u64
     };
 }
+use actions;
 
-pub mod count;
-
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-use core::str::FromStr;
-
-use crate::testbed::action::Action;
-
-named_kinds! {
-    /// A kind of fault that a search can include or leave out.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Fault {
-        /// Nodes lose power and restart.
-        Crash = "crash",
-        /// Processes stop for a while.
-        Pause = "pause",
-        /// Nodes lose their disks.
-        Wipe = "wipe",
-        /// Links are cut, or the network is partitioned.
-        Cut = "cut",
-        /// Messages are lost, delayed, duplicated or reordered, on some links or on all.
-        Loss = "loss",
-        /// Disks are full or slow, create no files, fail to sync, flip bits, or read from the wrong place.
-        Disk = "disk",
-        /// Clocks run too fast or too slow, or jump.
-        Drift = "drift",
-        /// An operator changes settings.
-        Settings = "settings",
-        /// Members are removed from the cluster and replaced by new ones.
-        Members = "members",
-        /// Folders or files return to earlier images, or files lose their ends.
-        Rollback = "rollback",
-    }
-}
-
-impl Fault {
-    /// The kind of fault that an action injects; `None` for repairs and requests of clients.
-    #[must_use]
-    pub fn of(action: &Action) -> Option<Self> {
-        match action {
-            Action::Crash { .. } | Action::Stop { .. } => Some(Self::Crash),
-            Action::Pause { .. } => Some(Self::Pause),
-            Action::Wipe { .. } => Some(Self::Wipe),
-            Action::Cut { .. } | Action::Partition { .. } => Some(Self::Cut),
-            Action::Network(_)
-            | Action::Link { own: Some(_), .. }
-            | Action::Bandwidth { per_second: 1.., .. }
-            | Action::Lose { .. }
-            | Action::Delay { .. }
-            | Action::Reschedule { .. } => Some(Self::Loss),
-            Action::Fill { .. }
-            | Action::Exhaust { .. }
-            | Action::Slow { .. }
-            | Action::Flip { .. }
-            | Action::FailSync { .. }
-            | Action::Misread { .. } => Some(Self::Disk),
-            Action::Drift { .. } | Action::Jump { .. } => Some(Self::Drift),
-            Action::TakeImage { .. } | Action::Revert { .. } | Action::Shorten { .. } => {
-                Some(Self::Rollback)
-            }
-            Action::Set { .. } => Some(Self::Settings),
-            Action::Remove { .. } | Action::Reshard { .. } | Action::AddReplica { .. } => {
-                Some(Self::Members)
-            }
-            Action::Restart { .. }
-            | Action::Resume { .. }
-            | Action::Reconnect { .. }
-            | Action::Heal
-            | Action::Link { own: None, .. }
-            | Action::Free { .. }
-            | Action::Workload(_)
-            | Action::CausalShare(_)
-            | Action::Vary
-            | Action::Add
-            | Action::Arrange(_)
-            | Action::MixedClients(_)
-            | Action::WorstCrashes
-            | Action::Bandwidth { per_second: 0, .. }
-            | Action::Client { .. } => None,
-        }
-    }
-}
-
-/// A set of kinds of faults. Its text form is a list of names, separated by commas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Faults(u16);
-
-impl Faults {
-    /// All kinds of faults.
-    pub const ALL: Self = Self(u16::MAX);
-
-    /// Whether the set includes this kind.
-    #[must_use]
-    pub fn contains(self, fault: Fault) -> bool {
-        self.0 >> (fault as u16) & 1 == 1
-    }
-
-    /// The same set without this kind.
-    #[must_use]
-    pub fn without(self, fault: Fault) -> Self {
-        Self(self.0 & !(1 << (fault as u16)))
-    }
-
-    /// Whether an action is allowed: it injects a fault of this set, or none.
-    #[must_use]
-    pub fn allow(self, action: &Action) -> bool {
-        Fault::of(action).is_none_or(|fault| self.contains(fault))
-    }
-}
-
-impl FromIterator<Fault> for Faults {
-    fn from_iter<T: IntoIterator<Item = Fault>>(faults: T) -> Self {
-        Self(faults.into_iter().fold(0, |all, fault| all | 1 << (fault as u16)))
-    }
-}
-
-impl FromStr for Faults {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let kind = |name: &str| {
-            let found = Fault::ALL.into_iter().find(|fault| fault.name() == name);
-            found.ok_or_else(|| {
-                let known: Vec<&str> = Fault::ALL.iter().map(|fault| fault.name()).collect();
-                format!("{name:?} is not a kind of fault; the kinds are {}", known.join(", "))
-            })
-        };
-        text.split(',').map(|name| kind(name.trim())).collect()
-    }
+/// Whether an action was carried out, and its repair has not followed yet.
+fn is_unrepaired(world: &World, fault: &Action, repair: &Action) -> bool {
+    let mut actions = world.actions().iter().map(|timed| &timed.action);
+    actions.rfind(|action| [fault, repair].contains(action)) == Some(fault)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::SimConfig;
 
     #[test]
-    fn an_unknown_kind_is_refused_with_a_list_of_all_kinds() {
-        let faults: Faults = "crash, wipe".parse().unwrap();
-        let chosen = Fault::ALL.into_iter().filter(|fault| faults.contains(*fault));
-        assert_eq!(chosen.collect::<Vec<_>>(), [Fault::Crash, Fault::Wipe]);
-        assert!(Fault::ALL.into_iter().all(|fault| Faults::ALL.contains(fault)));
-        for wrong in ["", "crash,", "flood", "20"] {
-            let error = wrong.parse::<Faults>().unwrap_err();
-            assert!(error.contains("the kinds are crash, pause, wipe, cut, loss, disk"), "{error}");
+    fn the_table_has_exactly_the_kinds_that_users_can_choose() {
+        assert!(FAULTS.iter().all(|fault| KINDS.contains(&fault.kind)));
+        assert!(KINDS.iter().all(|kind| FAULTS.iter().any(|fault| fault.kind == *kind)));
+    }
+
+    #[test]
+    fn each_fault_is_counted_by_its_effect() {
+        let config = SimConfig::default().with_pairs(&[("lose", "0.001")]).unwrap();
+        let mut world = World::new(config).unwrap();
+        let script = "cut n1 n2; cut n2 n1; reconnect n2 n1; heal; cut n2 n1; network lose=0.1; network lose=0;
+            link n1 n2 latency=90ms; link n1 n2 latency=10ms; unlink n1 n2; crash n1; restart n1";
+        for line in script.split(';') {
+            world.act(Action::parse(&world, line).unwrap()).unwrap();
         }
+        let damage = world.disk(0).unwrap().crash_damage();
+        let mut expected: Map<_, _> = names().map(|name| (name, 0)).collect();
+        assert_eq!(expected.len(), names().count(), "a name is used twice");
+        expected.extend([
+            ("crash", 1),
+            ("torn write, by a crash", damage.torn),
+            ("lost unsynced write, by a crash", damage.lost),
+            ("restart", 1),
+            ("cut, one way", 2),
+            ("cut, both ways", 1),
+            ("network: loss", 2),
+            ("slow link", 1),
+        ]);
+        assert_eq!(count(&world), expected);
     }
 }

@@ -17,9 +17,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
-use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::storage::disk::memory::MemoryDisk;
 
 use crate::check::answers::ANSWER_LIMIT;
 use crate::check::end_state;
@@ -27,9 +25,9 @@ use crate::check::findings::Findings;
 use crate::checker::{Guarantee, Property, Verdict, Violation};
 use crate::clients::history::History;
 use crate::clients::operations::OperationRecord;
-use crate::search::fault::count::{self, Kind};
-use crate::search::fault::{Fault, Faults};
+use crate::search::fault;
 use crate::search::nemesis::Nemesis;
+pub use crate::search::plan::{Plan, Requirements};
 use crate::testbed::action::{ACTIONS_MAX, Action, Run, TimedAction};
 use crate::testbed::config::{ActionRefused, SimConfig};
 use crate::world::World;
@@ -64,68 +62,10 @@ pub struct Report {
     pub operations: u64,
     /// The operations of the generated clients, as actions.
     pub(crate) generated: Vec<TimedAction>,
-    /// How often each kind of fault occurred in the first phase. Kinds that did not occur have 0.
-    pub faults: Map<Kind, u64>,
+    /// How often each fault occurred in the first phase. Those that did not occur have 0.
+    pub faults: Map<&'static str, u64>,
     /// How many requests of each kind the mixed clients sent with success. Empty if the run had none of them.
     pub requests: Map<&'static str, u64>,
-}
-
-/// The guarantees that a run must keep.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Requirements {
-    /// The consistency guarantees that the history is checked against.
-    pub properties: Vec<Property>,
-    /// Whether to run the second phase. It checks that the cluster recovers, that every request is answered
-    /// in time, and that the state of all nodes is consistent.
-    pub recovers: bool,
-}
-
-impl Default for Requirements {
-    fn default() -> Self {
-        Self { properties: Property::ALL.to_vec(), recovers: true }
-    }
-}
-
-/// How to attack a cluster, and what to check. The nemesis chooses every value that is `None`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
-    /// The number of rounds: how many times the nemesis injects or repairs faults. It stops early if the run
-    /// would have too many actions.
-    pub rounds: u32,
-    /// The kinds of faults to use.
-    pub faults: Faults,
-    /// The number of nodes; `None` draws it from the seed.
-    pub nodes: Option<u16>,
-    /// The number of client operations per second; `None` uses the nemesis's choice.
-    pub per_second: Option<u32>,
-    /// Whether to change the number of replicas during the run, which moves partitions.
-    pub moves: bool,
-    /// Whether the seed also chooses zones, weights and lower limits, and the run has mixed clients and further faults.
-    pub varied: bool,
-    /// How often to change a setting between the rounds; `None` changes settings only in rounds.
-    pub settings_every: Option<Micros>,
-    /// Settings that stay fixed for the whole run; `None` draws them from the seed and lets them change.
-    pub settings: Option<Vec<(Setting, u64)>>,
-    /// The guarantees to check.
-    pub requirements: Requirements,
-}
-
-impl Default for Plan {
-    fn default() -> Self {
-        let requirements = Requirements::default();
-        let (rounds, faults, settings) = (60, Faults::ALL, None);
-        Self {
-            rounds,
-            faults,
-            nodes: None,
-            per_second: None,
-            moves: false,
-            varied: false,
-            settings_every: None,
-            settings,
-            requirements,
-        }
-    }
 }
 
 /// How long the cluster may take to recover after all faults have ended.
@@ -133,8 +73,6 @@ const RECOVERY: Micros = Micros::from_millis(8_000);
 /// How often new operations are copied to the history. The world drops old ones, so this must be short enough
 /// to miss none.
 const HISTORY_INTERVAL: Micros = Micros::from_millis(50);
-/// The largest number of replicas while partitions move.
-const REPLICAS_MAX: u64 = 5;
 
 /// Attacks a cluster with the faults that follow from this seed, and checks it.
 ///
@@ -142,29 +80,8 @@ const REPLICAS_MAX: u64 = 5;
 ///
 /// If the trial has missed an operation, which would be a bug in the trial itself.
 pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
-    let mut nemesis = match plan.moves {
-        true => Nemesis::moving_partitions(seed, REPLICAS_MAX),
-        false => Nemesis::new(seed),
-    };
-    let faults = match plan.settings {
-        Some(_) => plan.faults.without(Fault::Settings),
-        None => plan.faults,
-    };
-    nemesis = nemesis.with_faults(faults);
-    if plan.requirements.properties.contains(&Property::Causal) {
-        nemesis = nemesis.with_causal(seed);
-    }
-    if plan.varied {
-        nemesis = nemesis.with_incidents(seed);
-    }
-    let mut config = nemesis.config(seed);
-    config.nodes = plan.nodes.unwrap_or(config.nodes);
-    config.workload.per_second = plan.per_second.unwrap_or(config.workload.per_second);
-    if let Some(settings) = &plan.settings {
-        config.settings = settings.clone();
-        config.workload.quorum = 0;
-    }
-    let mut trial = Trial::begin(config, &plan.requirements)?;
+    let mut nemesis = Nemesis::new(seed, plan);
+    let mut trial = Trial::begin(nemesis.config(), &plan.requirements)?;
     if plan.varied {
         trial.act(Action::Vary);
         trial.act(Action::MixedClients(true));
@@ -178,7 +95,7 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
         let round = nemesis.next_round(trial.world.now());
         while let Some(at) = changes.next_if(|at| *at < round) {
             trial.pass_until(at);
-            trial.act(nemesis.change_setting(trial.world.nodes()));
+            nemesis.change_setting(&mut trial.world);
         }
         trial.pass_until(round);
         nemesis.act_now(&mut trial.world);
@@ -269,15 +186,7 @@ impl Trial {
     }
 
     fn finish(mut self) -> Report {
-        let schedule = Schedule {
-            config: self.world.config().clone(),
-            actions: self.world.actions().to_vec(),
-            until: self.world.now(),
-        };
-        let disks = (0..self.world.nodes()).filter_map(|node| self.world.disk(node));
-        let mut faults =
-            count::of(&schedule.config, &schedule.actions, disks.map(MemoryDisk::crash_damage));
-        faults.extend(count::in_world(&self.world));
+        let (schedule, faults) = (Schedule::of(&self.world.run()), fault::count(&self.world));
         if self.requirements.recovers {
             self.recover();
         } else {

@@ -103,16 +103,12 @@ pub(crate) enum RandomSource {
     Link(u16, u16),
     /// The operations of a generated client.
     Client(u16),
-    /// The faults that the nemesis chooses.
+    /// The shape of a trial, and the faults that the nemesis chooses.
     Nemesis,
-    /// The changes of shards that the nemesis chooses.
-    Sharding,
     /// The shape of the cluster in a drill, and what the drill does to it.
     Drill,
     /// The zones, weights and limits of the nodes.
     Shape,
-    /// The further faults that the nemesis chooses for a varied cluster.
-    Incidents,
     /// The requests of the mixed clients.
     Mixed,
 }
@@ -126,10 +122,8 @@ impl RandomSource {
             Self::Link(from, to) => (3, from, to),
             Self::Client(client) => (4, client, 0),
             Self::Nemesis => (5, 0, 0),
-            Self::Sharding => (6, 0, 0),
             Self::Drill => (7, 0, 0),
             Self::Shape => (8, 0, 0),
-            Self::Incidents => (9, 0, 0),
             Self::Mixed => (10, 0, 0),
         };
         Rng::stream(seed, kind << 32 | u64::from(first) << 16 | u64::from(second))

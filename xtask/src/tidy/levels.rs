@@ -62,7 +62,10 @@ const SIM: [(&str, &[Level]); 3] = [
         ],
     ),
     ("crate::record", &[Independent(&["command", "share_link", "transcript"])]),
-    ("crate::search", &[Ordered(&["fault", "nemesis", "trial", "shrink", "scenario", "drill"])]),
+    (
+        "crate::search",
+        &[Ordered(&["plan", "shape", "fault", "nemesis", "trial", "shrink", "scenario", "drill"])],
+    ),
 ];
 
 /// The modules of kv-native that are divided into levels, each with its children from the bottom up.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::HumanCount;
 use kv_core::model::time::Micros;
-use kv_sim::fault::count::Kind;
+use kv_sim::fault;
 use kv_sim::trial::Report;
 use serde_json::{Map, Value, json};
 
@@ -20,7 +20,7 @@ pub(super) struct Totals {
     operations: u64,
     simulated: Micros,
     /// For each kind of fault, how often it happened and in how many runs.
-    faults: BTreeMap<Kind, (u64, u64)>,
+    faults: BTreeMap<&'static str, (u64, u64)>,
     /// The same for each kind of request of the mixed clients, if it succeeded.
     requests: BTreeMap<&'static str, (u64, u64)>,
     /// The violation found in each failed run, by seed.
@@ -37,7 +37,7 @@ impl Totals {
         self.operations += report.operations;
         self.simulated = Micros(self.simulated.0 + report.run.until.0);
         for (kind, times) in &report.faults {
-            let (all, runs) = self.faults.entry(*kind).or_default();
+            let (all, runs) = self.faults.entry(kind).or_default();
             (*all, *runs) = (*all + times, *runs + u64::from(*times > 0));
         }
         for (kind, times) in &report.requests {
@@ -90,9 +90,9 @@ impl Totals {
             self.simulated.0 / 3_600_000_000,
         );
         text.push_str("| fault | times | in runs |\n| --- | ---: | ---: |\n");
-        for kind in Kind::ALL {
-            let (times, runs) = self.faults.get(&kind).copied().unwrap_or_default();
-            let (kind, times, runs) = (kind.name(), HumanCount(times), HumanCount(runs));
+        for kind in fault::names() {
+            let (times, runs) = self.faults.get(kind).copied().unwrap_or_default();
+            let (times, runs) = (HumanCount(times), HumanCount(runs));
             let _ = writeln!(text, "| {kind} | {times} | {runs} |");
         }
         if !self.requests.is_empty() {
@@ -123,7 +123,7 @@ impl Totals {
             runs.iter().map(|(seed, reason)| json!({ "seed": seed, "reason": reason })).collect()
         };
         let faults = self.faults.iter().map(|(kind, (times, runs))| {
-            (kind.name().to_owned(), json!({ "times": times, "runs": runs }))
+            (kind.to_string(), json!({ "times": times, "runs": runs }))
         });
         json!({
             "type": "summary",

@@ -15,7 +15,7 @@ use crate::check::answers::ANSWER_LIMIT;
 use crate::check::end_state;
 use crate::checker::Guarantee;
 use crate::clients::operations::OperationRecord;
-use crate::search::nemesis::Nemesis;
+use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation, StrongOperation};
 
 /// How many writes and reads each node gets.
@@ -34,7 +34,7 @@ impl Trial {
         let is_full =
             |node: &u16| self.world.disk(*node).is_some_and(|disk| disk.capacity().is_some());
         let Some(full) = (0..self.world.nodes()).find(is_full) else { return };
-        Nemesis::end_faults_except(&mut self.world, Some(full));
+        nemesis::end_faults(&mut self.world, Some(full));
         // Moving a shard's leadership may take most of the short request timeout that applies during an
         // attack.
         self.pass(Micros(RECOVERY.0 / 2));

@@ -13,7 +13,7 @@ use super::{HISTORY_INTERVAL, RECOVERY, Trial};
 use crate::check::answers::{self, ANSWER_LIMIT};
 use crate::check::{causal, end_state, expiry, last_write, receipts};
 use crate::checker::{Guarantee, Property, Violation};
-use crate::search::nemesis::Nemesis;
+use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation};
 use crate::testbed::config::Workload;
 
@@ -32,13 +32,13 @@ const WAITS: u32 = 20;
 impl Trial {
     pub(super) fn recover(&mut self) {
         self.serve_with_full_disk();
-        Nemesis::end_faults(&mut self.world);
+        nemesis::end_faults(&mut self.world, None);
         let deadline = self.world.now() + RECOVERY;
         self.continue_mixed_load();
         let mut recovered = self.recovers_by(deadline);
         // A removal may have waited for a new member, so there can be another node to readmit afterwards.
         for _ in 0..self.world.nodes() {
-            if !Nemesis::readmit(&mut self.world) {
+            if !nemesis::readmit(&mut self.world) {
                 break;
             }
             recovered = self.recovers_by(self.world.now() + RECOVERY);

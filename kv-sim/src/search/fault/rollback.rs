@@ -3,7 +3,7 @@
 //! A cluster promises to survive that only if the folder itself shows the loss, or a member that the node reaches when
 //! it starts. So an attack stays within this limit. A drill goes beyond it.
 
-use alloc::vec::Vec;
+use alloc::{vec, vec::Vec};
 
 use kv_core::model::id::{FileKind, Replica};
 use kv_core::model::message::folder::Past;
@@ -12,7 +12,11 @@ use kv_core::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::{Store, StoreOptions};
 
-use super::incidents::UNLIMITED;
+use super::Chance::OneIn;
+use super::data_loss::give_up_disk;
+use super::network::UNLIMITED;
+use super::{Fault, Round, actions};
+use crate::search::shape::DiskDamage;
 use crate::testbed::action::Action;
 use crate::testbed::config::NetworkConfig;
 use crate::world::World;
@@ -20,16 +24,33 @@ use crate::world::World;
 /// How long a member may need to send its first message on a new link.
 const PROMPTLY: Micros = Micros::from_millis(60);
 
-/// A fault with the restart of its node.
-pub(super) struct Rollback {
-    pub(super) actions: Vec<Action>,
-    /// Whether the node must become a new incarnation.
-    pub(super) is_outdated: bool,
+/// How long nothing more happens, so that a node which has gone back in time hears of that.
+const CALM: Micros = Micros::from_millis(300);
+
+pub(super) const ROLLBACK: Fault = Fault {
+    kind: "rollback",
+    occurs_in: |shape| shape.is_varied && shape.disk_damage == DiskDamage::Loss,
+    draws: &[(OneIn(1), take_image_or_roll_back)],
+    end: None,
+    counts: &[
+        ("folder returned to an earlier image", actions!(Action::Revert { file: None, .. })),
+        ("file returned to an earlier image", actions!(Action::Revert { file: Some(_), .. })),
+        ("file cut short", actions!(Action::Shorten { zeros: false, .. })),
+        ("end of a file zeroed", actions!(Action::Shorten { zeros: true, .. })),
+    ],
+};
+
+fn take_image_or_roll_back(round: &mut Round<'_>) -> Vec<Action> {
+    if !round.world.has_image(round.node) || round.rng.below(8) == 0 {
+        return vec![Action::TakeImage { node: round.node }];
+    }
+    if round.rng.below(3) == 0 { roll_back(round).unwrap_or_default() } else { Vec::new() }
 }
 
-/// Draws a fault for a running node. Returns `None` if nobody could know of it.
-pub(super) fn draw(rng: &mut Rng, world: &World, node: u16) -> Option<Rollback> {
-    let fault = fault(rng, world, node)?;
+/// Draws a fault for a running node, with its restart. Returns `None` if nobody could know of it.
+fn roll_back(round: &mut Round<'_>) -> Option<Vec<Action>> {
+    let (world, node) = (round.world, round.node);
+    let fault = fault(round.rng, world, node)?;
     let mut after = world.clone();
     after.act(fault.clone()).ok()?;
     let mut is_outdated =
@@ -46,8 +67,12 @@ pub(super) fn draw(rng: &mut Rng, world: &World, node: u16) -> Option<Rollback> 
             actions.extend([Action::Network(NetworkConfig::default()), link, UNLIMITED]);
         }
     }
+    if is_outdated {
+        give_up_disk(round)?; // The node must become a new incarnation.
+    }
+    round.memory.calm = Some(CALM);
     actions.extend([fault, Action::Restart { node }]);
-    Some(Rollback { actions, is_outdated })
+    Some(actions)
 }
 
 fn fault(rng: &mut Rng, world: &World, node: u16) -> Option<Action> {

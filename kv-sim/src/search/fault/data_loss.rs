@@ -1,0 +1,150 @@
+//! Lost disks and damaged tables, and the conditions under which a cluster must survive them.
+//!
+//! Left out: what the protocol is not meant to survive, which is damage to a second disk before the first one
+//! is restored.
+
+use alloc::{vec, vec::Vec};
+
+use kv_core::model::id::{FileKind, NodeId, ShardId};
+use kv_core::model::ring::layout::Layout;
+use kv_core::node::NodeView;
+use kv_core::raft::{GroupView, RaftRole};
+use kv_core::storage::disk::Disk;
+
+use super::Chance::Weight;
+use super::{Fault, Round, actions};
+use crate::search::shape::{DiskDamage, REPLICAS};
+use crate::testbed::action::Action;
+use crate::world::World;
+
+/// How many bits of a table are flipped at once.
+const BITS: usize = 6;
+
+pub(super) const WIPE: Fault = Fault {
+    kind: "wipe",
+    occurs_in: |shape| shape.disk_damage == DiskDamage::Loss,
+    draws: &[(Weight(5), |round| wipe(round).unwrap_or_default())],
+    end: None,
+    counts: &[("wipe", actions!(Action::Wipe { .. }))],
+};
+
+/// Wipes the disk of a node. Sometimes an operator then considers the machine lost, and removes it by force.
+fn wipe(round: &mut Round<'_>) -> Option<Vec<Action>> {
+    let (node, by) = (round.node, round.other);
+    let removes = round.rng.below(3) == 0 && by != node && round.shape.faults.contains("members");
+    give_up_disk(round)?;
+    let removal = removes.then_some(Action::Remove { node, by, force: true });
+    Some([Action::Wipe { node }].into_iter().chain(removal).collect())
+}
+
+/// Remembers that the node's disk is lost; `None` unless every other disk is complete. An acknowledged value may be
+/// on only two disks, and most voters must keep theirs.
+pub(super) fn give_up_disk(round: &mut Round<'_>) -> Option<()> {
+    let (world, node) = (round.world, round.node);
+    let founder = world.view(0)?;
+    let layout = founder.layout.as_ref().filter(|layout| layout.moving.is_none())?;
+    let filled = |index: u16| {
+        let member = layout.members.get(&world.node_id(index))?;
+        let known = round.memory.wiped.get(&index);
+        Some(known.is_none_or(|wiped| member.incarnation != *wiped))
+    };
+    let is_complete = (0..world.nodes()).all(|index| filled(index) == Some(true));
+    let mine = layout.members.get(&world.node_id(node))?.incarnation;
+    if !is_complete || !groups_survive_loss(world, &founder, layout, node) {
+        return None;
+    }
+    round.memory.wiped.insert(node, mine);
+    Some(())
+}
+
+pub(super) const DAMAGED_TABLE: Fault = Fault {
+    kind: "disk",
+    occurs_in: |shape| shape.disk_damage == DiskDamage::Tables,
+    draws: &[(Weight(5), |round| damage_table(round).unwrap_or_default())],
+    end: None,
+    counts: &[
+        ("flipped bit", actions!(Action::Flip { .. })),
+        ("misdirected read", actions!(Action::Misread { .. })),
+    ],
+};
+
+/// Flips some bits of a table, cuts it short, or misdirects its next read. This always happens on the same node,
+/// and only after all nodes have joined. A single flipped bit may cost the whole disk, if the node needs
+/// it to start.
+fn damage_table(round: &mut Round<'_>) -> Option<Vec<Action>> {
+    let Round { world, shape, rng, memory, node, .. } = round;
+    let (place, misreads) = (rng.any(), rng.below(3) == 0);
+    let bits: [(u64, u8); BITS] = core::array::from_fn(|_| (rng.any(), rng.below(8) as u8));
+    let founder = world.view(0)?;
+    let layout = founder.layout.as_ref().filter(|layout| layout.moving.is_none())?;
+    let is_complete = layout.members.len() == usize::from(world.nodes());
+    let node = memory.damaged_node.unwrap_or(*node);
+    if !is_complete || u64::from(world.nodes()) < REPLICAS {
+        return None;
+    }
+    let disk = world.disk(node)?;
+    let mut tables = disk.list().ok()?;
+    tables.retain(|file| file.kind() == Some(FileKind::Table));
+    let file = *tables.get(place.checked_rem(tables.len() as u64)? as usize)?;
+    let length = disk.len(file).ok().filter(|length| *length > 0)?;
+    let all_placed = layout.shards.iter().all(|shard| shard.settled);
+    let may_be_lost = all_placed
+        && layout.replicas > 2
+        && voters_stay(&founder, layout)
+        && !is_sole_voter(&founder, world.node_id(node));
+    if !misreads && !may_be_lost {
+        return None;
+    }
+    memory.damaged_node = Some(node);
+    let may_shorten = shape.is_varied && shape.faults.contains("rollback");
+    Some(if misreads {
+        vec![Action::Misread { node }]
+    } else if may_shorten && rng.below(4) == 0 {
+        let (offset, zeros) = (bits[0].0 % length, rng.below(2) == 0);
+        vec![Action::Shorten { node, file, offset, zeros }, Action::Restart { node }]
+    } else {
+        let flip = |(at, bit)| Action::Flip { node, file, offset: at % length, bit };
+        bits.map(flip).into()
+    })
+}
+
+/// Whether no Raft group is changing its voters, and all voters are members, as the founder sees it.
+fn voters_stay(founder: &NodeView, layout: &Layout) -> bool {
+    founder.groups.iter().all(|group| {
+        let mut voters = group.membership.voters.iter();
+        !group.membership.is_joint()
+            && group.membership_at <= group.commit
+            && voters.all(|voter| layout.is_member(voter.node, voter.incarnation))
+    })
+}
+
+/// Whether a node is the only voter of a Raft group, as the founder is at first.
+fn is_sole_voter(founder: &NodeView, node: NodeId) -> bool {
+    founder
+        .groups
+        .iter()
+        .any(|group| group.membership.voters.iter().map(|voter| voter.node).eq([node]))
+}
+
+/// Whether all Raft groups survive the loss of a node's disk.
+fn groups_survive_loss(world: &World, founder: &NodeView, layout: &Layout, node: u16) -> bool {
+    let mut shards = (0..layout.shards.len() as u32).map(ShardId);
+    voters_stay(founder, layout)
+        && !is_sole_voter(founder, world.node_id(node))
+        && shards.all(|shard| survives_loss(world, layout, shard, node))
+}
+
+/// Whether a shard survives the loss of a node's disk. Its voters must be those of the layout, and a majority
+/// of them must keep their disks.
+fn survives_loss(world: &World, layout: &Layout, shard: ShardId, node: u16) -> bool {
+    let views = (0..world.nodes()).filter_map(|index| world.view(index));
+    let groups = views.flat_map(|view| view.groups).filter(|group| group.group == shard.group());
+    let settled = |group: &GroupView| {
+        !group.membership.is_joint()
+            && group.membership_at <= group.commit
+            && group.membership.voters == layout.replicas_of(shard)
+    };
+    let mut leaders = groups.filter(|group| group.role == RaftRole::Leader);
+    let holds = layout.holders(shard).any(|holder| holder == world.node_id(node));
+    leaders.any(|leader| settled(&leader)) && (!holds || layout.holders(shard).count() > 2)
+}

@@ -1,0 +1,155 @@
+//! Faults of the network: cuts, partitions, latency, loss and limited bandwidth.
+
+use alloc::{vec, vec::Vec};
+
+use kv_core::collections::Set;
+use kv_core::model::time::Micros;
+use kv_core::rng::Ratio;
+
+use super::Chance::{OneIn, Repair, Weight};
+use super::{Fault, Round, actions};
+use crate::search::shape::draw_network;
+use crate::testbed::action::Action;
+use crate::testbed::config::{LinkConfig, NetworkConfig};
+use crate::world::World;
+
+pub(super) const CUT: Fault = Fault {
+    kind: "cut",
+    occurs_in: |_| true,
+    draws: &[
+        (Weight(2), |round| vec![Action::Cut { from: round.node, to: round.other }]),
+        (Repair(2), |round| vec![Action::Reconnect { from: round.node, to: round.other }]),
+        (Weight(1), partition),
+        (Repair(3), |_| vec![Action::Heal]),
+    ],
+    end: Some(|_, _| vec![Action::Heal]),
+    counts: &[
+        ("cut, one way", |world| cuts(world, false)),
+        ("cut, both ways", |world| cuts(world, true)),
+        ("partition by groups", actions!(Action::Partition { .. })),
+    ],
+};
+
+fn partition(round: &mut Round<'_>) -> Vec<Action> {
+    let groups = (0..round.world.nodes()).map(|_| round.rng.below(2) as u8).collect();
+    vec![Action::Partition { groups }]
+}
+
+/// Counts the cuts whose opposite direction was already cut, or the others.
+fn cuts(world: &World, both_ways: bool) -> u64 {
+    let (mut cuts, mut count) = (Set::new(), 0);
+    for timed in world.actions() {
+        match timed.action {
+            Action::Cut { from, to } => {
+                count += u64::from(cuts.contains(&(to, from)) == both_ways);
+                cuts.insert((from, to));
+            }
+            Action::Reconnect { from, to } => drop(cuts.remove(&(from, to))),
+            Action::Heal => cuts.clear(),
+            _ => {}
+        }
+    }
+    count
+}
+
+pub(super) const BAD_NETWORK: Fault = Fault {
+    kind: "loss",
+    occurs_in: |_| true,
+    draws: &[(Weight(2), |round| vec![Action::Network(draw_network(round.rng))])],
+    end: Some(|_, _| vec![Action::Network(NetworkConfig::default())]),
+    counts: &[
+        ("network: latency", |world| networks(world, has_unusual_latency)),
+        ("network: loss", |world| networks(world, |it| it.loss.numerator > 0)),
+        ("network: duplication", |world| networks(world, |it| it.duplication.numerator > 0)),
+        ("network: reordering", |world| networks(world, |it| it.reordering.numerator > 0)),
+    ],
+};
+
+/// Counts among all settings that the network has had, including the initial ones.
+fn networks(world: &World, counts: fn(&NetworkConfig) -> bool) -> u64 {
+    let later = world.actions().iter().filter_map(|timed| match timed.action {
+        Action::Network(network) => Some(network),
+        _ => None,
+    });
+    later.chain([world.config().network]).filter(counts).count() as u64
+}
+
+fn has_unusual_latency(network: &NetworkConfig) -> bool {
+    let range = |it: &NetworkConfig| it.latency_min..it.latency_max;
+    range(network) != range(&NetworkConfig::default()) || network.stragglers.numerator > 0
+}
+
+pub(super) const BAD_LINK: Fault = Fault {
+    kind: "loss",
+    occurs_in: |_| true,
+    draws: &[(Weight(1), change_link)],
+    end: Some(|world, from| {
+        (0..world.nodes()).map(|to| Action::Link { from, to, own: None }).collect()
+    }),
+    counts: &[
+        ("slow link", actions!(Action::Link { own: Some(own), .. } if is_slow(own))),
+        ("lossy link", actions!(Action::Link { own: Some(own), .. } if own.loss.numerator > 0)),
+    ],
+};
+
+/// Makes a link slow or lossy, or removes its own settings.
+fn change_link(round: &mut Round<'_>) -> Vec<Action> {
+    let latency_min = Micros(round.rng.between(0, 100_000));
+    let latency_max = Micros(latency_min.0 + round.rng.between(0, 100_000));
+    let loss = Ratio::per_mille(round.rng.below(500) as u32);
+    let own = (round.rng.below(3) > 0).then_some(LinkConfig { latency_min, latency_max, loss });
+    vec![Action::Link { from: round.node, to: round.other, own }]
+}
+
+fn is_slow(link: LinkConfig) -> bool {
+    link.latency_max > NetworkConfig::default().latency_max
+}
+
+pub(super) const SINGLE_MESSAGE: Fault = Fault {
+    kind: "loss",
+    occurs_in: |_| true,
+    draws: &[(Weight(1), |round| Vec::from_iter(drop_or_delay(round)))],
+    end: None,
+    counts: &[
+        ("message dropped", actions!(Action::Lose { .. })),
+        ("message delayed", actions!(Action::Delay { .. } | Action::Reschedule { .. })),
+    ],
+};
+
+fn drop_or_delay(Round { world, rng, .. }: &mut Round<'_>) -> Option<Action> {
+    let place = rng.below(world.in_flight().count() as u64);
+    let message = world.in_flight().nth(place as usize)?.number;
+    Some(match rng.below(2) {
+        0 => Action::Lose { message },
+        _ => Action::Delay { message, by: Micros(rng.between(1, 1_000_000)) },
+    })
+}
+
+pub(super) const CONGESTION: Fault = Fault {
+    kind: "loss",
+    occurs_in: |shape| shape.is_varied,
+    draws: &[
+        (OneIn(8), |_| vec![UNLIMITED]),
+        (OneIn(24), limit_bandwidth),
+        (OneIn(48), raise_latency),
+    ],
+    end: Some(|_, _| vec![UNLIMITED]),
+    counts: &[
+        ("limited bandwidth", actions!(Action::Bandwidth { per_second: 1.., .. })),
+        ("full queue of a link", |world| world.links().overflows),
+    ],
+};
+
+/// Removes the limit on bandwidth.
+pub(super) const UNLIMITED: Action = Action::Bandwidth { per_second: 0, queue: 0 };
+
+fn limit_bandwidth(round: &mut Round<'_>) -> Vec<Action> {
+    let per_second = 1 << round.rng.between(10, 18);
+    vec![Action::Bandwidth { per_second, queue: per_second / round.rng.between(1, 20) as u32 }]
+}
+
+fn raise_latency(round: &mut Round<'_>) -> Vec<Action> {
+    let latency_max = Micros::from_millis(round.rng.between(1, 300));
+    let latency_min = Micros(latency_max.0 / 2);
+    vec![Action::Network(NetworkConfig { latency_min, latency_max, ..round.world.network() })]
+}

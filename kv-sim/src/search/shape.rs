@@ -1,0 +1,112 @@
+//! The shape of a trial: what its plan and its seed decide before it begins.
+
+use alloc::vec;
+
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::rng::{Ratio, Rng};
+
+use crate::checker::Property;
+use crate::search::plan::{Faults, Plan};
+use crate::testbed::config::{NetworkConfig, SimConfig, Workload};
+
+/// The smallest number of replicas in a trial, which is also the default.
+pub(super) const REPLICAS: u64 = 3;
+
+/// The largest number of replicas while partitions move.
+const REPLICAS_MAX: u64 = 5;
+
+/// The cluster to attack, and which faults it must survive.
+pub(super) struct Shape {
+    pub(super) config: SimConfig,
+    pub(super) faults: Faults,
+    pub(super) disk_damage: DiskDamage,
+    pub(super) replicas_max: u64,
+    /// The smallest quorum in the settings with which reads still see earlier writes.
+    pub(super) quorum_min: u64,
+    /// See [`Plan::varied`].
+    pub(super) is_varied: bool,
+    pub(super) uses_causal: bool,
+}
+
+/// The permanent damage that disks may suffer. Each applies to a third of the runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum DiskDamage {
+    /// No permanent damage. Disks may still be slow or full, or fail to sync.
+    None,
+    /// Nodes lose their disks. In a varied cluster, disks also go back in time.
+    Loss,
+    /// The tables of one node are damaged. Runs that move partitions lose disks instead.
+    Tables,
+}
+
+impl Shape {
+    pub(super) fn draw(seed: u64, plan: &Plan, rng: &mut Rng) -> Self {
+        let clients_choose_quorums = rng.below(3) == 0 && plan.settings.is_none();
+        let tables = if plan.moves { DiskDamage::Loss } else { DiskDamage::Tables };
+        let disk_damage = one_of(rng, &[tables, DiskDamage::Loss, DiskDamage::None]);
+        let replicas_max = if plan.moves { REPLICAS_MAX } else { REPLICAS };
+        // Any two such quorums overlap, whatever the number of replicas is.
+        let majority = replicas_max / 2 + 1;
+        let nodes = one_of(rng, &[1, 2, 3, 3, 4, 5, 5, 6, 7]);
+        let (partitions, mut shards) = one_of(rng, &[(8, 1), (16, 2), (32, 2)]);
+        if plan.varied {
+            shards = rng.between(1, 4) as u32;
+        }
+        let network = Some(draw_network(rng)).filter(|_| plan.faults.contains("loss"));
+        let mut settings = vec![
+            (Setting::RequestTimeoutMs, 500),
+            (Setting::ReadQuorum, majority),
+            (Setting::WriteQuorum, majority),
+            (Setting::AntiEntropyIntervalMs, 500),
+        ];
+        if partitions == 8 {
+            // With these short timeouts, a new leader is elected before the requests of clients time out.
+            settings.extend([(Setting::ElectionTimeoutMs, 150), (Setting::RaftHeartbeatMs, 25)]);
+        }
+        // Tables can only be damaged once enough was written to create them.
+        let per_second = if disk_damage == DiskDamage::Tables { 240 } else { 80 };
+        let config = SimConfig {
+            seed,
+            nodes: plan.nodes.unwrap_or(nodes),
+            partitions,
+            shards,
+            network: network.unwrap_or_default(),
+            sync: Micros(rng.between(0, 20_000)),
+            settings: plan.settings.clone().unwrap_or(settings),
+            workload: Workload {
+                clients: rng.between(1, 20) as u16,
+                per_second: plan.per_second.unwrap_or(per_second),
+                // With many keys, some stay deleted until their tombstones are gone.
+                keys: one_of(rng, &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 80]),
+                writes: Ratio::per_mille(600),
+                quorum: if clients_choose_quorums { majority as u32 } else { 0 },
+                strong: Ratio::per_mille(400),
+            },
+        };
+        let keeps_settings = plan.settings.is_some();
+        Self {
+            config,
+            faults: if keeps_settings { plan.faults.without("settings") } else { plan.faults },
+            disk_damage,
+            replicas_max,
+            quorum_min: if clients_choose_quorums { 1 } else { majority },
+            is_varied: plan.varied,
+            uses_causal: plan.requirements.properties.contains(&Property::Causal),
+        }
+    }
+}
+
+pub(super) fn draw_network(rng: &mut Rng) -> NetworkConfig {
+    let latency_min = Micros(rng.between(0, 5_000));
+    let latency_max = Micros(latency_min.0 + rng.between(0, 30_000));
+    let loss = Ratio::per_mille(one_of(rng, &[0, 0, 10, 100, 300]));
+    let mut rare = || Ratio::per_mille(one_of(rng, &[0, 0, 0, 20, 200]));
+    let (stragglers, duplication, reordering) = (rare(), rare(), rare());
+    let straggle = rng.between(1, 10) as u32;
+    NetworkConfig { latency_min, latency_max, loss, stragglers, straggle, duplication, reordering }
+}
+
+pub(super) fn one_of<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[rng.below(choices.len() as u64) as usize]
+}
