@@ -179,19 +179,15 @@ impl Testbed {
                 }
             }
             Scheduled::Synced { node, upto } => {
-                let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
-                let result = machine.disk.sync_log(upto);
+                let result = self.machine_mut(node).disk.sync_log(upto);
                 self.deliver(node, Input::Synced { upto, result }, listener);
             }
             Scheduled::Job { node, id, job } => {
-                let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
-                let result = job.run(&mut machine.disk);
+                let result = job.run(&mut self.machine_mut(node).disk);
                 self.deliver(node, Input::JobDone { id, result }, listener);
             }
             Scheduled::Timer { node } => {
-                if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-                    machine.timer = None;
-                }
+                self.machine_mut(node).timer = None;
                 self.deliver(node, Input::Timer, listener);
             }
             Scheduled::Client { node, input } => self.deliver(node, *input, listener),

@@ -5,6 +5,7 @@
 
 mod inspect;
 mod perform;
+mod refusals;
 
 use core::ops::Deref;
 

@@ -6,7 +6,7 @@ use kv_core::model::limit::Scale;
 use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
-use kv_core::model::time::{Mono, Now};
+use kv_core::model::time::Now;
 use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::memory::MemoryDisk;

@@ -12,8 +12,8 @@ use kv_core::rng::{Ratio, Rng};
 use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::trial::Plan;
 use kv_sim::{
-    Action, ClientOperation, LinkConfig, NetworkConfig, OperationRecord, Run, SimConfig,
-    TimedAction, Workload, World, share_link,
+    Action, ClientOperation, NetworkConfig, OperationRecord, Run, SimConfig, TimedAction, Workload,
+    World, share_link,
 };
 
 const SECOND: u64 = 1_000_000;
@@ -25,6 +25,12 @@ fn busy(seed: u64) -> SimConfig {
 
 fn world(config: SimConfig) -> World {
     World::new(config).unwrap()
+}
+
+fn after_seconds(seconds: u64, config: SimConfig) -> World {
+    let mut world = world(config);
+    world.run_until(Mono(seconds * SECOND), u64::MAX);
+    world
 }
 
 fn get(node: u16, key: &'static str) -> Action {
@@ -92,8 +98,7 @@ fn a_run_is_the_same_at_once_in_slices_and_event_by_event() {
 
 #[test]
 fn a_clone_takes_the_same_course_if_it_gets_the_same_actions() {
-    let mut world = world(busy(2));
-    world.run_until(Mono(SECOND), u64::MAX);
+    let mut world = after_seconds(1, busy(2));
     let mut clone = world.clone();
     for world in [&mut world, &mut clone] {
         world.act(Action::Crash { node: 2 }).unwrap();
@@ -140,11 +145,9 @@ fn an_interactive_run_can_be_replayed_from_its_share_link() {
     }
 }
 
-/// They change only when the requests are sent, because a client waits for each answer.
 #[test]
 fn a_run_that_ends_between_two_events_can_be_replayed_in_slices() {
-    let mut recorded = world(busy(3));
-    recorded.run_until(Mono(1_000_000), u64::MAX);
+    let mut recorded = after_seconds(1, busy(3));
     recorded.act(Action::Crash { node: 1 }).unwrap();
     (0..777).for_each(|_| _ = recorded.step());
     let (run, mut replayed) = (recorded.run(), world(busy(3)));
@@ -154,8 +157,7 @@ fn a_run_that_ends_between_two_events_can_be_replayed_in_slices() {
 
 #[test]
 fn an_added_node_joins_and_no_request_fails() {
-    let mut world = world(busy(4));
-    world.run_until(Mono(5_000_000), u64::MAX);
+    let mut world = after_seconds(5, busy(4));
     let added = world.nodes();
     world.act(Action::Add).unwrap();
     world.run_until(Mono(10_000_000), u64::MAX);
@@ -178,12 +180,12 @@ fn looking_at_a_key_does_not_use_up_a_misread() {
     assert!(found.count() > 0 && world.disk(0).unwrap().will_misread());
 }
 
+/// They change only when the requests are sent, because a client waits for each answer.
 #[test]
 fn loss_and_latency_do_not_change_the_requests_of_clients() {
     let requests = |loss, latency_max| {
         let network = NetworkConfig { loss, latency_max, ..NetworkConfig::default() };
-        let mut world = world(SimConfig { network, ..busy(3) });
-        world.run_until(Mono(8 * SECOND), u64::MAX);
+        let world = after_seconds(8, SimConfig { network, ..busy(3) });
         let mut requests = vec![Vec::new(); 4];
         for record in world.operations() {
             let client = usize::from(record.client.unwrap());
@@ -206,8 +208,7 @@ fn loss_and_latency_do_not_change_the_requests_of_clients() {
 #[test]
 fn a_client_does_one_operation_at_a_time_and_writes_unique_values() {
     let workload = Workload { clients: 30, per_second: 500, ..Workload::default() };
-    let mut world = world(SimConfig { workload, ..busy(5) });
-    world.run_until(Mono(2 * SECOND), u64::MAX);
+    let mut world = after_seconds(2, SimConfig { workload, ..busy(5) });
     world.act(Action::Crash { node: 1 }).unwrap();
     world.run_until(Mono(3 * SECOND), u64::MAX);
     let (mut idle_from, mut written) = (vec![Some(Mono(0)); 30], BTreeSet::new());
@@ -224,8 +225,7 @@ fn a_client_does_one_operation_at_a_time_and_writes_unique_values() {
 
 #[test]
 fn only_requests_to_a_crashed_node_have_an_unknown_outcome() {
-    let mut world = world(SimConfig::default());
-    world.run_until(Mono(3 * SECOND), u64::MAX);
+    let mut world = after_seconds(3, SimConfig::default());
     world.act(get(0, "k")).unwrap();
     world.act(get(1, "k")).unwrap();
     world.act(Action::Crash { node: 1 }).unwrap();
@@ -245,8 +245,7 @@ fn only_requests_to_a_crashed_node_have_an_unknown_outcome() {
 fn a_run_begins_with_the_configured_settings() {
     let settings =
         vec![(Setting::Replicas, 5), (Setting::ReadQuorum, 1), (Setting::WriteQuorum, 5)];
-    let mut world = world(SimConfig { settings: settings.clone(), ..SimConfig::default() });
-    world.run_until(Mono(5 * SECOND), u64::MAX);
+    let world = after_seconds(5, SimConfig { settings: settings.clone(), ..SimConfig::default() });
     for index in 0..world.nodes() {
         let node = world.node(index).unwrap();
         for (setting, value) in &settings {
@@ -258,8 +257,7 @@ fn a_run_begins_with_the_configured_settings() {
 #[test]
 fn lost_messages_stay_listed_until_they_would_have_arrived() {
     let loss = Ratio::per_mille(1_000);
-    let mut world = world(SimConfig::default());
-    world.run_until(Mono(2 * SECOND), u64::MAX);
+    let mut world = after_seconds(2, SimConfig::default());
     world.act(Action::Network(NetworkConfig { loss, ..NetworkConfig::default() })).unwrap();
     let before: Vec<u64> = world.in_flight().map(|message| message.number).collect();
     let mut seen = 0;
@@ -278,8 +276,7 @@ fn lost_messages_stay_listed_until_they_would_have_arrived() {
 
 #[test]
 fn events_and_operations_are_numbered_without_gaps() {
-    let mut world = world(busy(4));
-    world.run_until(Mono(60 * SECOND), u64::MAX);
+    let world = after_seconds(60, busy(4));
     let first = world.trace_since(0).next().unwrap().index;
     assert!(first > 0 && world.trace_len() - first >= 10_000);
     assert!(world.trace_since(0).map(|entry| entry.index).eq(first..world.trace_len()));
@@ -295,67 +292,54 @@ fn events_and_operations_are_numbered_without_gaps() {
     );
 }
 
+/// Checks that a command is understood, but refused for this reason, and that it changes nothing.
+fn assert_refused(world: &mut World, command: &str, reason: &str) {
+    let before = (state(world), world.actions().len());
+    let refused = world.act(Action::parse(world, command).unwrap()).expect_err(command);
+    assert!(refused.0.contains(reason), "{command}: {refused}");
+    assert_eq!((state(world), world.actions().len()), before);
+}
+
 #[test]
 fn an_impossible_action_is_refused_with_a_reason_and_changes_nothing() {
-    let mut world = world(SimConfig { nodes: 3, ..SimConfig::default() });
-    world.run_until(Mono(2 * SECOND), u64::MAX);
+    let mut world = after_seconds(2, SimConfig { nodes: 3, ..SimConfig::default() });
     world.act(Action::Crash { node: 2 }).unwrap();
     world.act(Action::Cut { from: 0, to: 1 }).unwrap();
-    let before = (state(&world), world.actions().len());
-    let network = |min, max, loss| {
-        let (latency_min, latency_max) = (Micros(min), Micros(max));
-        let network = NetworkConfig { latency_min, latency_max, loss, ..NetworkConfig::default() };
-        Action::Network(network)
-    };
-    let workload = |clients, keys, writes| {
-        Action::Workload(Workload {
-            clients,
-            per_second: 1,
-            keys,
-            writes,
-            quorum: 0,
-            strong: Ratio::ZERO,
-        })
-    };
-    let set = |node, setting, value| Action::Set { node, changes: vec![(setting, value)] };
-    let flip = |file, offset, bit| Action::Flip { node: 0, file, offset, bit };
-    for (action, message) in [
-        (Action::Crash { node: 2 }, "n3 is already down"),
-        (Action::Restart { node: 0 }, "n1 is running"),
-        (Action::Crash { node: 3 }, "no node number 3"),
-        (Action::Cut { from: 1, to: 1 }, "no link to itself"),
-        (Action::Cut { from: 0, to: 1 }, "the link from n1 to n2 is already cut"),
-        (Action::Reconnect { from: 1, to: 0 }, "the link from n2 to n1 is not cut"),
-        (Action::Partition { groups: vec![0, 1] }, "3 nodes, not for 2"),
-        (network(9, 3, Ratio::ZERO), "shortest latency"),
-        (network(0, 90_000_000, Ratio::ZERO), "at most 60000 ms"),
-        (network(0, 1, Ratio { numerator: 2, denominator: 1 }), "share from 0 to 1"),
-        (workload(0, 1, Ratio::ZERO), "from 1 to 1000 clients"),
-        (workload(1_001, 1, Ratio::ZERO), "from 1 to 1000 clients"),
-        (workload(1, 0, Ratio::ZERO), "keys"),
-        (workload(1, 1, Ratio { numerator: 0, denominator: 0 }), "share from 0 to 1"),
-        (set(0, Setting::ReadQuorum, 4), "cannot exceed replicas"),
-        (set(2, Setting::ReadQuorum, 1), "n3 is down"),
-        (get(9, "k"), "no node number 9"),
-        (Action::Fill { node: 3, free: 0 }, "no node number 3"),
-        (Action::Slow { node: 0, wait: Micros(90_000_000) }, "at most 60000 ms"),
-        (flip(FileId::table(77), 0, 0), "no such file: table 77"),
-        (flip(FileId::log(1), 1 << 40, 0), "counted from 0"),
-        (flip(FileId::log(1), 0, 8), "no bit 8"),
+    let (table, log) = (FileId::table(77).0, FileId::log(1).0);
+    for (command, reason) in [
+        ("crash n3", "n3 is already down"),
+        ("restart n1", "n1 is running"),
+        ("crash n4", "no node number 3"),
+        ("cut n2 n2", "no link to itself"),
+        ("cut n1 n2", "the link from n1 to n2 is already cut"),
+        ("reconnect n2 n1", "the link from n2 to n1 is not cut"),
+        ("network latency=9ms..3ms", "shortest latency"),
+        ("network latency=0s..90s", "at most 60000 ms"),
+        ("network lose=2/1", "share from 0 to 1"),
+        ("workload clients=0", "from 1 to 1000 clients"),
+        ("workload clients=1001", "from 1 to 1000 clients"),
+        ("workload keys=0", "keys"),
+        ("workload writes=0/0", "share from 0 to 1"),
+        ("set n1 read_quorum=4", "cannot exceed replicas"),
+        ("set n3 read_quorum=1", "n3 is down"),
+        ("get n10 k", "no node number 9"),
+        ("fill n4 free=0", "no node number 3"),
+        ("slow n1 90s", "at most 60000 ms"),
+        (&format!("flip n1 file={table} offset=0 bit=0"), "no such file: table 77"),
+        (&format!("flip n1 file={log} offset=1000000000000 bit=0"), "counted from 0"),
+        (&format!("flip n1 file={log} offset=0 bit=8"), "no bit 8"),
     ] {
-        let refused = world.act(action.clone()).expect_err("the action is impossible");
-        assert!(refused.0.contains(message), "{action:?}: {refused}");
-        assert_eq!((state(&world), world.actions().len()), before);
+        assert_refused(&mut world, command, reason);
     }
+    let refused = world.act(Action::Partition { groups: vec![0, 1] }).unwrap_err();
+    assert!(refused.0.contains("3 nodes, not for 2"), "{refused}");
     world.act(Action::Partition { groups: vec![0, 0, 1] }).unwrap();
-    let refused = world.act(Action::Reconnect { from: 0, to: 2 }).unwrap_err();
-    assert!(refused.0.contains("heal the network"), "{refused}");
+    assert_refused(&mut world, "reconnect n1 n3", "heal the network");
 }
 
 #[test]
 fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
-    let mut world = world(SimConfig { nodes: 3, ..SimConfig::default() });
-    world.run_until(Mono(2 * SECOND), u64::MAX);
+    let mut world = after_seconds(2, SimConfig { nodes: 3, ..SimConfig::default() });
     world.act(Action::Crash { node: 2 }).unwrap();
     let under_way = loop {
         world.step();
@@ -363,57 +347,41 @@ fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
             break message.number;
         }
     };
-    let before = (state(&world), world.actions().len());
-    let link = |min, max, loss| {
-        let (latency_min, latency_max) = (Micros(min), Micros(max));
-        let link = LinkConfig { latency_min, latency_max, loss };
-        Action::Link { from: 0, to: 1, own: Some(link) }
-    };
-    let network = |straggle, duplication, reordering| {
-        let config = NetworkConfig { straggle, duplication, reordering, ..world.network() };
-        Action::Network(config)
-    };
-    let late = Micros(90_000_000);
-    let wrong = Ratio { numerator: 3, denominator: 2 };
-    for (action, message) in [
-        (Action::Pause { node: 2 }, "n3 is down"),
-        (Action::Resume { node: 0 }, "n1 is not suspended"),
-        (Action::Pause { node: 7 }, "no node number 7"),
-        (Action::Wipe { node: 3 }, "no node number 3"),
-        (link(9, 3, Ratio::ZERO), "shortest latency"),
-        (link(0, 1, wrong), "share from 0 to 1"),
-        (Action::Link { from: 1, to: 1, own: None }, "no link to itself"),
-        (Action::Link { from: 0, to: 1, own: None }, "already uses the settings of the network"),
-        (network(0, Ratio::ZERO, Ratio::ZERO), "1 to 1000 times longer"),
-        (network(1, wrong, Ratio::ZERO), "duplication must be a share"),
-        (network(1, Ratio::ZERO, wrong), "reordering must be a share"),
-        (Action::Lose { message: 1 }, "message 1 is not in flight"),
-        (Action::Delay { message: u64::MAX, by: Micros(1) }, "is not in flight"),
-        (Action::Reschedule { message: under_way, after: late }, "delayed by at most 60000 ms"),
-        (Action::Delay { message: under_way, by: late }, "delayed by at most 60000 ms"),
-        (Action::FailSync { node: 2 }, "n3 is down, so no sync can fail"),
-        (Action::Misread { node: 0 }, "n1 has no tables yet"),
-        (Action::Drift { node: 0, ppm: 100_001 }, "at most 100000 parts per million"),
-        (Action::Drift { node: 0, ppm: i32::MIN }, "at most 100000 parts per million"),
-        (Action::Jump { node: 0, by: 86_400_000_001 }, "at most a day off"),
-        (Action::Jump { node: 0, by: i64::MIN }, "at most a day off"),
+    for (command, reason) in [
+        ("pause n3", "n3 is down"),
+        ("resume n1", "n1 is not suspended"),
+        ("pause n8", "no node number 7"),
+        ("wipe n4", "no node number 3"),
+        ("link n1 n2 latency=9ms..3ms", "shortest latency"),
+        ("link n1 n2 lose=3/2", "share from 0 to 1"),
+        ("unlink n2 n2", "no link to itself"),
+        ("unlink n1 n2", "already uses the settings of the network"),
+        ("network times=0", "1 to 1000 times longer"),
+        ("network twice=3/2", "duplication must be a share"),
+        ("network overtake=3/2", "reordering must be a share"),
+        ("lose 1", "message 1 is not in flight"),
+        ("delay 18446744073709551615 by=1ms", "is not in flight"),
+        (&format!("reschedule {under_way} after=90s"), "delayed by at most 60000 ms"),
+        (&format!("delay {under_way} by=90s"), "delayed by at most 60000 ms"),
+        ("failsync n3", "n3 is down, so no sync can fail"),
+        ("misread n1", "n1 has no tables yet"),
+        ("drift n1 fast=100001", "at most 100000 parts per million"),
+        ("drift n1 fast=-2147483648", "at most 100000 parts per million"),
+        ("jump n1 ahead=86400.000001s", "at most a day off"),
     ] {
-        let refused = world.act(action.clone()).expect_err("the action is impossible");
-        assert!(refused.0.contains(message), "{action:?}: {refused}");
-        assert_eq!((state(&world), world.actions().len()), before);
+        assert_refused(&mut world, command, reason);
     }
+    let refused = world.act(Action::Jump { node: 0, by: i64::MIN }).unwrap_err();
+    assert!(refused.0.contains("at most a day off"), "{refused}");
     world.act(Action::Wipe { node: 2 }).unwrap();
-    let refused = world.act(Action::Wipe { node: 2 }).unwrap_err();
-    assert!(refused.0.contains("the disk of n3 is already empty"), "{refused}");
+    assert_refused(&mut world, "wipe n3", "the disk of n3 is already empty");
     world.act(Action::Pause { node: 0 }).unwrap();
-    let refused = world.act(Action::Pause { node: 0 }).unwrap_err();
-    assert!(refused.0.contains("n1 is already suspended"), "{refused}");
+    assert_refused(&mut world, "pause n1", "n1 is already suspended");
 }
 
 #[test]
 fn a_single_message_can_be_lost_or_delayed() {
-    let mut world = world(SimConfig { nodes: 3, ..SimConfig::default() });
-    world.run_until(Mono(3 * SECOND), u64::MAX);
+    let mut world = after_seconds(3, SimConfig { nodes: 3, ..SimConfig::default() });
     let put = Action::Client {
         client: None,
         node: 0,
@@ -445,8 +413,7 @@ fn a_single_message_can_be_lost_or_delayed() {
 #[test]
 fn messages_to_a_paused_node_stay_under_way_until_it_resumes_or_crashes() {
     for end in [Action::Resume { node: 1 }, Action::Crash { node: 1 }, Action::Wipe { node: 1 }] {
-        let mut world = world(busy(6));
-        world.run_until(Mono(3 * SECOND), u64::MAX);
+        let mut world = after_seconds(3, busy(6));
         world.act(Action::Pause { node: 1 }).unwrap();
         world.act(Action::Cut { from: 0, to: 1 }).unwrap();
         world.run_until(Mono(4 * SECOND), u64::MAX);
@@ -493,8 +460,7 @@ fn the_monotonic_clock_of_a_node_never_goes_back_even_after_a_restart() {
 fn a_fast_clock_makes_requests_time_out_early_and_a_slow_one_late() {
     let waited = |ppm| {
         let settings = vec![(Setting::RequestTimeoutMs, 500)];
-        let mut world = world(SimConfig { nodes: 3, settings, ..SimConfig::default() });
-        world.run_until(Mono(3 * SECOND), u64::MAX);
+        let mut world = after_seconds(3, SimConfig { nodes: 3, settings, ..SimConfig::default() });
         world.act(Action::Drift { node: 0, ppm }).unwrap();
         world.act(Action::Partition { groups: vec![0, 1, 1] }).unwrap();
         world.act(get(0, "k")).unwrap();

@@ -39,238 +39,96 @@ pub struct Run {
 
 /// A change to the simulated world. Nodes are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the variants explain their fields")]
 pub enum Action {
     /// A node loses power, possibly in the middle of a job. Its disk keeps a random part of the writes that
     /// were not synced.
-    Crash {
-        /// The node that crashes.
-        node: u16,
-    },
+    Crash { node: u16 },
     /// A crashed node starts again from its disk.
-    Restart {
-        /// The node that starts.
-        node: u16,
-    },
+    Restart { node: u16 },
     /// A node's process stops, as with `SIGSTOP`. Inputs wait for it, and its links stay open.
-    Pause {
-        /// The node that stops.
-        node: u16,
-    },
+    Pause { node: u16 },
     /// A paused node continues. It handles the inputs that have waited, and any missed deadlines late.
-    Resume {
-        /// The node that continues.
-        node: u16,
-    },
+    Resume { node: u16 },
     /// A node loses power and all data on its disk, and stays down. If it is started again, it keeps its name
     /// but is a new incarnation.
-    Wipe {
-        /// The node that is wiped.
-        node: u16,
-    },
+    Wipe { node: u16 },
     /// Messages from one node to another are lost from now on. The opposite direction is not affected.
-    Cut {
-        /// The index of the sending node, counted from 0.
-        from: u16,
-        /// The index of the receiving node, counted from 0.
-        to: u16,
-    },
+    Cut { from: u16, to: u16 },
     /// Ends a cut: messages from one node to another arrive again.
-    Reconnect {
-        /// The index of the sending node, counted from 0.
-        from: u16,
-        /// The index of the receiving node, counted from 0.
-        to: u16,
-    },
-    /// Splits the network into groups. Only nodes of the same group can reach each other.
-    Partition {
-        /// The group of each node, by the node's index.
-        groups: Vec<u8>,
-    },
+    Reconnect { from: u16, to: u16 },
+    /// Splits the network into groups. `groups` has that of each node; only nodes of the same group reach each other.
+    Partition { groups: Vec<u8> },
     /// Ends all cuts and partitions.
     Heal,
     /// Changes the settings of the network for messages sent from now on.
     Network(NetworkConfig),
     /// Gives one direction of a link its own settings, or removes them.
-    Link {
-        /// The index of the sending node, counted from 0.
-        from: u16,
-        /// The index of the receiving node, counted from 0.
-        to: u16,
-        /// The new settings; `None` returns to those of the network.
-        own: Option<LinkConfig>,
-    },
-    /// Drops one message that is under way.
-    Lose {
-        /// The number of the message ([`crate::InFlight::number`]).
-        message: u64,
-    },
+    Link { from: u16, to: u16, own: Option<LinkConfig> },
+    /// Drops one message that is under way, given by its [`crate::InFlight::number`].
+    Lose { message: u64 },
     /// Delays one message that is under way. Later messages may overtake it.
-    Delay {
-        /// The number of the message ([`crate::InFlight::number`]).
-        message: u64,
-        /// How much later it arrives.
-        by: Micros,
-    },
-    /// An operator changes settings of the cluster.
-    Set {
-        /// The node that receives the request.
-        node: u16,
-        /// The settings to change, with their new values.
-        changes: Vec<(Setting, u64)>,
-    },
-    /// Limits the free space of a node's disk, regardless of how much is stored there.
-    Fill {
-        /// The node whose disk fills up.
-        node: u16,
-        /// The number of bytes that can still be written.
-        free: u64,
-    },
+    Delay { message: u64, by: Micros },
+    /// An operator changes settings of the cluster through a node.
+    Set { node: u16, changes: Vec<(Setting, u64)> },
+    /// Limits the free space of a node's disk to `free` bytes, regardless of how much is stored there.
+    Fill { node: u16, free: u64 },
     /// Ends all shortages of a node's disk: it has room again, files can be created, and a pending failure of
     /// a sync or a read is cancelled.
-    Free {
-        /// The node whose disk is freed.
-        node: u16,
-    },
+    Free { node: u16 },
     /// Sets how long each sync and each job of a node takes.
-    Slow {
-        /// The node whose disk changes its speed.
-        node: u16,
-        /// The new duration.
-        wait: Micros,
-    },
-    /// Flips a bit of a file on a node's disk. The damage is durable.
-    Flip {
-        /// The node whose disk is damaged.
-        node: u16,
-        /// The damaged file.
-        file: FileId,
-        /// The position of the damaged byte, counted from 0.
-        offset: u64,
-        /// The bit within that byte, from 0 to 7.
-        bit: u8,
-    },
+    Slow { node: u16, wait: Micros },
+    /// Flips a bit of a file on a node's disk, durably. Bytes and their bits are counted from 0.
+    Flip { node: u16, file: FileId, offset: u64, bit: u8 },
     /// The next sync of a node fails, whether of its log or of a file that a job writes. The affected writes
     /// never become durable.
-    FailSync {
-        /// The node whose sync fails.
-        node: u16,
-    },
+    FailSync { node: u16 },
     /// The next time that a node reads a table, it gets bytes from the wrong place.
-    Misread {
-        /// The node that reads wrong bytes.
-        node: u16,
-    },
-    /// Changes the speed of a node's clocks.
-    Drift {
-        /// The node whose clocks drift.
-        node: u16,
-        /// The deviation in parts per million; negative if the clocks run slow.
-        ppm: i32,
-    },
-    /// Changes the wall-clock time of a node.
-    Jump {
-        /// The node whose clock jumps.
-        node: u16,
-        /// The change in microseconds; negative to go back.
-        by: i64,
-    },
+    Misread { node: u16 },
+    /// Changes the speed of a node's clocks by parts per million; negative to let them run slow.
+    Drift { node: u16, ppm: i32 },
+    /// Changes the wall-clock time of a node by microseconds; negative to go back.
+    Jump { node: u16, by: i64 },
     /// Changes what the generated clients do.
     Workload(Workload),
-    /// A client sends a request to a node.
-    Client {
-        /// The generated client that sends the request; `None` for a separate client.
-        client: Option<u16>,
-        /// The node that receives the request.
-        node: u16,
-        /// What the client asks for.
-        operation: ClientOperation,
-    },
-    /// An operator asks a node to remove another one from the cluster.
-    Remove {
-        /// The node to remove.
-        node: u16,
-        /// The node that receives the request.
-        by: u16,
-        /// Whether to remove the node at once, without moving its data to other members first.
-        force: bool,
-    },
+    /// A generated client sends a request to a node; with `None`, a separate client does.
+    Client { client: Option<u16>, node: u16, operation: ClientOperation },
+    /// An operator asks `by` to remove `node` from the cluster; with `force`, without moving its data first.
+    Remove { node: u16, by: u16, force: bool },
     /// A node cannot create any more files, as if its process had run out of file descriptors. [`Self::Free`]
     /// ends this.
-    Exhaust {
-        /// The node that can no longer create files.
-        node: u16,
-    },
+    Exhaust { node: u16 },
     /// Sets the share of the generated clients' operations that use the `causal` keyspace.
     CausalShare(Ratio),
-    /// An operator divides the `causal` keyspace anew.
-    Reshard {
-        /// The node that receives the request.
-        node: u16,
-        /// The new number of shards.
-        shards: u32,
-    },
-    /// An operator moves a node into a shard of the `causal` keyspace.
-    AddReplica {
-        /// The node to move.
-        node: u16,
-        /// The node that receives the request.
-        by: u16,
-        /// The number of the shard, counted from 0.
-        shard: u32,
-    },
+    /// An operator asks a node to divide the `causal` keyspace anew.
+    Reshard { node: u16, shards: u32 },
+    /// An operator asks `by` to move `node` into a shard of the `causal` keyspace, counted from 0.
+    AddReplica { node: u16, by: u16, shard: u32 },
     /// Restarts all nodes with zones, weights and lowered limits that follow from the seed. From then on, links that
     /// are not in use become dormant.
     Vary,
     /// Starts or stops further clients, which send batches, conditional writes, scans and watches.
     MixedClients(bool),
-    /// Limits the bandwidth of each direction of each link.
-    Bandwidth {
-        /// In bytes; 0 removes the limit.
-        per_second: u32,
-        /// How many bytes may wait. If there are more, the connection is closed and opened again.
-        queue: u32,
-    },
+    /// Limits the bandwidth of each direction of each link, in bytes; 0 removes the limit. If more than `queue` bytes
+    /// wait, the connection is closed and opened again.
+    Bandwidth { per_second: u32, queue: u32 },
     /// Tells a node that it is going to be stopped, so that it hands over its work. It runs until it crashes.
-    Stop {
-        /// The node.
-        node: u16,
-    },
+    Stop { node: u16 },
     /// A new machine starts, and its node joins the cluster. It gets the next free index.
     Add,
     /// Restarts a new cluster with the layout of a real one.
     Arrange(Box<Arrangement>),
-    /// Gives one message that is under way another time of arrival, which may also be earlier.
-    Reschedule {
-        /// The number of the message ([`crate::InFlight::number`]).
-        message: u64,
-        /// How long it takes from now.
-        after: Micros,
-    },
+    /// Lets one message that is under way arrive this long from now, which may be earlier or later.
+    Reschedule { message: u64, after: Micros },
     /// From now on, a crash loses all writes that were not synced, and not only a random part of them.
     WorstCrashes,
     /// Takes an image of a node's disk, like a snapshot of its machine. It replaces the previous image.
-    TakeImage {
-        /// The node, running or not.
-        node: u16,
-    },
-    /// A node loses power and stays down. Its disk returns to its image.
-    Revert {
-        /// The node whose disk goes back in time.
-        node: u16,
-        /// The only file that does; `None` for all.
-        file: Option<FileId>,
-    },
-    /// A node loses power and stays down. One of its files loses its end, although that was synced.
-    Shorten {
-        /// The node whose disk is damaged.
-        node: u16,
-        /// The damaged file.
-        file: FileId,
-        /// The position of the first lost byte.
-        offset: u64,
-        /// Whether the file keeps its length, with zeros from there on.
-        zeros: bool,
-    },
+    TakeImage { node: u16 },
+    /// A node loses power and stays down. Its disk returns to its image, or only one `file` does.
+    Revert { node: u16, file: Option<FileId> },
+    /// A node loses power and stays down. One of its files loses everything from `offset` on, although that was
+    /// synced. With `zeros`, it keeps its length.
+    Shorten { node: u16, file: FileId, offset: u64, zeros: bool },
 }
 
 /// What a client asks for in a simulated run.

@@ -12,9 +12,7 @@ use kv_core::model::ring::Placement;
 use kv_core::model::time::Mono;
 use kv_core::node::survivor::{RecoveryError, Survivor};
 use kv_core::rng::Rng;
-use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
-use serde::Serialize;
 
 use crate::testbed::arrangement::Arrangement;
 use crate::testbed::config::{ActionRefused, RandomSource, refuse};
@@ -26,6 +24,11 @@ use crate::testbed::{Listener, Testbed};
 impl Testbed {
     pub(crate) fn machines_mut(&mut self) -> &mut [Machine] {
         &mut self.machines
+    }
+
+    /// The machine must exist. Actions that name another one are refused before they get here.
+    pub(crate) fn machine_mut(&mut self, node: u16) -> &mut Machine {
+        &mut self.machines[usize::from(node)]
     }
 
     pub(crate) fn links_mut(&mut self) -> &mut Network {
@@ -41,10 +44,9 @@ impl Testbed {
         let listed = self.machines.iter().take(usize::from(self.founders.max(node + 1)));
         let names = listed.map(|machine| machine.name().into()).collect();
         let now = self.now;
-        self.mark(&(now, node, "start"));
-        if let Some(machine) = self.machines.get_mut(usize::from(node))
-            && machine.start(&self.config, names, machine.clocks.at(now))
-        {
+        self.hash.take(&(now, node, "start"));
+        let machine = &mut self.machines[usize::from(node)];
+        if machine.start(&self.config, names, machine.clocks.at(now)) {
             return self.renew(node, listener);
         }
         listener.started(node, self.node_id(node));
@@ -53,20 +55,19 @@ impl Testbed {
     }
 
     pub(crate) fn crash(&mut self, node: u16, listener: &mut dyn Listener) {
-        self.mark(&(self.now, node, "crash"));
+        self.hash.take(&(self.now, node, "crash"));
         let job = |event: &Scheduled| match event {
             Scheduled::Job { node: on, job, .. } if *on == node => Some(Job::clone(job)),
             _ => None,
         };
         let mut jobs: Vec<Job> = self.queue.entries().filter_map(job).collect();
         jobs.extend(self.abandon(node).iter().filter_map(job));
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            if self.has_worst_crashes {
-                machine.disk = machine.disk.durable();
-                jobs.clear();
-            }
-            machine.crash(jobs.iter());
+        let machine = &mut self.machines[usize::from(node)];
+        if self.has_worst_crashes {
+            machine.disk = machine.disk.durable();
+            jobs.clear();
         }
+        machine.crash(jobs.iter());
         self.queue.withdraw_all(|event| event.is_lost_in_crash(node));
         for other in (0..self.nodes()).filter(|other| *other != node) {
             self.network.abandon_if_dormant(self.now, node, other);
@@ -78,9 +79,7 @@ impl Testbed {
 
     /// Removes the events that have waited for a paused node, because it crashes. Returns them.
     fn abandon(&mut self, node: u16) -> Vec<Scheduled> {
-        let machine = self.machines.get_mut(usize::from(node));
-        let waiting =
-            machine.map_or_else(Vec::new, |machine| core::mem::take(&mut machine.waiting));
+        let waiting = core::mem::take(&mut self.machine_mut(node).waiting);
         for event in &waiting {
             if let Scheduled::Arrival { number, .. } = event {
                 drop(self.network.arrive(*number));
@@ -90,14 +89,12 @@ impl Testbed {
     }
 
     pub(crate) fn pause(&mut self, node: u16) {
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            machine.paused = true;
-        }
+        self.machine_mut(node).paused = true;
     }
 
     /// Handles everything that has arrived since the node was paused, in order.
     pub(crate) fn resume(&mut self, node: u16, listener: &mut dyn Listener) {
-        let Some(machine) = self.machines.get_mut(usize::from(node)) else { return };
+        let machine = self.machine_mut(node);
         machine.paused = false;
         for event in core::mem::take(&mut machine.waiting) {
             self.handle_event(event, listener);
@@ -165,16 +162,13 @@ impl Testbed {
         if self.is_up(node) {
             self.crash(node, listener);
         }
-        self.mark(&(self.now(), node, "wipe"));
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            machine.wipe();
-        }
+        self.hash.take(&(self.now, node, "wipe"));
+        self.machine_mut(node).wipe();
     }
 
     pub(crate) fn take_image(&mut self, node: u16) {
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            machine.image = Some(machine.disk.clone());
-        }
+        let machine = &mut self.machines[usize::from(node)];
+        machine.image = Some(machine.disk.clone());
     }
 
     pub(crate) fn revert(&mut self, node: u16, file: Option<FileId>, listener: &mut dyn Listener) {
@@ -206,9 +200,8 @@ impl Testbed {
 
     /// Returns the files that a stopped node has set aside to their place, as `kv recover` does.
     pub(crate) fn put_back(&mut self, node: u16) {
-        if let Some(machine) = self.machines.get_mut(usize::from(node))
-            && let Some(files) = machine.outdated.take()
-        {
+        let machine = &mut self.machines[usize::from(node)];
+        if let Some(files) = machine.outdated.take() {
             machine.disk = files;
         }
     }
@@ -222,28 +215,14 @@ impl Testbed {
         if self.is_up(node) {
             self.crash(node, listener);
         }
-        self.mark(&(self.now(), node, "lose data"));
+        self.hash.take(&(self.now, node, "lose data"));
         listener.loses_data(self, node);
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            lose(machine);
-        }
-    }
-
-    pub(crate) fn change_disk(&mut self, node: u16, change: impl FnOnce(&mut MemoryDisk)) {
-        self.change_machine(node, |machine| change(&mut machine.disk));
-    }
-
-    pub(crate) fn change_machine(&mut self, node: u16, change: impl FnOnce(&mut Machine)) {
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            change(machine);
-        }
+        lose(self.machine_mut(node));
     }
 
     pub(crate) fn drift(&mut self, node: u16, ppm: i32) {
-        let now = self.now();
-        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
-            machine.clocks.run(now, ppm);
-        }
+        let now = self.now;
+        self.machine_mut(node).clocks.run(now, ppm);
         // The node's next deadline is now at another simulated time.
         self.set_timer(node);
     }
@@ -253,7 +232,7 @@ impl Testbed {
         self.queue.withdraw_all(
             |event| matches!(event, Scheduled::Arrival { number, .. } if *number == message),
         );
-        let flight = self.network.find(self.now(), message);
+        let flight = self.network.find(self.now, message);
         let Ok(to) = flight.map(|flight| flight.to) else { return };
         if let Some(at) = self.network.reschedule(message, change) {
             self.queue.enter(at, Scheduled::Arrival { to, number: message });
@@ -298,10 +277,5 @@ impl Testbed {
                 self.queue.enter(at, Scheduled::Notice(notice));
             }
         }
-    }
-
-    /// Adds something to the hash that is not an input of a node.
-    fn mark(&mut self, what: &impl Serialize) {
-        self.hash.take(what);
     }
 }

@@ -1,0 +1,127 @@
+//! Decides whether an action is possible, and says why not.
+
+use alloc::format;
+use alloc::string::ToString;
+
+use kv_core::model::id::FileId;
+use kv_core::storage::disk::Disk;
+
+use crate::testbed::action::{ACTIONS_MAX, Action};
+use crate::testbed::clock::Clocks;
+use crate::testbed::config::{
+    ActionRefused, SimConfig, check_delay, check_disk_delay, check_ratio, refuse,
+};
+use crate::testbed::{Testbed, machine::Machine};
+
+/// Checks the conditions of an action, if it has any.
+pub(super) fn check(testbed: &Testbed, action: &Action) -> Result<(), ActionRefused> {
+    if testbed.actions().len() as u64 >= ACTIONS_MAX {
+        return refuse(format!("a run can have at most {ACTIONS_MAX} actions; start a new one"));
+    }
+    let (now, nodes) = (testbed.now(), testbed.nodes());
+    match action {
+        Action::Cut { from, to }
+        | Action::Reconnect { from, to }
+        | Action::Link { from, to, .. } => check_link(testbed, *from, *to, action),
+        Action::Partition { groups } if groups.len() != usize::from(nodes) => refuse(format!(
+            "a partition must name a group for each of the {nodes} nodes, not for {}",
+            groups.len()
+        )),
+        Action::Add => SimConfig { nodes: nodes + 1, ..SimConfig::default() }.check(),
+        Action::Network(network) => network.check(),
+        Action::Lose { message } => testbed.links().find(now, *message).map(drop),
+        Action::Delay { message, by } | Action::Reschedule { message, after: by } => {
+            testbed.links().find(now, *message).and_then(|_| check_delay(*by))
+        }
+        Action::Workload(workload) => workload.check(),
+        Action::CausalShare(share) => check_ratio("causal", *share),
+        _ => action.node().map_or(Ok(()), |node| check_node(testbed, node, action)),
+    }
+}
+
+fn check_node(testbed: &Testbed, node: u16, action: &Action) -> Result<(), ActionRefused> {
+    let target = machine(testbed, node)?;
+    let (name, is_up, is_paused) = (target.name(), testbed.is_up(node), testbed.is_paused(node));
+    let is_too_far =
+        |by| target.clocks.ahead().saturating_add(by).saturating_abs() > Clocks::AHEAD_MAX;
+    refuse(match *action {
+        Action::Crash { .. } | Action::Stop { .. } if !is_up => format!("{name} is already down"),
+        Action::Stop { .. } if is_paused => format!("{name} is suspended; resume it first"),
+        Action::Restart { .. } if is_up => format!("{name} is running; crash it first"),
+        Action::Pause { .. } if is_paused => format!("{name} is already suspended"),
+        Action::Pause { .. } if !is_up => {
+            format!("{name} is down; only running nodes can be suspended")
+        }
+        Action::Resume { .. } if !is_paused => format!("{name} is not suspended"),
+        Action::Wipe { .. } if target.disk.list().is_ok_and(|files| files.is_empty()) => {
+            format!("the disk of {name} is already empty")
+        }
+        Action::Revert { .. } if !testbed.has_image(node) => {
+            format!("there is no image of the disk of {name}")
+        }
+        Action::FailSync { .. } if !is_up => format!("{name} is down, so no sync can fail"),
+        Action::Misread { .. } if !target.disk.has_tables() => {
+            format!("{name} has no tables yet; write more data first")
+        }
+        Action::Drift { ppm, .. } if ppm.saturating_abs() > Clocks::DRIFT_MAX => {
+            format!("a clock can drift by at most {} parts per million", Clocks::DRIFT_MAX)
+        }
+        Action::Jump { by, .. } if is_too_far(by) => {
+            format!("the clock of {name} can be at most a day off")
+        }
+        Action::Reshard { node: by, .. }
+        | Action::Remove { by, .. }
+        | Action::AddReplica { by, .. }
+            if !testbed.is_up(by) =>
+        {
+            format!("{} is down; ask a running node", machine(testbed, by)?.name())
+        }
+        Action::Set { ref changes, .. } => {
+            match target.node().map(|it| it.settings().with(changes)) {
+                None => format!("{name} is down; change settings on a running node"),
+                Some(Err(error)) => error.to_string(),
+                Some(Ok(_)) => return Ok(()),
+            }
+        }
+        Action::Slow { wait, .. } => return check_disk_delay(wait),
+        Action::Flip { file, offset, bit, .. } => return check_bit(target, file, offset, bit),
+        Action::Shorten { file, offset, .. } => return check_bit(target, file, offset, 0),
+        _ => return Ok(()),
+    })
+}
+
+fn check_link(testbed: &Testbed, from: u16, to: u16, action: &Action) -> Result<(), ActionRefused> {
+    let (source, target) = (machine(testbed, from)?.name(), machine(testbed, to)?.name());
+    let link = format!("the link from {source} to {target}");
+    refuse(match action {
+        _ if from == to => format!("{source} has no link to itself"),
+        Action::Cut { .. } if testbed.is_cut(from, to) => format!("{link} is already cut"),
+        Action::Reconnect { .. } if !testbed.is_cut(from, to) => format!("{link} is not cut"),
+        Action::Reconnect { .. } if testbed.links().is_partitioned(from, to) => {
+            format!("a partition separates {source} and {target}; heal the network instead")
+        }
+        Action::Link { own: None, .. } if testbed.link_config(from, to).is_none() => {
+            format!("{link} already uses the settings of the network")
+        }
+        Action::Link { own: Some(own), .. } => return own.check(),
+        _ => return Ok(()),
+    })
+}
+
+fn check_bit(machine: &Machine, file: FileId, offset: u64, bit: u8) -> Result<(), ActionRefused> {
+    let name = machine.name();
+    match machine.disk.len(file) {
+        Ok(length) if offset < length && bit < 8 => Ok(()),
+        Ok(length) => refuse(format!(
+            "{file} of {name} has no bit {bit} in byte {offset}: it has {length} bytes of 8 bits, both counted from 0"
+        )),
+        Err(_) => refuse(format!("{name} has no such file: {file}")),
+    }
+}
+
+fn machine(testbed: &Testbed, node: u16) -> Result<&Machine, ActionRefused> {
+    testbed.machines().get(usize::from(node)).ok_or_else(|| {
+        let last = testbed.nodes() - 1;
+        ActionRefused(format!("there is no node number {node}; the numbers go from 0 to {last}"))
+    })
+}
