@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use kv_sim::share_link;
-use kv_sim::trial::{self, Plan, Requirements, Schedule};
+use kv_sim::trial::{self, Plan, Schedule};
 
 #[test]
 fn runs_that_once_failed_have_no_violation() {
@@ -20,7 +20,7 @@ fn runs_that_once_failed_have_no_violation() {
         let text = fs::read_to_string(&path).unwrap();
         let line = text.lines().find(|line| !line.starts_with("# ")).unwrap();
         let run = share_link::decode(line).unwrap_or_else(|error| panic!("{name}: {error}")).run;
-        let report = trial::of_schedule(&Schedule::of(&run), &Requirements::default()).unwrap();
+        let report = trial::with_full_waits(&Schedule::of(&run)).unwrap();
         assert_eq!(report.violation, None, "{name}");
         assert!(report.operations > 0 && !report.schedule.actions.is_empty(), "{name}");
         count += 1;

@@ -70,6 +70,10 @@ pub struct Report {
 
 /// How long the cluster may take to recover after all faults have ended.
 const RECOVERY: Micros = Micros::from_millis(8_000);
+/// With one of this many seeds, no wait of the second phase ends early. Some bugs show only long after a recovery.
+const FULL_WAITS_EVERY: u64 = 8;
+/// How often a wait looks whether it can end.
+const LOOK_INTERVAL: Micros = Micros::from_millis(250);
 /// How often new operations are copied to the history. The world drops old ones, so this must be short enough
 /// to miss none.
 const HISTORY_INTERVAL: Micros = Micros::from_millis(50);
@@ -112,14 +116,14 @@ pub fn of_schedule(
     schedule: &Schedule,
     requirements: &Requirements,
 ) -> Result<Report, ActionRefused> {
-    let mut trial = Trial::begin(schedule.config.clone(), requirements)?;
-    for TimedAction { at, action } in &schedule.actions {
-        trial.pass_until(*at);
-        // A shrunk schedule may contain a repair without its fault, which the world refuses.
-        trial.act(action.clone());
-    }
-    trial.pass_until(schedule.until);
-    Ok(trial.finish())
+    Ok(Trial::begin(schedule.config.clone(), requirements)?.play(schedule))
+}
+
+/// Like [`of_schedule`] with all requirements, but no wait ends early, whatever the seed is.
+#[doc(hidden)]
+pub fn with_full_waits(schedule: &Schedule) -> Result<Report, ActionRefused> {
+    let trial = Trial::begin(schedule.config.clone(), &Requirements::default())?;
+    Ok(Trial { waits_in_full: true, ..trial }.play(schedule))
 }
 
 impl Schedule {
@@ -136,16 +140,28 @@ struct Trial {
     history: History,
     requirements: Requirements,
     findings: Findings,
+    waits_in_full: bool,
 }
 
 impl Trial {
     fn begin(config: SimConfig, requirements: &Requirements) -> Result<Self, ActionRefused> {
+        let waits_in_full = config.seed.is_multiple_of(FULL_WAITS_EVERY);
         let mut world = World::new(config)?;
         if requirements.recovers {
             world.check_durability();
         }
         let (history, requirements) = (History::default(), requirements.clone());
-        Ok(Self { world, history, requirements, findings: Findings::default() })
+        Ok(Self { world, history, requirements, findings: Findings::default(), waits_in_full })
+    }
+
+    fn play(mut self, schedule: &Schedule) -> Report {
+        for TimedAction { at, action } in &schedule.actions {
+            self.pass_until(*at);
+            // A shrunk schedule may contain a repair without its fault, which the world refuses.
+            self.act(action.clone());
+        }
+        self.pass_until(schedule.until);
+        self.finish()
     }
 
     fn follow(&mut self) {
@@ -177,6 +193,16 @@ impl Trial {
 
     fn pass(&mut self, span: Micros) {
         self.pass_until(self.world.now() + span);
+    }
+
+    /// Lets time pass, but stops early once a condition holds at two looks in a row. Returns whether it did.
+    fn pass_at_most(&mut self, span: Micros, is_done: fn(&Self) -> bool) -> bool {
+        let (deadline, mut looks) = (self.world.now() + span, 0);
+        while self.world.now() < deadline && looks < 2 {
+            self.pass_until(deadline.min(self.world.now() + LOOK_INTERVAL));
+            looks = if !self.waits_in_full && is_done(self) { looks + 1 } else { 0 };
+        }
+        looks == 2
     }
 
     /// Records a violation, unless there already is one.

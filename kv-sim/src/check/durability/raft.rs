@@ -100,10 +100,11 @@ impl Sent {
             }
             RaftBody::VoteReply { granted: true } => voted(receiver),
             RaftBody::AppendReply(Appended::UpTo(index)) => {
-                let sent = self.entries.get(&(sender, *group, *term, *index));
-                let same = sent
-                    .is_none_or(|term| stored.has_entry(EntryId { term: *term, index: *index }));
-                *term < durable || (*term == durable && stored.reaches(*index) && same)
+                let is_stored = || match self.entries.get(&(sender, *group, *term, *index)) {
+                    Some(&term) => stored.has_entry(EntryId { term, index: *index }),
+                    None => stored.reaches(*index),
+                };
+                *term < durable || (*term == durable && is_stored())
             }
             _ => *term <= durable,
         }

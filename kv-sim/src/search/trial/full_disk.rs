@@ -37,7 +37,7 @@ impl Trial {
         nemesis::end_faults(&mut self.world, Some(full));
         // Moving a shard's leadership may take most of the short request timeout that applies during an
         // attack.
-        self.pass(Micros(RECOVERY.0 / 2));
+        self.pass_at_most(Micros(RECOVERY.0 / 2), Self::is_healthy);
         // Any of the nodes may still be joining.
         for node in 0..self.world.nodes() {
             self.act(Action::Set {
@@ -61,7 +61,7 @@ impl Trial {
                     self.act(Action::Client { client: None, node, operation });
                 }
             }
-            self.pass(ANSWER_LIMIT);
+            self.pass_at_most(ANSWER_LIMIT, Self::has_all_answers);
         }
         // A member that is leaving has handed over its shards, so it is not a replica any more.
         let layout = self.world.view(full).and_then(|view| view.layout);

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::model::Keyspace;
+use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::{Micros, Mono};
 
 use super::{HISTORY_INTERVAL, RECOVERY, Trial};
@@ -23,7 +24,7 @@ const GRACE: Micros = Micros::from_millis(500);
 /// How long a healthy replica may take for a request. A write takes much longer than this to become stable.
 const PROMPTLY: Micros = Micros::from_millis(100);
 
-/// For how long the load continues after all faults have ended.
+/// For how long the load continues after all faults have ended, at most.
 const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
 
 /// How often the watches get more time to catch up.
@@ -82,21 +83,57 @@ impl Trial {
     /// The mixed clients keep the cluster busy while it recovers.
     fn continue_mixed_load(&mut self) {
         if self.world.clients().mixed().is_some() {
-            self.pass(LOAD_DURING_RECOVERY);
+            self.pass_at_most(LOAD_DURING_RECOVERY, Self::is_healthy);
             self.act(Action::MixedClients(false));
         }
     }
 
-    /// Runs until a deadline, and checks that the cluster is healthy. A healthy cluster may be handing a shard over to
+    /// Checks that the cluster is healthy by a deadline. A healthy cluster may be handing a shard over to
     /// its preferred leader just then, so it also counts if it is healthy a moment before and a moment after.
     fn recovers_by(&mut self, deadline: Mono) -> Result<(), String> {
-        self.pass_until(Mono(deadline.0 - GRACE.0));
+        if self.pass_at_most(deadline - (self.world.now() + GRACE), Self::is_at_rest) {
+            return Ok(());
+        }
         let earlier = end_state::healthy(&self.world);
         self.pass_until(deadline);
         if earlier.is_ok() && end_state::healthy(&self.world).is_err() {
             self.pass(GRACE);
         }
         end_state::healthy(&self.world)
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        let is_ready = |node| self.world.node(node).is_some_and(|it| it.readiness().is_ok());
+        (0..self.world.nodes()).all(is_ready) && end_state::healthy(&self.world).is_ok()
+    }
+
+    pub(super) fn has_all_answers(&self) -> bool {
+        self.history.records().all(|record| record.outcome.is_some())
+    }
+
+    /// Whether the cluster is healthy and has converged, and nothing from the attack is left that could change that.
+    fn is_at_rest(&self) -> bool {
+        let world = &self.world;
+        let all_stay = |layout: &Layout| layout.staying().count() == layout.members.len();
+        // Only time reveals damage that no read has met.
+        !end_state::is_damaged(world)
+            && self.is_healthy()
+            && self.has_all_answers()
+            && world.layout().is_some_and(|layout| layout.is_settled() && all_stay(layout))
+            && world.in_flight().all(|message| message.arrives <= message.sent + PROMPTLY)
+            && (0..world.nodes())
+                .filter_map(|node| world.node(node))
+                .all(|it| it.hints().is_empty())
+            && end_state::equal(world, &self.eventual_keys()).is_ok()
+            && causal::check(world, &self.history).is_none()
+    }
+
+    fn eventual_keys(&self) -> Vec<Bytes> {
+        let mut keys = self.history.keys(Keyspace::Eventual);
+        keys.extend(
+            self.world.clients().mixed().into_iter().flat_map(|mixed| mixed.eventual_keys()),
+        );
+        keys
     }
 
     /// Waits until the queues of all nodes are empty. No client is active, so anything that stays is a leak.
@@ -117,10 +154,7 @@ impl Trial {
     /// Waits until all owners of each key hold the same values, although nobody reads the keys.
     fn converge(&mut self) {
         const TIMES: u64 = 40;
-        let mut keys = self.history.keys(Keyspace::Eventual);
-        keys.extend(
-            self.world.clients().mixed().into_iter().flat_map(|mixed| mixed.eventual_keys()),
-        );
+        let keys = self.eventual_keys();
         if end_state::is_damaged(&self.world) {
             return; // Partitions with unreadable keys are compared when these have been restored.
         }
