@@ -15,7 +15,7 @@ use crate::check::answers::ANSWER_LIMIT;
 use crate::check::end_state;
 use crate::checker::Guarantee;
 use crate::clients::operations::OperationRecord;
-use crate::search::nemesis::Nemesis;
+use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation, StrongOperation};
 
 /// How many writes and reads each node gets.
@@ -34,10 +34,10 @@ impl Trial {
         let is_full =
             |node: &u16| self.world.disk(*node).is_some_and(|disk| disk.capacity().is_some());
         let Some(full) = (0..self.world.nodes()).find(is_full) else { return };
-        Nemesis::end_faults_except(&mut self.world, Some(full));
+        nemesis::end_faults(&mut self.world, Some(full));
         // Moving a shard's leadership may take most of the short request timeout that applies during an
         // attack.
-        self.pass(Micros(RECOVERY.0 / 2));
+        self.pass_at_most(Micros(RECOVERY.0 / 2), Self::is_healthy);
         // Any of the nodes may still be joining.
         for node in 0..self.world.nodes() {
             self.act(Action::Set {
@@ -61,7 +61,7 @@ impl Trial {
                     self.act(Action::Client { client: None, node, operation });
                 }
             }
-            self.pass(ANSWER_LIMIT);
+            self.pass_at_most(ANSWER_LIMIT, Self::has_all_answers);
         }
         // A member that is leaving has handed over its shards, so it is not a replica any more.
         let layout = self.world.view(full).and_then(|view| view.layout);
