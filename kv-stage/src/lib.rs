@@ -16,29 +16,20 @@
 
 #![forbid(unsafe_code)]
 
-pub mod challenge;
-pub mod details;
-pub mod diagram;
-pub mod lesson;
 pub mod scene;
 
-mod command;
-mod condition;
-mod measure;
-mod moves;
-mod news;
-mod parts;
-mod picture;
-mod player;
-mod reasons;
-mod sight;
-mod stage;
-mod tape;
-mod twin;
-mod why;
+mod explain;
+mod lists;
+mod play;
+mod run;
+mod script;
+mod view;
 mod words;
 
-pub use tape::{Input, Recording, Tape};
+pub use play::challenge;
+pub use play::tape::{Input, Recording, Tape};
+pub use script::lesson;
+pub use view::{details, diagram};
 
 /// Identifies the sources: those of the core, as in a share link, and then those of this crate. With another build, a
 /// [`Recording`] or a solution may play differently.

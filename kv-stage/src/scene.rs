@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
 /// One frame.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Scene {
     /// The text of the step.
     pub text: Text,
@@ -39,7 +39,7 @@ pub struct Scene {
 }
 
 /// The text of a step, with the names of nodes filled in.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Text {
     /// The title of the lesson.
     pub title: String,
@@ -82,7 +82,7 @@ pub struct Text {
 }
 
 /// What connects a lesson to books, to the code and to real nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Tsify)]
 pub struct References {
     /// What the field calls the lesson's subject.
     pub term: String,
@@ -95,7 +95,7 @@ pub struct References {
 }
 
 /// How far a step has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
     /// It waits for its button.
@@ -109,7 +109,7 @@ pub enum Phase {
 }
 
 /// A cluster and its clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Picture {
     /// All nodes, running or not.
     pub servers: Vec<Server>,
@@ -130,7 +130,7 @@ pub struct Picture {
 }
 
 /// Which messages are in [`Picture::traffic`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Tsify)]
+#[derive(Clone, Copy, Default, Deserialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 pub enum Traffic {
     /// None.
@@ -143,7 +143,7 @@ pub enum Traffic {
 }
 
 /// A node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Server {
     /// Its name in the cluster.
     pub name: String,
@@ -166,7 +166,7 @@ pub struct Server {
 }
 
 /// Whether a node runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// It runs.
@@ -184,7 +184,7 @@ pub enum State {
 }
 
 /// A client, and what it was told.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Device {
     /// Its name, such as "phone".
     pub name: String,
@@ -199,7 +199,7 @@ pub struct Device {
 }
 
 /// A message between two nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Flight {
     /// Its number in the run.
     pub number: u64,
@@ -216,7 +216,7 @@ pub struct Flight {
 }
 
 /// A twin beside its original. Each pair has the original first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Comparison {
     /// The twin's cluster.
     pub picture: Picture,
@@ -227,7 +227,7 @@ pub struct Comparison {
 }
 
 /// Something that the reader may ask.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Question {
     /// The question, such as "Why so slow?".
     pub label: String,
@@ -236,7 +236,7 @@ pub struct Question {
 }
 
 /// What "Why?" can be asked about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Tsify)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
     /// The mark with this number.
@@ -246,7 +246,7 @@ pub enum Subject {
 }
 
 /// The answer to "Why?".
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, Serialize, Tsify)]
 pub struct Reason {
     /// What happened and why.
     pub sentence: String,
@@ -265,7 +265,7 @@ pub struct Reason {
 }
 
 /// A button that carries out a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Offer {
     /// Its label.
     pub label: String,
@@ -274,7 +274,7 @@ pub struct Offer {
 }
 
 /// What changes less often than the picture: the timeline and the sliders.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Overview {
     /// What has happened on this branch, also after the current frame.
     pub marks: Vec<Mark>,
@@ -296,7 +296,7 @@ pub struct Overview {
 }
 
 /// Something that happened in a step.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Mark {
     /// How many marks came before it.
     pub number: u32,
@@ -311,7 +311,7 @@ pub struct Mark {
 }
 
 /// What the clients saw in a second or more.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Sample {
     /// The frame at which that time ended.
     pub frame: u32,
@@ -330,7 +330,7 @@ pub struct Sample {
 }
 
 /// A setting of the cluster, its network or its clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Slider {
     /// Its name in commands.
     pub name: &'static str,
@@ -349,7 +349,7 @@ pub struct Slider {
 }
 
 /// A word or two on the stage.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Word {
     /// The text, which may come from a reader or a link.
     pub text: String,
@@ -358,7 +358,7 @@ pub struct Word {
 }
 
 /// What the colour of a word means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 pub enum Tone {
     /// Nothing.
@@ -382,7 +382,7 @@ impl Tone {
 }
 
 /// A kind of diagram.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Tsify)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Tsify)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "each is described in `Diagram`")]
 pub enum View {

@@ -3,7 +3,7 @@
 use kv_core::rng::Rng;
 use kv_stage::challenge::{Core, Game, Solution, Status, grade, verify};
 
-use crate::{Reader, assert_has, scripts, test_or_soak};
+use crate::{Reader, assert_has, example, script, scripts, test_or_soak};
 
 #[test]
 fn each_solution_wins_while_doing_nothing_and_the_correct_core_do_not() {
@@ -17,29 +17,21 @@ fn each_solution_wins_while_doing_nothing_and_the_correct_core_do_not() {
 
 #[test]
 fn the_example_for_teachers_is_sound() {
-    let (_, example) = include_str!("../../docs/challenges.md").split_once("```text\n").unwrap();
-    assert_has(&verify(example.split_once("```").unwrap().0).unwrap(), "wins in 3 moves");
+    let guide = include_str!("../../docs/challenges.md");
+    assert_has(&verify(example(guide)).unwrap(), "wins in 3 moves");
 }
 
 #[test]
 fn the_rules_that_no_built_in_challenge_removes_can_be_exploited_too() {
     let quorum = text("stale-read")
         .replace("read_quorum=1", "")
-        .replace("par 3", "par 4\nwithout write_quorum");
-    verify(
-        &quorum
-            .replace("solution ", "solution cut n1 n2; ")
-            .replace("put n1 cart milk", "phone: put n1 cart milk as=1"),
-    )
-    .unwrap();
+        .replace("par 3", "par 4\nwithout write_quorum")
+        .replace("solution ", "solution cut n1 n2; ")
+        .replace("put n1 cart milk", "phone: put n1 cart milk as=1");
+    verify(&quorum).unwrap();
     let majority = text("local-read").replace("read_index", "majority").replace("par 3", "par 6");
-    verify(
-        &majority.replace(
-            "solution cut {old} {a};",
-            "solution cut {old} {a}; cut {old} {b}; wait; wait;",
-        ),
-    )
-    .unwrap();
+    let moves = "solution cut {old} {a}; cut {old} {b}; wait; wait;";
+    verify(&majority.replace("solution cut {old} {a};", moves)).unwrap();
 }
 
 #[test]
@@ -49,7 +41,7 @@ fn solutions_other_than_the_authors_count() {
         ("lost-write", "crash n2; crash n3; write phone; wipe n1"),
         ("no-sync", "crash n3; write phone; crash n2; crash n1; start n2; start n3; read laptop"),
     ] {
-        assert_has(&graded(name, &solution(name, moves)), "[solved]");
+        assert_has(&played(name, moves), "[solved]");
     }
 }
 
@@ -59,7 +51,7 @@ fn moves_that_miss_the_point_do_not_count() {
         ("lost-write", "write phone; crash n2; crash n3; wipe n1; wait"),
         ("not-sure", "write phone; drop n1 n3; drop n1 n2; wait"),
     ] {
-        assert_has(&graded(name, &solution(name, moves)), "[not solved]");
+        assert_has(&played(name, moves), "[not solved]");
     }
 }
 
@@ -74,10 +66,7 @@ fn settings_that_are_nearly_right_get_a_counterexample() {
         ("always-writable", "set read_quorum 4; set write_quorum 1", "a lone server"),
         ("detector", "set gossip_interval_ms 100", "nobody suspected"),
     ] {
-        assert_has(
-            &graded(name, &solution(name, moves)),
-            &format!("[not solved] Attack … {reason}"),
-        );
+        assert_has(&played(name, moves), &format!("[not solved] Attack … {reason}"));
     }
 }
 
@@ -116,7 +105,7 @@ fn a_link_that_does_not_follow_the_rules_is_rejected_with_the_reason() {
         ("detector", "set loss 0", "does not allow"),
         ("two-crashes", "set replicas 9", "does not allow"),
     ] {
-        assert_has(&graded(name, &solution(name, moves)), &format!("[rejected] … {reason}"));
+        assert_has(&played(name, moves), &format!("[rejected] … {reason}"));
     }
 }
 
@@ -145,11 +134,8 @@ fn random_games_replay_exactly_and_never_beat_the_correct_core() {
                 while tape.play().unwrap() {}
                 tape.look()
             });
-            assert_eq!(
-                (&board, watched),
-                (&again.board(), again.watch(Reader::catch_up)),
-                "{name}: {moves:?}"
-            );
+            assert_eq!(board, again.board(), "{name}: {moves:?}");
+            assert_eq!(watched, again.watch(Reader::catch_up), "{name}: {moves:?}");
             let is_safe = core == Core::Correct && !board.rule.is_empty();
             assert!(!is_safe || board.status == Status::Open, "{name}: {moves:?}");
         }
@@ -157,7 +143,7 @@ fn random_games_replay_exactly_and_never_beat_the_correct_core() {
 }
 
 fn text(name: &str) -> String {
-    scripts("lessons/challenges").into_iter().find(|it| it.0.ends_with(name)).unwrap().1
+    script("lessons/challenges", name)
 }
 
 fn solution(name: &str, moves: &str) -> Solution {
@@ -168,4 +154,8 @@ fn solution(name: &str, moves: &str) -> Solution {
 fn graded(name: &str, solution: &Solution) -> String {
     let grade = grade(&text(name), solution).unwrap();
     format!("[{}] {}", grade.result, grade.reason)
+}
+
+fn played(name: &str, moves: &str) -> String {
+    graded(name, &solution(name, moves))
 }

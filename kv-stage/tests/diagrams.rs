@@ -10,15 +10,9 @@ use crate::{Reader, assert_has, lab, step};
 /// The diagram of a kind, about a node.
 macro_rules! diagram {
     ($tape:expr, $kind:ident, $node:expr) => {
-        match $tape.diagram(&Focus {
-            view: View::$kind,
-            node: $node,
-            peer: None,
-            partition: None,
-            bucket: None,
-        }) {
+        match $tape.diagram(&focus(View::$kind, $node)) {
             Diagram::$kind(diagram) => diagram,
-            other => panic!("{other:?}"),
+            _ => panic!("this is another kind of diagram"),
         }
     };
 }
@@ -33,13 +27,10 @@ fn the_log_shows_an_uncommitted_entry_and_then_what_replaced_it() {
     assert!(matches!(&eggs[..], [cell] if !cell.committed), "{eggs:?}");
     tape.finish();
     let cells = cells(&tape);
-    assert!(
-        cells
-            .iter()
-            .any(|cell| cell.replaced.as_deref() == Some("eggs") && cell.index == eggs[0].index)
-    );
+    let mut in_its_place = cells.iter().filter(|cell| cell.index == eggs[0].index);
+    assert!(in_its_place.any(|cell| cell.replaced.as_deref() == Some("eggs")));
     assert_eq!(cells.iter().filter(|cell| cell.label == "tea" && cell.committed).count(), 3);
-    assert_eq!(diagram!(lab(3), Log, 0).rows, [], "an eventual key has no log");
+    assert!(diagram!(lab(3), Log, 0).rows.is_empty(), "an eventual key has no log");
 }
 
 #[test]
@@ -68,10 +59,8 @@ fn the_vectors_of_siblings_are_concurrent_until_they_are_merged() {
     let mut tape = step("causality", 2);
     tape.finish();
     let diagram = diagram!(tape, Versions, 0);
-    assert!(
-        diagram.rows.iter().any(|row| row.name == "Bob" && row.counters.iter().all(|it| *it > 0)),
-        "{diagram:?}"
-    );
+    let bob = diagram.rows.iter().find(|row| row.name == "Bob").unwrap();
+    assert!(bob.counters.iter().all(|it| *it > 0), "{diagram:?}");
 }
 
 #[test]
@@ -82,13 +71,8 @@ fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
     let storage = diagram!(tape, Storage, 0);
     assert!(!storage.memory.unwrap().has_key);
     let table = storage.tables.iter().find(|table| table.lookup == Lookup::Found).unwrap();
-    assert!(
-        table.positions.len() == 7
-            && table
-                .positions
-                .iter()
-                .all(|bit| table.filter[*bit as usize / 8] >> (bit % 8) & 1 == 1)
-    );
+    assert_eq!(table.positions.len(), 7);
+    assert!(table.positions.iter().all(|it| table.filter[*it as usize / 8] >> (it % 8) & 1 == 1));
     assert!(storage.tables.iter().any(|table| table.lookup == Lookup::RuledOut));
     tape.act("power n1").unwrap();
     let after = diagram!(tape, Storage, 0);
@@ -132,13 +116,15 @@ fn the_merkle_trees_open_the_way_to_the_one_key_that_differs() {
 #[test]
 fn a_node_is_suspected_when_its_timer_in_the_gossip_table_has_run_out() {
     let mut tape = lab(3);
-    let row = |tape: &Tape| diagram!(tape, Gossip, 0).tables[0].1[2].clone();
+    let row = |tape: &Tape| diagram!(tape, Gossip, 0).tables[0].1.remove(2);
     tape.give("pause n3", 1_500);
     let waiting = row(&tape);
-    assert!(
-        !waiting.suspected && (1_000..waiting.silence_ms.1).contains(&waiting.silence_ms.0),
-        "{waiting:?}"
-    );
+    let (silent, allowed) = waiting.silence_ms;
+    assert!(!waiting.suspected && (1_000..allowed).contains(&silent), "{waiting:?}");
     tape.wait(2_500);
     assert!(row(&tape).suspected && row(&tape).count == waiting.count);
+}
+
+fn focus(view: View, node: u16) -> Focus {
+    Focus { view, node, peer: None, partition: None, bucket: None }
 }

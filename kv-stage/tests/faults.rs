@@ -31,10 +31,8 @@ fn each_fault_leaves_a_badge_at_once_and_can_be_provoked() {
         tape.give(&scene.offer.unwrap().command, 8_000);
         assert_has(&tape.story(), effect);
         let repaired = tape.give("repair", 1_000).picture.servers.swap_remove(2);
-        assert_eq!(
-            (repaired.state, repaired.badges.len()),
-            (State::Up, usize::from(fault == "flip"))
-        );
+        assert_eq!(repaired.state, State::Up);
+        assert_eq!(repaired.badges.len(), usize::from(fault == "flip"));
     }
 }
 
@@ -56,11 +54,9 @@ fn the_button_of_the_lab_aims_at_a_node_that_matters() {
 
     let scene = tape.give("show strong cart; phone: save tea", 2_000);
     let leader = &scene.picture.servers.iter().find(|it| it.leads).unwrap().name;
-    assert_eq!(
-        scene.offer.as_ref().unwrap().label,
-        format!("Pull the plug on the leader, {leader}")
-    );
-    let scene = tape.give(&scene.offer.unwrap().command, 5_000);
+    let offer = scene.offer.unwrap();
+    assert_eq!(offer.label, format!("Pull the plug on the leader, {leader}"));
+    let scene = tape.give(&offer.command, 5_000);
     assert_has(&tape.story(), "won a majority");
     assert_eq!(scene.offer.unwrap().label, "Repair everything");
 }

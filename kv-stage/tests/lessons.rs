@@ -2,15 +2,15 @@
 //!
 //! With `--nocapture`, the first test prints what a reader is told. `LESSON_SEEDS=50` tries more seeds.
 
-use std::fmt::Write as _;
+use std::sync::LazyLock;
 
 use kv_stage::Tape;
 use kv_stage::lesson::LessonError;
 use kv_stage::scene::{Phase, Subject};
 
-use crate::{Reader, assert_has, scripts, step, test_or_soak};
+use crate::{Reader, assert_has, example, scripts, step, test_or_soak};
 
-pub(crate) const SMALL: &str = "title Test
+const SMALL: &str = "title Test
 cluster
 show cart
 put n1 cart milk
@@ -23,12 +23,20 @@ phone: get n1 cart
 until quiet
 take Done.";
 
+/// What happened in a lesson and why, and how many seconds it took to watch.
+type Played = Result<(String, usize), LessonError>;
+
+/// The name and the text of each lesson, which is played once for all tests.
+static LESSONS: LazyLock<Vec<(String, String, Played)>> = LazyLock::new(|| {
+    scripts("lessons").into_iter().map(|(name, text)| (name, text.clone(), play(&text))).collect()
+});
+
 #[test]
 fn the_right_answers_of_all_lessons_are_what_the_core_does() {
     let mut failures = Vec::new();
-    for (name, text) in scripts("lessons") {
-        match play(&text) {
-            Ok(transcript) => println!("{name}\n{transcript}"),
+    for (name, _, played) in LESSONS.iter() {
+        match played {
+            Ok((transcript, _)) => println!("{name}\n{transcript}"),
             Err(error) => failures.push(format!("{name}, {error}")),
         }
     }
@@ -38,7 +46,7 @@ fn the_right_answers_of_all_lessons_are_what_the_core_does() {
 /// The reader takes in 200 words a minute, and then watches each step at its normal speed.
 #[test]
 fn every_lesson_takes_under_three_minutes_and_names_its_sources() {
-    for (name, text) in scripts("lessons") {
+    for (name, text, played) in LESSONS.iter() {
         for keyword in ["term", "paper", "source", "$"] {
             assert!(text.contains(&format!("\n{keyword} ")), "{name} has no `{keyword}`");
         }
@@ -46,11 +54,7 @@ fn every_lesson_takes_under_three_minutes_and_names_its_sources() {
         let prose =
             lines.filter(|(it, _)| ["title", "say", "ask", "-", "=", "do", "take"].contains(it));
         let words: usize = prose.map(|(_, words)| words.split(' ').count()).sum();
-        let (mut tape, mut seconds) = (Tape::new(&text, 0).unwrap(), words * 60 / 200);
-        for step in 0..tape.look().text.steps {
-            tape.open(step).unwrap();
-            seconds += tape.finish().frame as usize / 60;
-        }
+        let seconds = words * 60 / 200 + played.as_ref().unwrap().1;
         println!("{name}: {seconds} s");
         assert!(seconds < 180, "{name} takes {seconds} s");
     }
@@ -118,11 +122,8 @@ fn a_step_ends_with_the_answer_to_its_question() {
         assert_has(&step(lesson, number).finish().sentence, sentence);
     }
     let questions = step("timeout", 2).finish().questions;
-    assert_eq!(
-        questions.iter().map(|it| &it.label).collect::<Vec<_>>(),
-        ["Why?"],
-        "“not sure” is old news"
-    );
+    let labels: Vec<_> = questions.iter().map(|it| &it.label).collect();
+    assert_eq!(labels, ["Why?"], "“not sure” is old news");
     let mut power = step("power", 1);
     power.finish();
     assert_has(&power.story(), "n1, n2 and n3 lost power.");
@@ -133,14 +134,10 @@ fn an_attack_keeps_the_cast_and_ends_with_a_stale_read_after_a_fault() {
     let mut overlapping = step("attack", 2);
     overlapping.pin("read_quorum", 1).unwrap();
     overlapping.pin("write_quorum", 3).unwrap();
-    for (scene, tape) in [(overlapping.catch_up(), overlapping), {
-        let mut tape = step("attack", 1);
-        (tape.finish(), tape)
-    }] {
-        assert_eq!(
-            (scene.text.happened, scene.picture.servers.len(), scene.picture.clients.len()),
-            (Some(0), 3, 2)
-        );
+    let mut usual = step("attack", 1);
+    for (scene, tape) in [(overlapping.catch_up(), overlapping), (usual.finish(), usual)] {
+        assert_eq!(scene.text.happened, Some(0));
+        assert_eq!((scene.picture.servers.len(), scene.picture.clients.len()), (3, 2));
         assert_has(&scene.sentence, "although there was a newer value");
         let reason = tape.why(scene.questions.last().unwrap().subject).unwrap().sentence;
         assert!(reason.contains("cut off") || reason.contains("lost power"), "{reason}");
@@ -157,9 +154,7 @@ fn an_attack_runs_although_an_earlier_one_in_its_step_has_found_nothing() {
 
 #[test]
 fn the_example_for_teachers_plays() {
-    let guide = include_str!("../../docs/lessons.md");
-    let (_, example) = guide.split_once("```text\n").unwrap();
-    play(example.split_once("```").unwrap().0).unwrap();
+    play(example(include_str!("../../docs/lessons.md"))).unwrap();
 }
 
 #[test]
@@ -187,16 +182,15 @@ fn mistakes_are_reported_with_their_line() {
 }
 
 fn assert_told(cases: &[(&str, &str)]) {
-    let lessons = scripts("lessons");
     for (lesson, pattern) in cases {
-        let (_, text) = lessons.iter().find(|(name, _)| name.ends_with(lesson)).unwrap();
-        assert_has(&play(text).unwrap(), pattern);
+        let (.., played) = LESSONS.iter().find(|it| it.0.ends_with(lesson)).unwrap();
+        assert_has(&played.as_ref().unwrap().0, pattern);
     }
 }
 
-/// Plays all steps of a lesson, and returns what happened in them and why. Each mark must have a reason.
-pub(crate) fn play(text: &str) -> Result<String, LessonError> {
-    let (mut tape, mut transcript) = (Tape::new(text, 0)?, String::new());
+/// Plays all steps of a lesson. Each mark must have a reason.
+pub(crate) fn play(text: &str) -> Played {
+    let (mut tape, mut lines, mut seconds) = (Tape::new(text, 0)?, Vec::new(), 0);
     for step in 0..tape.look().text.steps {
         tape.open(step)?;
         tape.act("go")?;
@@ -204,23 +198,19 @@ pub(crate) fn play(text: &str) -> Result<String, LessonError> {
             tape.play()?;
         }
         let scene = tape.look();
-        writeln!(transcript, "  step {}, {} s", step + 1, scene.frame / 60).unwrap();
+        seconds += scene.frame as usize / 60;
+        lines.push(format!("  step {}, {} s", step + 1, scene.frame / 60));
         for mark in tape.overview().marks {
             let reason = tape.why(Subject::Mark(mark.number)).unwrap();
             assert!(!reason.nodes.is_empty(), "{reason:?}");
-            writeln!(transcript, "    {}\n      Why? {}", mark.sentence, reason.sentence).unwrap();
+            lines.push(format!("    {}\n      Why? {}", mark.sentence, reason.sentence));
         }
         for question in scene.questions.iter().filter(|it| matches!(it.subject, Subject::Client(_)))
         {
-            writeln!(
-                transcript,
-                "    {} {}",
-                question.label,
-                tape.why(question.subject).unwrap().sentence
-            )
-            .unwrap();
+            let reason = tape.why(question.subject).unwrap();
+            lines.push(format!("    {} {}", question.label, reason.sentence));
         }
-        writeln!(transcript, "    => {}", scene.sentence).unwrap();
+        lines.push(format!("    => {}", scene.sentence));
     }
-    Ok(transcript)
+    Ok((lines.join("\n"), seconds))
 }

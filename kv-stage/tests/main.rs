@@ -14,6 +14,7 @@ mod why;
 use std::fs;
 use std::path::Path;
 
+use kv_core::rng::Rng;
 use kv_stage::scene::{Phase, Scene, Traffic};
 use kv_stage::{Tape, lesson};
 
@@ -85,11 +86,23 @@ fn scripts(folder: &str) -> Vec<(String, String)> {
     scripts
 }
 
+/// The text of the script in a folder whose name ends like this.
+fn script(folder: &str, name: &str) -> String {
+    scripts(folder).into_iter().find(|it| it.0.ends_with(name)).unwrap().1
+}
+
+/// The first example in a guide.
+fn example(guide: &str) -> &str {
+    guide.split_once("```text\n").unwrap().1.split_once("```").unwrap().0
+}
+
+fn pick<'a, T>(rng: &mut Rng, items: &'a [T]) -> &'a T {
+    &items[rng.below(items.len() as u64) as usize]
+}
+
 /// A step of one of the page's lessons, counted from 1.
 fn step(lesson: &str, step: usize) -> Tape {
-    let (_, text) =
-        scripts("lessons").into_iter().find(|(name, _)| name.ends_with(lesson)).unwrap();
-    Tape::new(&text, step - 1).unwrap()
+    Tape::new(&script("lessons", lesson), step - 1).unwrap()
 }
 
 /// Checks that a text has a line with this pattern, in which ` … ` stands for any text.

@@ -21,12 +21,9 @@ fn moment(tape: &mut Tape) -> Scene {
 #[test]
 fn going_back_shows_the_same_frames_including_what_the_reader_did() {
     let (mut tape, mut scenes) = (lab(5), Vec::new());
+    let commands = ["power n2", "phone: save eggs", "add", "fault n1 misread", "laptop: look"];
     for frame in 0..1_500 {
-        if let Some(command) =
-            ["power n2", "phone: save eggs", "add", "fault n1 misread", "laptop: look"]
-                .get(frame / 200)
-                .filter(|_| frame % 200 == 50)
-        {
+        if let Some(command) = commands.get(frame / 200).filter(|_| frame % 200 == 50) {
             tape.act(command).unwrap();
         }
         scenes.push(moment(&mut tape));
@@ -56,21 +53,17 @@ fn the_recipient_sees_what_the_sender_saw() {
     for mut sender in [causal, changed, taken_over] {
         let mut recipient = Tape::load(sender.recording()).unwrap();
         recipient.catch_up();
-        assert_eq!(
-            (moment(&mut recipient), recipient.overview()),
-            (moment(&mut sender), sender.overview())
-        );
-        assert_eq!(World::replay(&recipient.run()).unwrap().hash(), sender.world().hash());
+        assert_eq!(moment(&mut recipient), moment(&mut sender));
+        assert_eq!(recipient.overview(), sender.overview());
+        assert_eq!(World::replay(&recipient.world().run()).unwrap().hash(), sender.world().hash());
     }
 }
 
 #[test]
 fn a_slider_replays_a_demo_with_the_same_moves() {
     let mut sender = lab(3);
-    assert_eq!(
-        sender.give(STALE_READ, 500).picture.clients[1].told.as_ref().unwrap().tone,
-        Tone::Old
-    );
+    let scene = sender.give(STALE_READ, 500);
+    assert_eq!(scene.picture.clients[1].told.as_ref().unwrap().tone, Tone::Old);
     let mut demo = Tape::load(sender.recording()).unwrap();
     demo.pin("write_quorum", 2).unwrap();
     let told: Vec<_> =
@@ -89,10 +82,8 @@ fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
     assert!(is_broken(&mut tape));
     tape.seek(0);
     tape.catch_up();
-    assert!(
-        !is_broken(&mut tape) && tape.story().contains("newer value"),
-        "the timeline keeps what comes later"
-    );
+    assert!(!is_broken(&mut tape));
+    assert!(tape.story().contains("newer value"), "the timeline keeps what comes later");
     tape.give("slide read_quorum 2; power n3", 20_000);
     assert_eq!((tape.overview().branch, tape.story().contains("newer value")), (1, false));
     tape.switch(0);
@@ -151,11 +142,8 @@ fn hostile_commands_are_refused_or_harmless() {
             let parts = [pick(&words), pick(&arguments), pick(&arguments), pick(&["", "", "n1"])];
             Input { frame, command: parts.join(" ").trim().into(), waited: false }
         };
-        let recording = Recording {
-            inputs: (0..150).map(command).collect(),
-            length: 150,
-            ..lab(3).recording()
-        };
+        let inputs = (0..150).map(command).collect();
+        let recording = Recording { inputs, length: 150, ..lab(3).recording() };
         let mut tape = Tape::load(recording).unwrap();
         assert_eq!(tape.catch_up().text.phase, Phase::Free);
         assert!(!tape.overview().sliders.is_empty());
@@ -164,5 +152,5 @@ fn hostile_commands_are_refused_or_harmless() {
         inputs: vec![Input { frame: 9, command: "go".into(), waited: false }],
         ..lab(1).recording()
     };
-    assert_has(&Tape::load(backwards).unwrap_err().to_string(), "not in order");
+    assert_has(&Tape::load(backwards).err().unwrap().to_string(), "not in order");
 }

@@ -6,9 +6,9 @@ use kv_stage::scene::Slider;
 use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
-use crate::{Reader, assert_has, lab, scripts, test_or_soak};
+use crate::{Reader, assert_has, lab, pick, scripts, test_or_soak};
 
-fn slider(tape: &Tape, name: &str) -> Slider {
+pub(crate) fn slider(tape: &Tape, name: &str) -> Slider {
     tape.overview().sliders.into_iter().find(|slider| slider.name == name).unwrap()
 }
 
@@ -21,19 +21,10 @@ fn every_setting_has_a_run_in_which_it_makes_the_difference() {
     let (sliders, runs) = (lab(3).overview().sliders, scripts("lessons/settings"));
     assert!(TABLE.iter().all(|spec| sliders.iter().any(|slider| slider.name == spec.name)));
     let mut failures = Vec::new();
-    for name in
-        sliders.iter().filter(|slider| slider.topic != "Other clients").map(|slider| slider.name)
-    {
-        let (_, text) =
-            runs.iter().find(|(run, _)| run == name).unwrap_or_else(|| panic!("{name} has no run"));
+    for name in sliders.iter().filter(|it| it.topic != "Other clients").map(|it| it.name) {
+        let text = &runs.iter().find(|it| it.0 == name).expect(name).1;
         match play(text) {
-            Ok(transcript) => println!(
-                "{name}\n{}",
-                transcript
-                    .lines()
-                    .filter(|it| it.contains("=>") || it.contains("step"))
-                    .collect::<String>()
-            ),
+            Ok((transcript, _)) => println!("{name}\n{transcript}"),
             Err(error) => failures.push(format!("{name}: {error}")),
         }
         // With the original's value in the twin, the conclusion must fail.
@@ -80,17 +71,12 @@ fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
             if sliders.is_empty() {
                 continue;
             }
-            let chosen = &sliders
-                [if rng.below(3) == 0 { 0 } else { rng.below(sliders.len() as u64) as usize }];
-            let wanted = chosen.values[rng.below(chosen.values.len() as u64) as usize].0;
-            tape.give(&format!("slide {} {wanted}", chosen.name), 300);
-            assert_eq!(
-                value(&slider(&tape, chosen.name)),
-                wanted,
-                "seed {seed}: {}\n{}",
-                chosen.name,
-                tape.story()
-            );
+            let Slider { name, values, .. } =
+                if rng.below(3) == 0 { &sliders[0] } else { pick(&mut rng, &sliders) };
+            let wanted = pick(&mut rng, values).0;
+            tape.give(&format!("slide {name} {wanted}"), 300);
+            let reached = value(&slider(&tape, name));
+            assert_eq!(reached, wanted, "seed {seed}: {name}\n{}", tape.story());
         }
     }
 }
@@ -101,10 +87,8 @@ fn quorums_end_at_the_number_of_copies_and_follow_it_down() {
     assert_eq!(slider(&tape, "read_quorum").values.len(), 3);
     tape.give("slide replicas 1", 10_000);
     let quorum = slider(&tape, "write_quorum");
-    assert_eq!(
-        (value(&quorum), quorum.values.len(), slider(&tape, "replicas").values.len()),
-        (1, 1, 5)
-    );
+    assert_eq!((value(&quorum), quorum.values.len()), (1, 1));
+    assert_eq!(slider(&tape, "replicas").values.len(), 5);
 }
 
 #[test]
@@ -155,12 +139,8 @@ fn a_small_effect_is_stated_whenever_the_slider_is_moved() {
 fn the_charts_and_the_sentence_show_failing_requests() {
     let mut tape = lab(5);
     tape.wait(3_000);
-    assert!(
-        tape.overview()
-            .samples
-            .iter()
-            .all(|it| it.answered > 0 && it.failed == 0 && it.messages > 0)
-    );
+    let samples = tape.overview().samples;
+    assert!(samples.iter().all(|it| it.answered > 0 && it.failed == 0 && it.messages > 0));
     assert_has(&tape.give("slide loss 60", 30_000).sentence, "requests in the last 5 s, … failed");
     assert!(tape.overview().samples.last().unwrap().failed > 0);
     assert_has(&tape.give("slide loss 0", 30_000).sentence, "have “milk”");

@@ -11,10 +11,11 @@ use kv_core::model::request::strong::StrongReply;
 use kv_core::rng::Rng;
 use kv_sim::checker::Property;
 use kv_sim::{Action, History, OperationRecord, World};
-use kv_stage::Tape;
 use kv_stage::scene::{Phase, Scene, State, Subject, Tone};
+use kv_stage::{Recording, Tape};
 
-use crate::{Reader, assert_has, scripts, step, test_or_soak};
+use crate::sliders::slider;
+use crate::{Reader, assert_has, pick, scripts, step, test_or_soak};
 
 #[test]
 fn whatever_is_clicked_the_page_claims_only_what_has_happened() {
@@ -26,19 +27,13 @@ fn whatever_is_clicked_the_page_claims_only_what_has_happened() {
         {
             tape.open(step).unwrap();
             let scene = meddle(&mut tape, &mut Rng::new(seed * 100 + step as u64));
-            let context = format!(
-                "{name}, step {}: {:?}\n{scene:#?}",
-                step + 1,
-                (tape.recording().pins, tape.recording().inputs)
-            );
+            let Recording { pins, inputs, .. } = tape.recording();
+            let context = format!("{name}, step {}: {pins:?} {inputs:?}\n{scene:#?}", step + 1);
             check_picture(&tape, &scene, &context);
             check_reasons(&tape, &context);
-            assert_ne!(
-                scene.text.takeaway.is_empty(),
-                scene.text.difference.is_empty(),
-                "{context}"
-            );
-            if scene.text.difference.is_empty() {
+            let has_held = scene.text.difference.is_empty();
+            assert_ne!(scene.text.takeaway.is_empty(), has_held, "{context}");
+            if has_held {
                 assert!(is_conclusion_true(&name, step + 1, tape.world()), "{context}");
                 held += 1;
             } else {
@@ -64,10 +59,8 @@ fn the_phone_of_the_first_lesson_tries_another_server() {
 fn a_stale_read_with_overlapping_quorums_is_traced_to_an_unfinished_write() {
     let mut tape = step("backwards", 1);
     let question = tape.finish().questions.pop().unwrap();
-    assert_has(
-        &tape.why(question.subject).unwrap().sentence,
-        "an unfinished write that … had shown to a reader",
-    );
+    let reason = tape.why(question.subject).unwrap();
+    assert_has(&reason.sentence, "an unfinished write that … had shown to a reader");
 }
 
 #[test]
@@ -107,7 +100,7 @@ fn meddle(tape: &mut Tape, rng: &mut Rng) -> Scene {
         let command = match rng.below(5) {
             0 | 1 => format!("power n{}", a + 1),
             4 if !clients.is_empty() => {
-                format!("{}: look", clients[rng.below(clients.len() as u64) as usize].name)
+                format!("{}: look", pick(rng, clients).name)
             }
             _ if nodes == 1 => "power n1".into(),
             _ => format!("toggle n{} n{}", a + 1, (a + 1 + rng.below(nodes - 1)) % nodes + 1),
@@ -118,8 +111,7 @@ fn meddle(tape: &mut Tape, rng: &mut Rng) -> Scene {
     }
     let mut scene = tape.finish();
     if let Some(name) = scene.text.sliders.get(rng.below(6) as usize) {
-        let slider = tape.overview().sliders.into_iter().find(|it| it.name == name).unwrap();
-        tape.pin(name, slider.values[rng.below(slider.values.len() as u64) as usize].0).unwrap();
+        tape.pin(name, pick(rng, &slider(tape, name).values).0).unwrap();
         tape.catch_up();
         // The claims are about the moment at which the step ended.
         let recording = tape.recording();
@@ -161,13 +153,10 @@ fn check_reasons(tape: &Tape, context: &str) {
             let node = u16::from(sentence.as_bytes()[end - 1] - b'1');
             let crashes =
                 tape.world().actions().iter().filter(|it| it.action == Action::Crash { node });
-            let times = crashes.map(|it| it.at.0 / 1_000).flat_map(|ms| {
+            let mut times = crashes.map(|it| it.at.0 / 1_000).flat_map(|ms| {
                 [format!("{ms} ms"), format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)]
             });
-            assert!(
-                times.into_iter().any(|time| sentence[end..].contains(&time)),
-                "{sentence}\n{context}"
-            );
+            assert!(times.any(|time| sentence[end..].contains(&time)), "{sentence}\n{context}");
         }
     }
 }

@@ -146,7 +146,7 @@ impl Simulation {
 
     /// The same as the text of a share link, which `kv replay` understands. Fails if the run is too long.
     pub fn link(&mut self) -> Result<String, JsError> {
-        share_link::share(&self.tape(|tape| tape.run())).map_err(refusal)
+        share_link::share(&self.tape(|tape| tape.world().run())).map_err(refusal)
     }
 }
 
@@ -160,7 +160,7 @@ impl Simulation {
 }
 
 /// What a share link says about its run.
-#[derive(Clone, Debug, Serialize, Tsify)]
+#[derive(Serialize, Tsify)]
 pub struct Origin {
     /// The build of the core that made the link.
     pub build: String,

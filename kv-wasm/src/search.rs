@@ -15,7 +15,7 @@ use wasm_bindgen::prelude::*;
 use crate::{from_js, refusal, to_js};
 
 /// What to attack, and which properties to check.
-#[derive(Clone, Debug, Serialize, Deserialize, Tsify)]
+#[derive(Deserialize, Tsify)]
 pub struct Attack {
     /// The number of nodes.
     pub nodes: u16,
@@ -29,14 +29,14 @@ pub struct Attack {
 }
 
 /// The result of one run.
-#[derive(Clone, Debug, Serialize, Tsify)]
+#[derive(Serialize, Tsify)]
 pub struct Attempt {
     /// The smallest failing run so far, if any run has failed.
     pub found: Option<FailingRun>,
 }
 
 /// The smallest run so far that breaks a guarantee.
-#[derive(Clone, Debug, Serialize, Tsify)]
+#[derive(Serialize, Tsify)]
 pub struct FailingRun {
     /// The guarantee that is broken.
     pub guarantee: String,

@@ -2,11 +2,11 @@
 //! message.
 
 use js_sys::{JSON, Reflect};
-use tsify::{Ts, Tsify};
+use tsify::Ts;
 use wasm_bindgen::JsValue;
 use wasm_bindgen_test::wasm_bindgen_test;
 
-use crate::search::{Attack, Search};
+use crate::search::Search;
 use crate::{Simulation, lab_script, read_link};
 
 #[wasm_bindgen_test]
@@ -46,13 +46,11 @@ fn a_mistake_in_a_script_has_its_line_as_its_cause() {
 
 #[wasm_bindgen_test]
 fn the_result_of_a_search_is_available_as_a_script() {
-    let attack = Attack {
-        nodes: 3,
-        settings: vec![("read_quorum".into(), 1), ("write_quorum".into(), 1)],
-        properties: vec!["latest".into()],
-        rounds: 20,
-    };
-    let mut search = Search::new(attack.into_ts().unwrap()).unwrap();
+    let attack = r#"{
+        "nodes": 3, "rounds": 20, "properties": ["latest"],
+        "settings": [["read_quorum", 1], ["write_quorum", 1]]
+    }"#;
+    let mut search = Search::new(Ts::new_unchecked(JSON::parse(attack).unwrap())).unwrap();
     assert_eq!(search.script(), None);
     let script = (1..50).find_map(|seed| {
         search.attack(seed).unwrap();

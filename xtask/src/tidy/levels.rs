@@ -92,31 +92,34 @@ const NATIVE: [(&str, &[Level]); 4] = [
 const HTTP: [&str; 6] = ["axum", "http", "hyper", "tonic", "tower", "ureq"];
 
 /// The same as [`NATIVE`], for kv-stage.
-const STAGE: [(&str, &[Level]); 3] = [
+const STAGE: [(&str, &[Level]); 6] = [
+    ("crate", &[Ordered(&["scene", "lists", "words", "run", "view", "explain", "script", "play"])]),
     (
-        "crate",
-        &[
-            Ordered(&["scene", "words", "parts"]),
-            Independent(&["command", "lesson", "sight"]),
-            // These only read a stage.
-            Independent(&["details", "diagram", "moves", "picture", "why"]),
-            Ordered(&["reasons", "news", "measure", "twin", "condition"]),
-            // These change it.
-            Ordered(&["stage", "player", "tape", "challenge"]),
-        ],
-    ),
-    (
-        "crate::parts",
+        "crate::run",
         &[
             Ordered(&["setup", "cluster", "copies"]),
-            Independent(&["explanation", "faults", "finding", "gate", "knobs", "pace"]),
-            Ordered(&["answer"]),
-            Independent(&["clients", "members", "meter", "story"]),
-            Ordered(&["labels", "messages"]),
-            Independent(&["checkers", "sliders"]),
+            Independent(&["explanation", "finding", "gate", "knobs", "loader", "pace"]),
+            Ordered(&["answer", "story"]),
+            Independent(&["clients", "faults", "members", "meter", "switches"]),
+            Ordered(&["labels", "messages", "checkers", "sliders", "pins", "sight"]),
         ],
     ),
-    ("crate::why", &[Ordered(&["trace", "obstacles", "actions", "delays", "answers", "events"])]),
+    ("crate::view", &[Ordered(&["picture", "details", "diagram", "measure", "twin"])]),
+    (
+        "crate::explain",
+        &[
+            Ordered(&["trace", "obstacles", "actions", "delays", "answers", "events"]),
+            Independent(&["news", "reasons"]),
+        ],
+    ),
+    (
+        "crate::script",
+        &[
+            Independent(&["command", "condition", "lesson", "moves", "roles"]),
+            Independent(&["instruction", "queue"]),
+        ],
+    ),
+    ("crate::play", &[Ordered(&["stage", "player", "tape", "challenge"])]),
 ];
 
 /// Items that `lib.rs` and `model.rs` themselves provide. All modules may use them.

@@ -1,0 +1,265 @@
+//! A challenge that is being played. Each move is played to its end and checked at once; a tape then shows it.
+
+use std::rc::Rc;
+
+use kv_core::injected_bugs::Bug;
+use kv_sim::ActionRefused;
+use kv_sim::action::command::number;
+use kv_sim::config::refuse;
+
+use super::rule::with_bug;
+use super::{Board, Challenge, Core, MOVES_MAX, MadeMove, Status};
+use crate::play::player::{GO, Player};
+use crate::play::tape::Tape;
+use crate::run::{Knob, Pin, SMALL, Sight};
+use crate::scene::{Slider, Tone};
+use crate::script::lesson::LessonError;
+use crate::script::moves;
+use crate::words::{count, shortened};
+
+/// How many effects of a move are listed.
+const EFFECTS_MAX: usize = 3;
+
+/// A challenge with the moves that were made in it.
+pub struct Game {
+    pub(super) challenge: Rc<Challenge>,
+    core: Core,
+    bug: Option<Bug>,
+    /// The position at the beginning, and after each move. Undo returns to the previous one.
+    positions: Vec<Position>,
+    /// How many attacks the current settings have survived, and how the next one has succeeded.
+    attacks: (u32, Option<String>),
+    tape: Tape,
+}
+
+#[derive(Clone)]
+struct Position {
+    player: Rc<Player>,
+    /// The moves that lead here.
+    made: Vec<MadeMove>,
+}
+
+impl Game {
+    /// Prepares a challenge. Fails if it switches off a rule, and this build cannot.
+    pub fn new(source: &str, core: Core) -> Result<Self, LessonError> {
+        let challenge = Rc::new(Challenge::parse(source)?);
+        let bug = challenge.without.filter(|_| core == Core::AsWritten).map(|rule| rule.bug);
+        if bug.is_some() && !cfg!(feature = "bugs") {
+            return refuse(
+                "this challenge switches off a rule, which needs a build with the feature `bugs`",
+            )?;
+        }
+        // The preparation runs with all rules, so both cores begin in the same state.
+        let player = Rc::new(prepare(&challenge, None, &[])?);
+        if player.world().nodes() > SMALL {
+            return refuse(format!("a challenge can have at most {SMALL} nodes"))?;
+        }
+        if let Some(goal) = challenge.condition.as_ref().filter(|_| player.result().is_some()) {
+            return Err(
+                goal.blame(&ActionRefused("the goal is reached before the first move".into()))
+            );
+        }
+        let tape = Tape::showing(std::slice::from_ref(&player), &[]);
+        let positions = vec![Position { player, made: Vec::new() }];
+        Ok(Self { challenge, core, bug, positions, attacks: (0, None), tape })
+    }
+
+    /// Makes a move, such as `crash n1` or `set read_quorum 3`. If it is refused, nothing changes.
+    pub fn make(&mut self, command: &str) -> Result<(), LessonError> {
+        let position = match self.challenge.attacks {
+            0 => with_bug(self.bug, || self.after_move(command))?,
+            _ => self.after_setting(command)?,
+        };
+        self.positions.push(position);
+        if self.positions.len() > MOVES_MAX + 1 {
+            // Only sliders can be moved more often.
+            self.positions.remove(1);
+        }
+        self.show_position();
+        Ok(())
+    }
+
+    /// Makes the moves of a solution. The error says which one was refused.
+    ///
+    /// The correct core may react so differently that a move is not possible. There, it is listed, but has no effect.
+    pub fn replay(&mut self, commands: &[String]) -> Result<(), LessonError> {
+        if commands.len() > MOVES_MAX {
+            return refuse(format!("a solution can have at most {MOVES_MAX} moves"))?;
+        }
+        for (number, command) in (1..).zip(commands) {
+            match (self.make(command), self.core, self.positions.last_mut()) {
+                (Err(_), Core::Correct, Some(last)) => last.made.push(MadeMove {
+                    command: String::new(),
+                    description: shortened(command),
+                    effects: vec![Tone::Failed.word("not possible")],
+                }),
+                (Err(error), ..) => return refuse(format!("move {number}: {error}"))?,
+                (Ok(()), ..) => {}
+            }
+        }
+        self.watch(|tape| tape.seek(u32::MAX));
+        Ok(())
+    }
+
+    /// Takes back this many moves, or all if there are fewer.
+    pub fn undo(&mut self, moves: usize) {
+        self.positions.truncate(self.positions.len().saturating_sub(moves).max(1));
+        self.show_position();
+        self.watch(|tape| tape.seek(u32::MAX));
+    }
+
+    /// Runs the next attack on the settings. Returns whether more follow. If not, the tape shows this one.
+    pub fn attack(&mut self) -> Result<bool, LessonError> {
+        if self.challenge.attacks == 0 || self.status() != Status::Open {
+            return Ok(false);
+        }
+        let pins = self.position().player.sight().pins.all();
+        let beginning = prepare(&self.challenge, Some(self.attacks.0 + 1), pins)?;
+        let mut end = beginning.clone();
+        end.act(GO)?;
+        end.play_out()?;
+        self.attacks = (self.attacks.0 + u32::from(end.result().is_none()), end.result().cloned());
+        let is_open = self.status() == Status::Open;
+        if !is_open {
+            self.tape = Tape::showing(&[beginning.into(), end.into()], &[GO.into()]);
+        }
+        Ok(is_open)
+    }
+
+    /// Lends out the tape that shows the game. Nothing that is done to it affects the verdict.
+    pub fn watch<T>(&mut self, look: impl FnOnce(&mut Tape) -> T) -> T {
+        with_bug(self.bug, || look(&mut self.tape))
+    }
+
+    /// How the game stands.
+    #[must_use]
+    pub fn board(&self) -> Board {
+        let (challenge, Position { player, made }, status) =
+            (&self.challenge, self.position(), self.status());
+        let can_move = status == Status::Open && challenge.attacks == 0;
+        let mut offered =
+            if can_move { moves::offered(&challenge.allowed, &player.sight()) } else { Vec::new() };
+        for offer in offered.iter_mut().filter(|it| it.obstacle.is_empty()) {
+            offer.obstacle = challenge.exhausted(&offer.command, made).unwrap_or_default();
+        }
+        Board {
+            goal: player.fill_in(&challenge.goal),
+            rule: challenge.without.map_or("", |rule| rule.text).into(),
+            par: challenge.par,
+            hints: challenge.hints.iter().map(|hint| player.fill_in(hint)).collect(),
+            made: made.clone(),
+            offered,
+            sliders: if challenge.attacks > 0 { exposed(&player.sight()) } else { Vec::new() },
+            stops_messages: challenge.allowed.stops_messages(),
+            attacks: (self.attacks.0, challenge.attacks),
+            status,
+            verdict: match (&self.attacks, status) {
+                ((survived, Some(how)), _) => format!("Attack {} succeeded. {how}", survived + 1),
+                ((all @ 1.., None), Status::Solved) => {
+                    format!("The settings survived {}.", count((*all).into(), "attack"))
+                }
+                _ => player.result().cloned().unwrap_or_default(),
+            },
+            takeaway: if status == Status::Solved {
+                player.fill_in(&challenge.takeaway)
+            } else {
+                String::new()
+            },
+        }
+    }
+
+    /// The author's moves, with the names of nodes filled in.
+    #[must_use]
+    pub fn solution(&self) -> Vec<String> {
+        let player = &self.position().player;
+        self.challenge.solution.iter().map(|line| player.fill_in(&line.text)).collect()
+    }
+
+    fn status(&self) -> Status {
+        match self.attacks {
+            (_, Some(_)) => Status::Failed,
+            (survived @ 1.., None) if survived == self.challenge.attacks => Status::Solved,
+            _ if self.position().player.result().is_some() => Status::Solved,
+            _ => Status::Open,
+        }
+    }
+
+    fn position(&self) -> &Position {
+        &self.positions[self.positions.len() - 1]
+    }
+
+    fn after_move(&self, command: &str) -> Result<Position, LessonError> {
+        let Position { player: before, mut made } = self.position().clone();
+        let chosen = moves::find(&self.challenge.allowed, &before.sight(), command)?;
+        if before.result().is_some() {
+            return refuse("the goal is already reached")?;
+        }
+        if let Some(reason) = self.challenge.exhausted(&chosen.command, &made) {
+            return refuse(reason)?;
+        }
+        if made.len() == MOVES_MAX {
+            return refuse(format!("a solution can have at most {MOVES_MAX} moves; undo some"))?;
+        }
+        let mut player = Player::clone(&before);
+        player.act(&chosen.command)?;
+        player.play_out()?;
+        let marks = player.sight().story.entries().iter().map(|entry| &entry.mark);
+        let marks = marks.filter(|it| it.frame > before.frame());
+        let mut effects: Vec<_> = marks.map(|it| it.label.clone()).collect();
+        effects.drain(..effects.len().saturating_sub(EFFECTS_MAX));
+        made.push(MadeMove { command: chosen.command, description: chosen.description, effects });
+        Ok(Position { player: player.into(), made })
+    }
+
+    /// Only the final values count, so the same settings get the same verdict however the player came by them.
+    fn after_setting(&self, command: &str) -> Result<Position, LessonError> {
+        let (first, current) = (&self.positions[0].player, self.position().player.sight());
+        let (name, value) = match command.split(' ').collect::<Vec<_>>().as_slice() {
+            ["set", name, value] if current.cluster.setup.sliders.iter().any(|it| it == name) => {
+                (*name, number(value)?)
+            }
+            _ => return refuse(moves::forbidden(command))?,
+        };
+        let (mut player, mut made) = (Player::clone(first), Vec::new());
+        for slider in exposed(&current).iter().map(|it| it.name) {
+            let knob = Knob::named(slider)?;
+            let wanted = if slider == name { value } else { current.sliders().value(knob) };
+            // The range of a slider may depend on the earlier ones, as that of a quorum on the number of copies.
+            let values = player.sight().sliders().slider(knob).values.into_iter().map(|it| it.0);
+            let nearest = values.min_by_key(|value| value.abs_diff(wanted)).unwrap_or(wanted);
+            if slider == name && nearest != wanted {
+                return refuse(moves::forbidden(command))?;
+            }
+            if nearest != player.sight().sliders().value(knob) {
+                player.suppose(&[(slider.into(), nearest)], None)?;
+                let (command, description) = (format!("set {slider} {nearest}"), knob.at(nearest));
+                made.push(MadeMove { command, description, effects: Vec::new() });
+            }
+        }
+        Ok(Position { player: player.into(), made })
+    }
+
+    fn show_position(&mut self) {
+        let first = if self.challenge.attacks == 0 { 0 } else { self.positions.len() - 1 };
+        let players: Vec<_> = self.positions[first..].iter().map(|it| it.player.clone()).collect();
+        let commands = self.position().made.iter().map(|it| it.command.clone());
+        let commands: Vec<_> =
+            commands.filter(|it| !it.is_empty()).take(players.len() - 1).collect();
+        self.tape = with_bug(self.bug, || Tape::showing(&players, &commands));
+        self.attacks = (0, None);
+    }
+}
+
+/// The sliders that the challenge names.
+fn exposed(sight: &Sight<'_>) -> Vec<Slider> {
+    let mut sliders = sight.sliders().all();
+    sliders.retain(|slider| sight.cluster.setup.sliders.iter().any(|name| name == slider.name));
+    sliders
+}
+
+fn prepare(challenge: &Challenge, seed: Option<u32>, pins: &[Pin]) -> Result<Player, LessonError> {
+    let mut player = Player::new(challenge.lesson(seed))?;
+    player.suppose(pins, None)?;
+    player.begin_contest(challenge.allowed.clone(), challenge.condition.clone())?;
+    Ok(player)
+}

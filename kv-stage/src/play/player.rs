@@ -1,0 +1,367 @@
+//! Plays a script frame by frame, carries out what the reader does, and checks the script's claims.
+//!
+//! The frame is the only unit of progress, so a script takes the same course however fast it is drawn.
+
+mod act;
+mod attack;
+mod contest;
+mod ending;
+
+use std::rc::Rc;
+
+use kv_core::model::time::Mono;
+use kv_sim::config::refuse;
+use kv_sim::{ActionRefused, World};
+
+use self::attack::Attack;
+use self::contest::Contest;
+use self::ending::Ending;
+use super::stage::Stage;
+use crate::explain;
+use crate::run::{Knob, Pin, Sight};
+use crate::scene::Phase;
+use crate::script::command::Command;
+use crate::script::instruction::Instruction;
+use crate::script::lesson::{Lesson, LessonError, Line, Step};
+use crate::script::moves::Allowed;
+use crate::script::queue::Queue;
+use crate::script::roles::Roles;
+use crate::words::first_word;
+
+/// The command that presses the button of the step.
+pub(crate) const GO: &str = "go";
+/// The command that ends the script, and leaves the cluster to the reader.
+const TAKE_OVER: &str = "take over";
+
+/// For how many frames time goes on after the reader has done something.
+const AFTERMATH: u32 = 360;
+/// For how many frames a command may wait for a condition.
+const WAIT_FRAMES: u32 = 3_600;
+/// The same once the reader has changed the run, which may have made the condition impossible.
+pub(crate) const WAIT_FRAMES_IF_CHANGED: u32 = 900;
+
+/// A script at one frame. Clone it to be able to return to that frame.
+#[derive(Clone)]
+pub(crate) struct Player {
+    lesson: Rc<Lesson>,
+    step: usize,
+    phase: Phase,
+    stage: Stage,
+    queue: Queue,
+    roles: Roles,
+    attack: Option<Rc<Attack>>,
+    /// An attack that has found nothing, while the reader watches a part of it.
+    survived: Option<Attack>,
+    /// The frame at which the reader last changed the run.
+    changed_at: Option<u32>,
+    /// How many commands the reader has given in this step.
+    given: usize,
+    /// The numbers of those that changed the run before its ending, each with a clause on what it did.
+    changes: Vec<(usize, String)>,
+    /// Whether a `check` of the script has failed because of them.
+    is_derailed: bool,
+    ending: Option<Rc<Ending>>,
+    /// Only a challenge has one, once it is prepared.
+    contest: Option<Contest>,
+}
+
+/// How far a command has come.
+enum Progress {
+    /// It waits for a condition.
+    Waits,
+    /// It waits for this time.
+    WaitsUntil(Mono),
+    /// It has done a part of a long computation, during which no time passes.
+    Works,
+    /// These commands take its place. There are none if it is done.
+    Becomes(Vec<String>),
+}
+
+impl Player {
+    /// Prepares the first step of a lesson.
+    pub(crate) fn new(lesson: Lesson) -> Result<Self, LessonError> {
+        let first = lesson.steps.first().and_then(|step| step.preparation.first());
+        let Some((line, ("cluster" | "begin", _))) =
+            first.map(|line| (line, first_word(&line.text)))
+        else {
+            return refuse("the first command must create the cluster, as in `cluster nodes=3`")?;
+        };
+        let mut player = Self {
+            // The first command replaces it.
+            stage: Stage::new("nodes=1").map_err(|error| line.blame(&error))?,
+            lesson: Rc::new(lesson),
+            step: 0,
+            phase: Phase::Asking,
+            queue: Queue::default(),
+            roles: Roles::default(),
+            attack: None,
+            survived: None,
+            changed_at: None,
+            given: 0,
+            changes: Vec::new(),
+            is_derailed: false,
+            ending: None,
+            contest: None,
+        };
+        player.prepare()?;
+        Ok(player)
+    }
+
+    /// Finishes this step and prepares the next one.
+    pub(crate) fn next_step(&mut self) -> Result<(), LessonError> {
+        if self.step + 1 >= self.lesson.steps.len() {
+            return refuse(format!("the lesson ends with step {}", self.step + 1))?;
+        }
+        self.go();
+        while self.phase == Phase::Playing {
+            self.advance()?;
+        }
+        self.step += 1;
+        self.prepare()
+    }
+
+    /// Holds sliders in place from the beginning of the step, and gives it a twin.
+    pub(crate) fn suppose(
+        &mut self,
+        pins: &[Pin],
+        twin: Option<&Pin>,
+    ) -> Result<(), ActionRefused> {
+        for (name, value) in pins {
+            self.stage.pin(name, *value)?;
+        }
+        if let Some((name, value)) = twin {
+            self.stage.act(&Command::Twin(Knob::named(name)?, *value))?;
+        }
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Plays one frame. Fails if the script does not go as its text says.
+    pub(crate) fn advance(&mut self) -> Result<(), LessonError> {
+        if let Some(contest) = self.contest.as_mut().filter(|it| it.is_in_turn()) {
+            return contest.advance_turn(&mut self.stage, &self.roles);
+        }
+        if self.phase != Phase::Playing {
+            self.stage.repeat_requests();
+        }
+        match (self.follow_commands()?, self.phase) {
+            (false, _) => {}
+            (true, Phase::Playing) => {
+                self.phase = Phase::Done;
+                self.stage.stand_still();
+                self.ending = Some(self.conclude()?.into());
+            }
+            (true, _) => self.stage.advance(None),
+        }
+        Ok(())
+    }
+
+    /// Carries out a command of the reader. If it fails, a part of it may have been carried out.
+    pub(crate) fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
+        self.given += 1;
+        match (command, &mut self.contest) {
+            (GO, _) => {
+                self.go();
+                return Ok(());
+            }
+            (_, Some(contest)) => return contest.begin_turn(&mut self.stage, command),
+            (TAKE_OVER, None) => return self.take_over(),
+            _ => {}
+        }
+        let (instruction, actions) = (Instruction::parse(command)?, self.world().actions().len());
+        let rest = match self.carry_out(&instruction, self.world().now())? {
+            Progress::Becomes(commands) => self.carry_out_at_once(commands)?,
+            Progress::Waits | Progress::WaitsUntil(_) | Progress::Works => vec![command.into()],
+        };
+        self.queue.prepend(0, rest);
+        self.changed_at = Some(self.frame());
+        if matches!(self.phase, Phase::Asking | Phase::Playing) {
+            let Sight { world, clients, story, .. } = self.sight();
+            let clause = match (instruction, story.entries().last(), world.actions().get(actions)) {
+                (Instruction::Stage(Command::Request(client, _)), ..) => {
+                    format!("you sent a request from {}", clients.named(client)?.called())
+                }
+                (Instruction::Stage(Command::Toggle(..)), Some(told), _) => {
+                    told.mark.sentence.replacen("The ", "the ", 1)
+                }
+                (.., Some(timed)) => explain::clause(&timed.action),
+                (.., None) => format!("you gave the command “{command}”"),
+            };
+            self.changes.push((self.given - 1, clause.trim_end_matches('.').into()));
+        }
+        Ok(())
+    }
+
+    /// Carries out commands until one has to wait. Returns those that are left.
+    fn carry_out_at_once(&mut self, mut lines: Vec<String>) -> Result<Vec<String>, ActionRefused> {
+        while let Some(line) = lines.first().filter(|_| !self.stage.is_held()) {
+            let progress = self.carry_out(&Instruction::parse(line)?, self.world().now())?;
+            let Progress::Becomes(commands) = progress else { break };
+            lines = [&commands, &lines[1..]].concat();
+        }
+        Ok(lines)
+    }
+
+    /// Whether time passes. It stands still while the reader thinks, unless there is something to watch.
+    pub(crate) fn is_moving(&self) -> bool {
+        let (clients, frame) = (self.sight().clients, self.frame());
+        matches!(self.phase, Phase::Playing | Phase::Free)
+            || self.queue.first().is_some()
+            || self.is_in_turn()
+            || clients.iter().any(|client| client.repeats)
+            || self.changed_at.is_some_and(|at| frame < at + AFTERMATH || !self.sight().is_quiet())
+    }
+
+    /// Whether everything that the reader has set in motion is over.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.sight().is_quiet() && (self.phase == Phase::Playing || self.queue.first().is_none())
+    }
+
+    /// Whether the script's claims may no longer hold.
+    fn is_changed(&self) -> bool {
+        let is_pinned = !self.sight().pins.all().is_empty() && self.contest.is_none();
+        self.changed_at.is_some() || is_pinned || self.phase == Phase::Free
+    }
+
+    fn go(&mut self) {
+        if self.phase == Phase::Asking {
+            self.phase = Phase::Playing;
+            self.queue.append(self.current().commands.clone());
+        }
+    }
+
+    fn take_over(&mut self) -> Result<(), ActionRefused> {
+        (self.phase, self.attack, self.ending) = (Phase::Free, None, None);
+        self.queue = Queue::default();
+        self.stage.take_over()
+    }
+
+    fn current(&self) -> &Step {
+        &self.lesson.steps[self.step]
+    }
+
+    fn prepare(&mut self) -> Result<(), LessonError> {
+        (self.phase, self.queue) = (Phase::Asking, Queue::default());
+        self.queue.append(self.current().preparation.clone());
+        while !self.follow_commands()? {}
+        self.phase = if self.current().is_free { Phase::Free } else { Phase::Asking };
+        self.ending = None;
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Carries out commands until one has to wait, and then plays a frame. Returns whether all are done instead.
+    fn follow_commands(&mut self) -> Result<bool, LessonError> {
+        let mut limit = None;
+        while !self.stage.is_held() {
+            let Some(line) = self.queue.first().cloned() else { return Ok(true) };
+            let replacement = match self.attempt(&line) {
+                Ok(Progress::Becomes(commands)) => commands,
+                Ok(Progress::Works) => {
+                    self.stage.stand_still();
+                    return Ok(false);
+                }
+                Ok(Progress::Waits) => break,
+                Ok(Progress::WaitsUntil(at)) => {
+                    limit = Some(at);
+                    break;
+                }
+                // The reader may have crashed the very node that this line crashes.
+                Err(_) if self.is_changed() => {
+                    self.is_derailed |= line.text.starts_with("check");
+                    Vec::new()
+                }
+                Err(error) => return Err(line.blame(&error)),
+            };
+            self.queue.finish_first();
+            self.queue.prepend(line.number, replacement);
+        }
+        self.stage.advance(limit);
+        Ok(false)
+    }
+
+    fn attempt(&mut self, line: &Line) -> Result<Progress, ActionRefused> {
+        let now = (self.frame(), self.world().now());
+        let (frame, since) = self.queue.waiting_since(now);
+        let command = self.fill_in(&line.text);
+        // An answer comes at the latest with its timeout, however slowly that is shown.
+        let is_hopeless = self.is_changed() && !self.sight().clients.iter().any(|it| it.is_busy());
+        let timeout = if is_hopeless { WAIT_FRAMES_IF_CHANGED } else { WAIT_FRAMES };
+        match self.carry_out(&Instruction::parse(&command)?, since)? {
+            Progress::Waits if self.frame() > frame + timeout => {
+                refuse(format!("`{command}` still waits after a minute"))
+            }
+            progress => Ok(progress),
+        }
+    }
+
+    pub(crate) fn fill_in(&self, text: &str) -> String {
+        self.roles.fill_in(text)
+    }
+
+    pub(crate) fn stage(&self) -> &Stage {
+        &self.stage
+    }
+
+    pub(crate) fn sight(&self) -> Sight<'_> {
+        self.stage.sight()
+    }
+
+    pub(crate) fn world(&self) -> &World {
+        self.stage.world()
+    }
+
+    pub(crate) fn frame(&self) -> u32 {
+        self.stage.frame()
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    pub(crate) fn given(&self) -> usize {
+        self.given
+    }
+
+    pub(crate) fn changes(&self) -> &[(usize, String)] {
+        &self.changes
+    }
+
+    pub(crate) fn is_attacking(&self) -> bool {
+        self.attack.is_some()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ending.is_some()
+    }
+
+    /// Turns a prepared step into a challenge. Messages that are under way stop, if the player may handle them.
+    pub(crate) fn begin_contest(
+        &mut self,
+        allowed: Allowed,
+        goal: Option<Line>,
+    ) -> Result<(), LessonError> {
+        self.stage.begin_contest();
+        self.contest = Some(Contest::new(allowed, goal, &self.stage));
+        self.play_out()?;
+        self.stage.begin_step();
+        Ok(())
+    }
+
+    /// Plays the rest of a turn or of an attack.
+    pub(crate) fn play_out(&mut self) -> Result<(), LessonError> {
+        while self.is_in_turn() || self.phase == Phase::Playing {
+            self.advance()?;
+        }
+        Ok(())
+    }
+
+    /// A sentence on how the goal was reached, or how the attack has succeeded.
+    pub(crate) fn result(&self) -> Option<&String> {
+        self.contest.as_ref()?.result()
+    }
+
+    fn is_in_turn(&self) -> bool {
+        self.contest.as_ref().is_some_and(Contest::is_in_turn)
+    }
+}

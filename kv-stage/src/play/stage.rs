@@ -1,0 +1,250 @@
+//! A simulated cluster as the page shows it: a few keys, a few named clients, and a pace that eyes can follow.
+//!
+//! Time slows down while a message that matters is under way, and stands still while a request or an answer
+//! travels between a client and its node, which takes no simulated time.
+//!
+//! The state is in the parts of [`crate::run`], which the stage calls in order: this file plays frames, [`act`] carries
+//! out commands, and [`observe`] tells what has happened. Everything else reads a [`Sight`].
+
+mod act;
+mod observe;
+
+use kv_core::model::time::{Micros, Mono};
+use kv_sim::{ActionRefused, World};
+
+use crate::explain::news;
+use crate::run::clients::Activity;
+use crate::run::{
+    Checkers, Clients, Cluster, Faults, Handling, Knob, Loader, Members, Messages, Meter, Pace,
+    Pins, Sight, Story,
+};
+use crate::script::condition::Conditions;
+use crate::view::diagram;
+use crate::view::diagram::log::Logs;
+use crate::view::diagram::{Diagram, Focus};
+use crate::view::twin::Twins;
+
+#[derive(Clone)]
+pub(crate) struct Stage {
+    cluster: Cluster,
+    clients: Clients,
+    messages: Messages,
+    story: Story,
+    meter: Meter,
+    logs: Logs,
+    members: Members,
+    /// Only challenges have them.
+    checkers: Option<Checkers>,
+    faults: Faults,
+    loader: Loader,
+    pins: Pins,
+    pace: Pace,
+    role: Role,
+}
+
+#[derive(Clone)]
+enum Role {
+    Alone,
+    Original(Box<Twin>),
+    /// Its clients only imitate those of the original, and nobody reads its story.
+    Twin,
+}
+
+#[derive(Clone)]
+struct Twin {
+    stage: Stage,
+    knob: &'static Knob,
+    /// What is measured in both clusters.
+    quantity: Option<String>,
+}
+
+impl Role {
+    fn is_twin(&self) -> bool {
+        matches!(self, Self::Twin)
+    }
+}
+
+impl Stage {
+    /// Starts a cluster from pairs such as `nodes=3`.
+    pub(crate) fn new(pairs: &str) -> Result<Self, ActionRefused> {
+        Ok(Self {
+            cluster: Cluster::new(pairs)?,
+            clients: Clients::default(),
+            messages: Messages::default(),
+            story: Story::default(),
+            meter: Meter::default(),
+            logs: Logs::default(),
+            members: Members::default(),
+            checkers: None,
+            faults: Faults::default(),
+            loader: Loader::default(),
+            pins: Pins::default(),
+            pace: Pace::REAL_TIME,
+            role: Role::Alone,
+        })
+    }
+
+    /// Starts another cluster in this frame, with the same sliders held.
+    pub(crate) fn replace(&mut self, pairs: &str) -> Result<(), ActionRefused> {
+        let (frame, pins) = (self.frame(), std::mem::take(&mut self.pins));
+        *self = Self { pins, ..Self::new(pairs)? };
+        self.pace.set_frame(frame);
+        Ok(())
+    }
+
+    pub(crate) fn sight(&self) -> Sight<'_> {
+        Sight {
+            cluster: &self.cluster,
+            world: &self.cluster.world,
+            clients: &self.clients,
+            messages: &self.messages,
+            story: &self.story,
+            meter: &self.meter,
+            members: &self.members,
+            pace: &self.pace,
+            pins: &self.pins,
+            faults: &self.faults,
+            loader: &self.loader,
+            checkers: self.checkers.as_ref(),
+        }
+    }
+
+    pub(crate) fn twins(&self) -> Option<Twins<'_>> {
+        let Role::Original(twin) = &self.role else { return None };
+        let (knob, quantity) = (twin.knob, twin.quantity.as_deref());
+        Some(Twins { original: self.sight(), twin: twin.stage.sight(), knob, quantity })
+    }
+
+    pub(crate) fn conditions(&self) -> Conditions<'_> {
+        Conditions::new(self.sight(), self.twins())
+    }
+
+    pub(crate) fn world(&self) -> &World {
+        &self.cluster.world
+    }
+
+    /// Whether simulated time stands still.
+    pub(crate) fn is_held(&self) -> bool {
+        self.clients.have_message()
+    }
+
+    pub(crate) fn diagram(&self, focus: &Focus) -> Diagram {
+        diagram::draw(&self.sight(), &self.logs, focus)
+    }
+
+    pub(crate) fn frame(&self) -> u32 {
+        self.pace.frame()
+    }
+
+    /// Leaves the cluster to the reader.
+    pub(crate) fn take_over(&mut self) -> Result<(), ActionRefused> {
+        self.pins = Pins::default();
+        self.story.forget_headline();
+        self.clients.stop_repeating();
+        self.cluster.setup.take_over();
+        self.complete_cast()
+    }
+
+    pub(crate) fn begin_contest(&mut self) {
+        (self.checkers, self.role) = (Some(Checkers::default()), Role::Alone);
+        self.cluster.setup.clients_stay = true;
+    }
+
+    /// Leaves out what would disturb or slow down an attack that nobody watches.
+    pub(crate) fn begin_trial(&mut self) {
+        self.role = Role::Alone;
+        self.clients.stop_repeating();
+    }
+
+    /// Counts a frame in which no time passes.
+    pub(crate) fn stand_still(&mut self) {
+        self.pace.set_frame(self.frame() + 1);
+    }
+
+    /// Forgets what has happened so far.
+    pub(crate) fn begin_step(&mut self) {
+        self.pace.set_frame(0);
+        self.messages.begin_step();
+        self.story.begin_step(&self.cluster.world);
+        self.meter = Meter::beginning(self.world().now());
+        if let Role::Original(twin) = &mut self.role {
+            twin.stage.begin_step();
+        }
+    }
+
+    /// Plays one frame, but not beyond `limit`.
+    pub(crate) fn advance(&mut self, limit: Option<Mono>) {
+        self.pace.set_frame(self.frame() + 1);
+        if self.is_held() {
+            self.move_client_messages();
+            self.observe();
+        } else {
+            self.pace.adapt(self.messages.pace(&self.cluster), self.cluster.setup.quiet_pace);
+            let end = self.world().now() + self.pace.current();
+            // The frame ends early if something appears, which would otherwise be over before it is seen.
+            self.run_until(limit.map_or(end, |limit| limit.min(end)), true);
+        }
+        self.end_frame();
+    }
+
+    /// Lets time pass at once, however much happens.
+    pub(crate) fn skip(&mut self, span: Micros) {
+        self.run_until(self.world().now() + span, false);
+        self.end_frame();
+    }
+
+    fn run_until(&mut self, end: Mono, ends_early: bool) {
+        while let Some(due) = self.world().next_due().filter(|due| *due <= end) {
+            self.cluster.world.run_until(due, u64::MAX);
+            if self.observe() && ends_early {
+                return;
+            }
+        }
+        self.cluster.world.run_until(end, u64::MAX);
+    }
+
+    pub(crate) fn repeat_requests(&mut self) {
+        self.clients.repeat_requests(&self.cluster, self.pace.frame());
+    }
+
+    /// Moves requests and answers on by one frame, and delivers those that arrive.
+    fn move_client_messages(&mut self) {
+        self.clients.leave_dead_nodes(&self.cluster);
+        for index in 0..self.clients.len() {
+            match self.clients.tick(index) {
+                Some(Activity::Receiving(answer)) => {
+                    let news = self.clients.receive(index, &answer);
+                    let reason = self.tell(Some(news));
+                    self.clients.keep_reason(index, reason);
+                }
+                Some(Activity::Sending) => self.send(index),
+                _ => {}
+            }
+        }
+    }
+
+    fn send(&mut self, index: usize) {
+        if let Role::Original(twin) = &mut self.role
+            && twin.stage.clients.imitate(&twin.stage.cluster, &self.clients[index])
+        {
+            twin.stage.send(index);
+            twin.stage.observe();
+        }
+        self.clients.send(index, &mut self.cluster.world);
+    }
+
+    pub(crate) fn set_gate_closed(&mut self, is_closed: bool) {
+        self.messages.gate.set_closed(is_closed);
+    }
+
+    pub(crate) fn handle(&mut self, message: u64, handling: Handling) -> Result<(), ActionRefused> {
+        self.tell(news::of_handling(&self.sight(), message, handling));
+        self.messages.gate.handle(&mut self.cluster.world, message, handling)
+    }
+
+    pub(crate) fn operate_gate(&mut self) -> Result<(), ActionRefused> {
+        self.messages.operate_gate(&mut self.cluster.world)?;
+        self.observe();
+        Ok(())
+    }
+}

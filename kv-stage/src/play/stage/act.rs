@@ -1,0 +1,202 @@
+//! Carries out a [`Command`]: turns it into actions of the simulator, and tells of them.
+
+use kv_core::model::time::Micros;
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, World};
+
+use super::{Role, Stage, Twin};
+use crate::explain::news;
+use crate::run::faults::faulty_nodes;
+use crate::run::{Fault, Knob, News, switches};
+use crate::scene::State;
+use crate::script::command::Command;
+use crate::view::measure::measure;
+use crate::words::name;
+
+impl Stage {
+    /// Carries out a command, also in the twin.
+    pub(crate) fn act(&mut self, command: &Command<'_>) -> Result<(), ActionRefused> {
+        let Self { cluster, clients, members, pins, faults, .. } = self;
+        let (setup, mut news) = (&mut cluster.setup, None);
+        match *command {
+            Command::Request(client, request) => return clients.request(cluster, client, request),
+            Command::Twin(knob, value) => return self.start_twin(knob, value),
+            Command::Compare(quantity) => return self.compare(quantity),
+            Command::Show(keyspace, ref keys) => {
+                (setup.keyspace, setup.keys) = (keyspace, keys.iter().take(4).cloned().collect());
+                // What was told about the previous keys disappears.
+                clients.forget_requests();
+                self.story.forget_headline();
+            }
+            Command::With(ref extras) => setup.extras.clone_from(extras),
+            Command::Sliders(ref names) => setup.sliders.clone_from(names),
+            Command::View(view) => setup.view = view,
+            Command::Speed(pace) => setup.quiet_pace = pace,
+            Command::ClientsStay => setup.clients_stay = true,
+            Command::Clients(ref places) => {
+                for (client, node) in places {
+                    clients.place(cluster, client, *node)?;
+                }
+            }
+            Command::Repeat(ref name) => clients.start_repeating(clients.index_of(name)?),
+            Command::Power(node) => self.power(node)?,
+            Command::Toggle(a, b) => news = Some(switches::toggle(cluster, a, b)?),
+            Command::Slide(knob, value) => {
+                news = pins.slide(cluster, members, (knob, value), !self.role.is_twin())?;
+            }
+            Command::SetAll(ref pairs) => members.set(cluster, pins.free(pairs)?)?,
+            Command::Load { owner, keys, bytes } => self.load(owner, keys, bytes)?,
+            Command::Reread(node) => {
+                let reads = self.loader.reads(&cluster.world, node);
+                reads.into_iter().try_for_each(|read| self.send_unseen(read))?;
+            }
+            Command::Inject(node, fault, file) => {
+                news = Some(faults.inject(cluster, node, fault, file)?)
+            }
+            Command::Repair(node) => news = Some(self.repair(node)?),
+            Command::RepairEverything => news = Some(self.repair_everything()?),
+            Command::Dismiss(node) => self.dismiss(node)?,
+            Command::Reshard(shards) => {
+                let node = members.operator(cluster)?;
+                self.perform(Action::Reshard { node, shards })?;
+            }
+            Command::Action(line) | Command::OnMessage(line) => {
+                self.perform(Action::parse(self.world(), line)?)?
+            }
+        }
+        self.tell(news);
+        self.members.choose_operator(&self.cluster);
+        self.observe();
+        // In the twin, the number of a message belongs to another message.
+        if let Role::Original(twin) = &mut self.role
+            && !matches!(command, Command::OnMessage(_))
+        {
+            // What is impossible there is left out.
+            drop(twin.stage.act(command));
+        }
+        Ok(())
+    }
+
+    /// Carries out an action, and tells of it.
+    fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
+        self.members.before(&self.cluster.world, &action);
+        self.logs.remember(&self.cluster, &action);
+        let has_old_files =
+            |world: &World| action.node().and_then(|it| world.outdated_files(it)).is_some();
+        let had_old_files = has_old_files(&self.cluster.world);
+        self.cluster.world.act(action.clone())?;
+        let begins_anew = has_old_files(&self.cluster.world) && !had_old_files;
+        self.tell(news::of_action(&self.sight(), &action, begins_anew));
+        Ok(())
+    }
+
+    fn power(&mut self, node: u16) -> Result<(), ActionRefused> {
+        switches::power(&self.cluster, node).into_iter().try_for_each(|it| self.perform(it))
+    }
+
+    /// Writes new keys in the keyspace that is shown, one per millisecond. If a node is named, it owns them all.
+    fn load(&mut self, wanted: Option<u16>, keys: u32, bytes: usize) -> Result<(), ActionRefused> {
+        let mut left = keys;
+        for _ in 0..keys * u32::from(self.world().nodes()) * 4 {
+            if left > 0
+                && let Some(write) = self.loader.write(&self.cluster, wanted, bytes)
+            {
+                self.send_unseen(write)?;
+                left -= 1;
+            }
+        }
+        if left == keys && keys > 0 {
+            refuse("no running node can take these keys")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn send_unseen(&mut self, request: Action) -> Result<(), ActionRefused> {
+        self.cluster.world.act(request)?;
+        self.run_until(self.world().now() + Micros::from_millis(1), false);
+        Ok(())
+    }
+
+    /// Adds a phone and a laptop, as far as there are fewer than two clients.
+    pub(crate) fn complete_cast(&mut self) -> Result<(), ActionRefused> {
+        let owners = self.cluster.owners();
+        for (client, node) in [("phone", owners.first()), ("laptop", owners.last())] {
+            if self.clients.len() < 2 && self.clients.index_of(client).is_err() {
+                self.act(&Command::Clients(vec![(client.into(), node.copied().unwrap_or(0))]))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a member after it has handed its keys over, and then switches it off.
+    fn dismiss(&mut self, node: u16) -> Result<(), ActionRefused> {
+        let Some(by) = self.members.best_operator(&self.cluster, Some(node)) else {
+            return refuse("no other node is running; start one first");
+        };
+        self.perform(Action::Remove { node, by, force: false })?;
+        self.members.dismiss(node);
+        Ok(())
+    }
+
+    /// The commands that make a fault show its effect.
+    pub(crate) fn provoke(&mut self, node: u16, fault: &Fault) -> Vec<String> {
+        self.faults.provoke(&self.cluster, node, fault)
+    }
+
+    /// Ends the faults of a node's clock and disk, and restarts it if it has halted.
+    fn repair(&mut self, node: u16) -> Result<News, ActionRefused> {
+        self.faults.repair(&mut self.cluster.world, node)?;
+        if self.cluster.state(node) == State::Halted && self.world().failure(node).is_none() {
+            self.power(node)?;
+        }
+        let sentence = format!("The clock and the disk of {} were repaired.", name(node));
+        Ok(News::of_latest_action(&self.cluster, &format!("{} repaired", name(node)), sentence))
+    }
+
+    fn repair_everything(&mut self) -> Result<News, ActionRefused> {
+        for node in faulty_nodes(&self.cluster) {
+            self.faults.repair(&mut self.cluster.world, node)?;
+            if self.world().failure(node).is_some() {
+                self.cluster.world.act(Action::Wipe { node })?;
+            }
+            if !self.cluster.is_awake(node) {
+                self.power(node)?;
+            }
+        }
+        self.cluster.world.act(Action::Heal)?;
+        Ok(News::of_latest_action(&self.cluster, "repaired", "All faults were repaired.".into()))
+    }
+
+    /// Holds a slider at a value, and lets time pass until that is in force.
+    pub(crate) fn pin(&mut self, name: &str, value: u64) -> Result<(), ActionRefused> {
+        self.pins.hold(&mut self.cluster, &mut self.members, (Knob::named(name)?, value))?;
+        let end = self.world().now() + Micros::from_millis(30_000);
+        while name == "replicas" && self.world().now() < end && self.members.is_busy(&self.cluster)
+        {
+            self.skip(Micros::from_millis(100));
+        }
+        // Otherwise, a crash right afterwards would make the change fail.
+        let end = self.world().now() + Micros::from_millis(100);
+        while self.world().now() < end && self.world().awaits_settings() {
+            self.skip(Micros::from_millis(1));
+        }
+        Ok(())
+    }
+
+    fn start_twin(&mut self, knob: &'static Knob, value: u64) -> Result<(), ActionRefused> {
+        let mut stage = Self { role: Role::Twin, ..self.clone() };
+        stage.pins.hold(&mut stage.cluster, &mut stage.members, (knob, value))?;
+        self.role = Role::Original(Box::new(Twin { stage, knob, quantity: None }));
+        Ok(())
+    }
+
+    fn compare(&mut self, quantity: &str) -> Result<(), ActionRefused> {
+        measure(&self.sight(), quantity)?;
+        let Role::Original(twin) = &mut self.role else {
+            return refuse("there is no twin to compare with");
+        };
+        twin.quantity = Some(quantity.into());
+        Ok(())
+    }
+}

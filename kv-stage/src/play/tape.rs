@@ -1,0 +1,347 @@
+//! Records what the reader does in a step, and goes to any of its frames again.
+//!
+//! A step always begins in the same state, and each frame follows from the one before and from the reader's commands.
+//! So a [`Recording`] is enough to show somebody else the very same frames. Evenly spaced clones of the player serve as
+//! checkpoints. In a free run, a command in the past begins a new branch and leaves the old one as it was.
+
+mod branch;
+mod difference;
+mod output;
+
+use std::rc::Rc;
+
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+
+use self::branch::Branch;
+use super::player::{GO, Player, WAIT_FRAMES_IF_CHANGED};
+use crate::run::Pin;
+use crate::scene::Phase;
+use crate::script::lesson::{Lesson, LessonError};
+
+/// The most branches. One more replaces the oldest.
+const BRANCHES_MAX: usize = 8;
+
+/// A step with all that the reader has done in it.
+#[derive(Serialize, Deserialize, Tsify)]
+pub struct Recording {
+    /// The text of the script.
+    pub source: String,
+    /// The number of the step, counted from 0.
+    pub step: usize,
+    /// The sliders that are held in place from the beginning of the step, with their values.
+    pub pins: Vec<(String, u64)>,
+    /// The slider in which a twin differs, with its value.
+    pub twin: Option<(String, u64)>,
+    /// The reader's commands, in order.
+    pub inputs: Vec<Input>,
+    /// The last frame.
+    pub length: u32,
+}
+
+/// A command of the reader.
+#[derive(Clone, Debug, Serialize, Deserialize, Tsify)]
+pub struct Input {
+    /// When it was given.
+    pub frame: u32,
+    /// The command.
+    pub command: String,
+    /// Whether the reader had waited until all was quiet. If a slider makes things take longer, so does the command.
+    pub waited: bool,
+}
+
+/// A script with the frames that were played of one of its steps.
+pub struct Tape {
+    source: String,
+    /// The beginnings of the steps, as far as they are known.
+    beginnings: Vec<Player>,
+    step: usize,
+    pins: Vec<Pin>,
+    twin: Option<Pin>,
+    player: Player,
+    branches: Vec<Branch>,
+    branch: usize,
+    goal: Option<Goal>,
+    /// The commands and the length of the branch before sliders were held, which shifts them.
+    unpinned: Option<(Vec<Input>, u32)>,
+    /// What kept the conclusion from holding, once that is known.
+    difference: Option<String>,
+}
+
+/// Where the tape is going.
+#[derive(Clone, Copy)]
+enum Goal {
+    Frame(u32),
+    /// To the outcome of all commands. The next one has waited for this many frames.
+    Outcome(u32),
+}
+
+impl Tape {
+    /// Opens a script at the beginning of a step, counted from 0.
+    pub fn new(source: &str, step: usize) -> Result<Self, LessonError> {
+        let player = Player::new(Lesson::parse(source)?)?;
+        let mut tape = Self { source: source.into(), ..Self::of(&player) };
+        tape.open(step)?;
+        Ok(tape)
+    }
+
+    /// Opens a recording. Call [`Self::work`] until it has been played to its end.
+    pub fn load(recording: Recording) -> Result<Self, LessonError> {
+        let Recording { source, step, pins, twin, inputs, length } = recording;
+        if !inputs.is_sorted_by_key(|input| input.frame)
+            || inputs.last().is_some_and(|it| it.frame > length)
+        {
+            return refuse("the commands of the recording are not in order")?;
+        }
+        let mut tape = Self::new(&source, step)?;
+        tape.restart(pins, twin, inputs, length)?;
+        tape.seek(length);
+        Ok(tape)
+    }
+
+    /// Goes to the beginning of a step, and forgets what the reader has done.
+    pub fn open(&mut self, step: usize) -> Result<(), LessonError> {
+        for known in self.beginnings.len()..=step {
+            let mut next = self.beginnings[known - 1].clone();
+            next.next_step()?;
+            self.beginnings.push(next);
+        }
+        (self.step, self.unpinned) = (step, None);
+        Ok(self.restart(Vec::new(), None, Vec::new(), 0)?)
+    }
+
+    /// What has been played up to the current frame.
+    #[must_use]
+    pub fn recording(&self) -> Recording {
+        Recording {
+            source: self.source.clone(),
+            step: self.step,
+            pins: self.pins.clone(),
+            twin: self.twin.clone(),
+            inputs: self.current().inputs[..self.player.given()].to_vec(),
+            length: self.frame(),
+        }
+    }
+
+    /// The simulated cluster.
+    #[must_use]
+    pub fn world(&self) -> &kv_sim::World {
+        self.player.world()
+    }
+
+    /// Carries out a command of the reader. `go` presses the button, and `take over` ends the script.
+    pub fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
+        let mut player = self.player.clone();
+        let input =
+            Input { frame: self.frame(), command: command.into(), waited: player.is_quiet() };
+        player.act(command)?;
+        if self.frame() < self.current().length {
+            let fork = self.current().fork(&self.player);
+            if player.phase() == Phase::Free {
+                self.branches[self.branch].keep(&self.player);
+                self.branches.drain(..(self.branches.len() + 1).saturating_sub(BRANCHES_MAX));
+                self.branches.push(fork);
+                self.branch = self.branches.len() - 1;
+            } else {
+                self.branches[self.branch] = fork;
+            }
+        }
+        self.branches[self.branch].inputs.push(input);
+        (self.player, self.goal, self.unpinned, self.difference) = (player, None, None, None);
+        Ok(())
+    }
+
+    /// Holds a slider at a value from the beginning of the step, and goes to the outcome: see [`Self::work`].
+    pub fn pin(&mut self, slider: &str, value: u64) -> Result<(), ActionRefused> {
+        let mut pins = self.pins.clone();
+        pins.retain(|(name, _)| name != slider);
+        pins.push((slider.into(), value));
+        let branch = self.current();
+        let (mut inputs, mut length) =
+            self.unpinned.clone().unwrap_or_else(|| (branch.inputs.clone(), branch.length));
+        if self.beginnings[self.step].phase() == Phase::Asking {
+            // However long the reader thought, only what they did matters.
+            if inputs.iter().all(|input| input.command == GO) {
+                inputs.clear();
+            }
+            length = inputs.last().map_or(0, |input| input.frame);
+            if inputs.iter().all(|input| input.command != GO) {
+                inputs.push(Input { frame: length, command: GO.into(), waited: length > 0 });
+            }
+        }
+        self.restart(pins, self.twin.clone(), inputs.clone(), length)?;
+        (self.unpinned, self.goal) = (Some((inputs, length)), Some(Goal::Outcome(0)));
+        Ok(())
+    }
+
+    /// Gives the run a twin from its beginning, or ends the twin. Call [`Self::work`] until it has caught up.
+    pub fn set_twin(&mut self, twin: Option<(String, u64)>) -> Result<(), ActionRefused> {
+        let (frame, mut beginning) = (self.frame(), self.beginnings[self.step].clone());
+        beginning.suppose(&self.pins, twin.as_ref())?;
+        self.branches.iter_mut().for_each(|branch| branch.forget_checkpoints(&beginning));
+        (self.twin, self.player) = (twin, beginning);
+        self.seek(frame);
+        Ok(())
+    }
+
+    /// Shows another branch at the same frame, or at its end. Call [`Self::work`] until it is there.
+    pub fn switch(&mut self, branch: usize) {
+        if branch < self.branches.len() && branch != self.branch {
+            let frame = self.frame();
+            self.branches[self.branch].keep(&self.player);
+            self.branch = branch;
+            self.player = self.current().checkpoint(0).clone();
+            self.seek(frame);
+        }
+    }
+
+    /// Goes to a frame that was played before. Call [`Self::work`] until it is there.
+    pub fn seek(&mut self, frame: u32) {
+        let frame = frame.min(self.current().length);
+        if self.frame() == self.current().length {
+            // The timeline shows what happens after the current frame from this checkpoint.
+            self.branches[self.branch].keep(&self.player);
+        }
+        let checkpoint = self.current().checkpoint(frame);
+        if !(checkpoint.frame()..=frame).contains(&self.frame()) {
+            self.player = checkpoint.clone();
+        }
+        self.goal = Some(Goal::Frame(frame));
+        self.give_inputs();
+    }
+
+    /// Plays one frame towards the frame or the outcome that was requested. Returns false if the tape is there.
+    pub fn work(&mut self) -> Result<bool, LessonError> {
+        let is_reached = match self.goal {
+            None => true,
+            Some(Goal::Frame(frame)) => self.frame() >= frame,
+            Some(Goal::Outcome(waited)) => {
+                let (player, branch) = (&self.player, self.current());
+                let has_ended = player.phase() != Phase::Playing && self.frame() >= branch.length;
+                let is_calm = player.is_quiet() || waited >= WAIT_FRAMES_IF_CHANGED;
+                self.goal = Some(Goal::Outcome(waited + u32::from(has_ended)));
+                has_ended && is_calm && self.player.given() == self.current().inputs.len()
+            }
+        };
+        if is_reached {
+            self.goal = None;
+        } else {
+            self.advance()?;
+        }
+        Ok(!is_reached)
+    }
+
+    /// Plays the next frame. Returns false if there is none, because the step waits for the reader.
+    pub fn play(&mut self) -> Result<bool, LessonError> {
+        self.goal = None;
+        let is_moving = self.is_moving();
+        if is_moving {
+            self.advance()?;
+        }
+        Ok(is_moving)
+    }
+
+    /// The current frame.
+    #[must_use]
+    pub fn frame(&self) -> u32 {
+        self.player.frame()
+    }
+
+    /// How far the step has come.
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        self.player.phase()
+    }
+
+    /// Shows frames that were played before. Each command was given to one of the players, and led to the next. The
+    /// tape stands at the last command.
+    pub(crate) fn showing(players: &[Rc<Player>], commands: &[String]) -> Self {
+        let input = |(player, command): (&Rc<Player>, &String)| Input {
+            frame: player.frame(),
+            command: command.clone(),
+            waited: false,
+        };
+        let inputs: Vec<Input> = players.iter().zip(commands).map(input).collect();
+        let player = Player::clone(&players[inputs.len().saturating_sub(1)]);
+        let branches = vec![Branch::played(players, inputs)];
+        let mut tape = Self { player, branches, ..Self::of(&players[0]) };
+        tape.give_inputs();
+        tape
+    }
+
+    /// A tape that begins with this player, and knows no script.
+    fn of(beginning: &Player) -> Self {
+        Self {
+            source: String::new(),
+            beginnings: vec![beginning.clone()],
+            step: 0,
+            pins: Vec::new(),
+            twin: None,
+            player: beginning.clone(),
+            branches: vec![Branch::new(beginning, Vec::new(), 0)],
+            branch: 0,
+            goal: None,
+            unpinned: None,
+            difference: None,
+        }
+    }
+
+    fn current(&self) -> &Branch {
+        &self.branches[self.branch]
+    }
+
+    fn is_moving(&self) -> bool {
+        self.player.is_moving() || self.frame() < self.current().length
+    }
+
+    /// Returns to the beginning of the step, with one branch that has yet to be played.
+    fn restart(
+        &mut self,
+        pins: Vec<Pin>,
+        twin: Option<Pin>,
+        inputs: Vec<Input>,
+        length: u32,
+    ) -> Result<(), ActionRefused> {
+        let mut player = self.beginnings[self.step].clone();
+        player.suppose(&pins, twin.as_ref())?;
+        (self.branches, self.branch) = (vec![Branch::new(&player, inputs, length)], 0);
+        (self.player, self.pins, self.twin, self.goal, self.difference) =
+            (player, pins, twin, None, None);
+        self.give_inputs();
+        Ok(())
+    }
+
+    fn advance(&mut self) -> Result<(), LessonError> {
+        let was_attacking = self.player.is_attacking();
+        self.player.advance()?;
+        self.give_inputs();
+        let branch = &mut self.branches[self.branch];
+        branch.follow(&self.player);
+        // An attack takes long to repeat.
+        if branch.is_due(&self.player) || (was_attacking && !self.player.is_attacking()) {
+            branch.keep(&self.player);
+            branch::thin_out(&mut self.branches);
+        }
+        Ok(())
+    }
+
+    /// Repeats the commands that the reader gave in this frame.
+    fn give_inputs(&mut self) {
+        let branch = &mut self.branches[self.branch];
+        while let Some(input) =
+            branch.inputs.get(self.player.given()).filter(|it| it.frame <= self.player.frame())
+        {
+            if let Some(Goal::Outcome(waited)) = &mut self.goal {
+                if input.waited && !self.player.is_quiet() && *waited < WAIT_FRAMES_IF_CHANGED {
+                    *waited += 1;
+                    return branch.postpone(self.player.given());
+                }
+                *waited = 0;
+            }
+            // With other sliders, a command may have become impossible.
+            drop(self.player.act(&input.command));
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The state of a run, in parts. Each owns its state, and learns what happens by looking at the [`Cluster`].
+//!
+//! None of them knows the stage, which calls them in turn and tells the [`News`] that they return.
+
+pub(crate) mod answer;
+pub(crate) mod checkers;
+pub(crate) mod clients;
+mod cluster;
+mod copies;
+mod explanation;
+pub(crate) mod faults;
+pub(crate) mod finding;
+mod gate;
+mod knobs;
+mod labels;
+mod loader;
+mod members;
+mod messages;
+pub(crate) mod meter;
+mod pace;
+mod pins;
+pub(crate) mod setup;
+mod sight;
+mod sliders;
+mod story;
+pub(crate) mod switches;
+
+pub(crate) use self::checkers::Checkers;
+pub(crate) use self::clients::{Client, Clients};
+pub(crate) use self::cluster::{Cluster, SMALL};
+pub(crate) use self::explanation::Explanation;
+pub(crate) use self::faults::{Fault, Faults};
+pub(crate) use self::gate::Handling;
+pub(crate) use self::knobs::Knob;
+pub(crate) use self::loader::Loader;
+pub(crate) use self::members::Members;
+pub(crate) use self::messages::Messages;
+pub(crate) use self::meter::Meter;
+pub(crate) use self::pace::Pace;
+pub(crate) use self::pins::{Pin, Pins};
+pub(crate) use self::setup::Extra;
+pub(crate) use self::sight::Sight;
+pub(crate) use self::story::{News, Story, Topic};

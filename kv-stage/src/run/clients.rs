@@ -1,0 +1,332 @@
+//! The clients that have names, such as the phone, and the way of their requests and answers.
+
+use std::rc::Rc;
+
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, ClientOperation, OperationRecord, World};
+
+use super::answer::{Answer, request_word};
+use super::cluster::Cluster;
+use super::explanation::Explanation;
+use super::finding::{Finding, is_overdue, is_read};
+use super::story::{News, Topic};
+use crate::scene::{Device, Reason, State, Word};
+use crate::words::{first_word, name};
+
+/// The most clients that fit on the stage.
+pub(crate) const CLIENTS_MAX: usize = 4;
+/// The number of the first client, above those of generated clients. Only even numbers are used, because
+/// those clients read before they write.
+const FIRST_ID: u16 = 1_000;
+/// How many frames a message takes between a client and its node.
+const HOP: u32 = 36;
+/// How many frames a client rests before it repeats its request.
+const REST: u32 = 60;
+/// How many answers of a client are remembered.
+const ANSWERS_MAX: usize = 20;
+
+#[derive(Clone, Default)]
+pub(crate) struct Client {
+    pub(crate) name: String,
+    /// `None` sends each request as a new client.
+    pub(crate) id: Option<u16>,
+    node: u16,
+    /// Whether it repeats its request while the reader thinks.
+    pub(crate) repeats: bool,
+    request: Option<ClientOperation>,
+    /// The answer to its latest request, or to the one before while it repeats that.
+    pub(crate) answer: Option<Rc<Answer>>,
+    /// Its latest answers, oldest first.
+    pub(crate) answers: Vec<Rc<Answer>>,
+    /// Why it got its latest answer.
+    pub(crate) reason: Option<Rc<Reason>>,
+    activity: Activity,
+    /// For how many frames it has been doing that.
+    frames: u32,
+}
+
+#[derive(Clone, Default)]
+pub(crate) enum Activity {
+    #[default]
+    Idle,
+    Sending,
+    /// It waits for the outcome of the operation with this number.
+    Waiting(u64),
+    Receiving(Rc<Answer>),
+}
+
+impl Client {
+    pub(crate) fn told(&self) -> Option<&Word> {
+        self.answer.as_ref().map(|answer| &answer.word)
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        !matches!(self.activity, Activity::Idle)
+    }
+
+    pub(crate) fn is_reading(&self) -> bool {
+        self.is_busy() && matches!(self.request, Some(ClientOperation::Get { .. }))
+    }
+
+    /// The operation whose answer it has not got yet.
+    pub(crate) fn awaited<'a>(&self, world: &'a World) -> Option<&'a OperationRecord> {
+        let number = match &self.activity {
+            Activity::Waiting(number) => *number,
+            Activity::Receiving(answer) => answer.record.number,
+            Activity::Idle | Activity::Sending => return None,
+        };
+        world.operations_since(number).next().filter(|record| record.number == number)
+    }
+
+    /// The operation for which it has been waiting for too long.
+    pub(crate) fn overdue<'a>(&self, world: &'a World) -> Option<&'a OperationRecord> {
+        self.awaited(world).filter(|it| it.outcome.is_none() && is_overdue(world, it))
+    }
+
+    pub(crate) fn device(&self) -> Device {
+        let progress = self.frames.min(HOP) * 1_000 / HOP;
+        Device {
+            name: self.name.clone(),
+            node: self.node,
+            told: self.told().cloned(),
+            note: match &self.answer {
+                Some(_) if self.is_busy() => "asking again…".into(),
+                Some(answer) => answer.note.clone(),
+                None if self.is_busy() => "waiting…".into(),
+                None => String::new(),
+            },
+            message: match &self.activity {
+                Activity::Sending => self.request.as_ref().map(|it| (request_word(it), progress)),
+                Activity::Receiving(answer) => Some((answer.word.clone(), 1_000 - progress)),
+                Activity::Idle | Activity::Waiting(_) => None,
+            },
+        }
+    }
+
+    /// What a sentence calls it: "the phone", but "Ann".
+    pub(crate) fn called(&self) -> String {
+        match self.name.starts_with(|first: char| first.is_ascii_uppercase()) {
+            true => self.name.clone(),
+            false => format!("the {}", self.name),
+        }
+    }
+
+    fn begin(&mut self, activity: Activity) {
+        (self.activity, self.frames) = (activity, 0);
+    }
+
+    /// What it does next, if it has waited for an operation that has now ended. A twin's client may not retry.
+    pub(crate) fn after_waiting(
+        &self,
+        cluster: &Cluster,
+        may_retry: bool,
+        explain: &dyn Fn(&OperationRecord) -> Explanation,
+    ) -> Option<Activity> {
+        let Activity::Waiting(_) = self.activity else { return None };
+        Some(match self.awaited(&cluster.world) {
+            // The world has forgotten the operation among too many others.
+            None => Activity::Idle,
+            Some(record) if may_retry && is_repeated_elsewhere(cluster, record) => {
+                Activity::Sending
+            }
+            Some(record) => {
+                Activity::Receiving(Answer::new(cluster, &self.called(), record, explain)?.into())
+            }
+        })
+    }
+}
+
+/// All named clients. They can be read as a slice, but only these methods change them.
+#[derive(Clone, Default)]
+pub(crate) struct Clients(Vec<Client>);
+
+impl std::ops::Deref for Clients {
+    type Target = [Client];
+
+    fn deref(&self) -> &[Client] {
+        &self.0
+    }
+}
+
+impl Clients {
+    /// Whether a request or an answer is travelling. Simulated time then stands still.
+    pub(crate) fn have_message(&self) -> bool {
+        self.iter().any(|it| matches!(it.activity, Activity::Sending | Activity::Receiving(_)))
+    }
+
+    pub(crate) fn index_of(&self, name: &str) -> Result<usize, ActionRefused> {
+        let index = self.0.iter().position(|client| client.name == name);
+        index.ok_or_else(|| ActionRefused(format!("there is no client named {name}")))
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Result<&Client, ActionRefused> {
+        Ok(&self.0[self.index_of(name)?])
+    }
+
+    /// What a sentence calls the client with this number.
+    pub(crate) fn called(&self, id: Option<u16>) -> String {
+        let client = self.0.iter().find(|client| client.id == id);
+        client.map_or_else(|| "another client".into(), Client::called)
+    }
+
+    /// Whether a client is in the middle of a request that it repeats.
+    pub(crate) fn is_repeating(&self, name: &str) -> bool {
+        self.0.iter().any(|client| client.name == name && client.repeats && client.is_busy())
+    }
+
+    /// Connects the clients of one node to another.
+    pub(crate) fn reconnect(&mut self, from: u16, to: u16) {
+        self.0.iter_mut().filter(|client| client.node == from).for_each(|client| client.node = to);
+    }
+
+    /// Connects a client to a node, and creates the client if it is new. Returns its index.
+    pub(crate) fn place(
+        &mut self,
+        cluster: &Cluster,
+        client: &str,
+        node: u16,
+    ) -> Result<usize, ActionRefused> {
+        if node >= cluster.world.nodes() {
+            return refuse(format!("there is no node {}", name(node)));
+        }
+        let index = self.index_of(client).unwrap_or(self.0.len());
+        if index == CLIENTS_MAX {
+            return refuse(format!("the stage can show at most {CLIENTS_MAX} clients"));
+        }
+        if index == self.0.len() {
+            let id = (!cluster.setup.clients_stay).then_some(FIRST_ID + 2 * index as u16);
+            self.0.push(Client { name: client.into(), id, ..Client::default() });
+        }
+        self.0[index].node = node;
+        Ok(index)
+    }
+
+    /// Lets a client send a request. `look`, `save VALUE` and `erase` concern the first key that is shown.
+    pub(crate) fn request(
+        &mut self,
+        cluster: &Cluster,
+        client: &str,
+        command: &str,
+    ) -> Result<(), ActionRefused> {
+        let own =
+            |verb| self.named(client).map(|it| cluster.operation(verb, it.node, cluster.key()));
+        let command = match first_word(command) {
+            ("look", "") => own("get")?,
+            ("erase", "") => own("delete")?,
+            ("save", value) => format!("{} {value}", own("put")?),
+            _ => command.into(),
+        };
+        let action = Action::parse(&cluster.world, &command)?;
+        cluster.world.check_action(&action)?;
+        let Action::Client { client: id, node, operation } = action else {
+            return refuse("a client can only put, get and delete");
+        };
+        let index = self.place(cluster, client, node)?;
+        let client = &mut self.0[index];
+        (client.id, client.request, client.answer) = (id.or(client.id), Some(operation), None);
+        client.begin(Activity::Sending);
+        self.leave_dead_nodes(cluster);
+        Ok(())
+    }
+
+    pub(crate) fn repeat_requests(&mut self, cluster: &Cluster, frame: u32) {
+        for client in self.0.iter_mut().filter(|client| client.repeats && !client.is_busy()) {
+            client.frames += 1;
+            if client.frames >= REST || frame == 0 {
+                client.begin(Activity::Sending);
+            }
+        }
+        self.leave_dead_nodes(cluster);
+    }
+
+    /// Like a real one, a client whose connection is refused tries the next node.
+    pub(crate) fn leave_dead_nodes(&mut self, cluster: &Cluster) {
+        for client in self.0.iter_mut().filter(|it| matches!(it.activity, Activity::Sending)) {
+            let node = client.node;
+            let listens = |node: &u16| matches!(cluster.state(*node), State::Up | State::Frozen);
+            let next = (node..cluster.world.nodes()).chain(0..node).find(listens);
+            client.node = next.filter(|_| !cluster.setup.clients_stay).unwrap_or(node);
+        }
+    }
+
+    pub(crate) fn start_repeating(&mut self, index: usize) {
+        self.0[index].repeats = true;
+    }
+
+    pub(crate) fn stop_repeating(&mut self) {
+        self.0.iter_mut().for_each(|client| client.repeats = false);
+    }
+
+    pub(crate) fn forget_requests(&mut self) {
+        for client in &mut self.0 {
+            (client.request, client.answer, client.activity) = (None, None, Activity::Idle);
+        }
+    }
+
+    pub(crate) fn begin(&mut self, index: usize, activity: Activity) {
+        self.0[index].begin(activity);
+    }
+
+    /// Counts a frame. Returns what the client is doing, if that has lasted for a whole hop.
+    pub(crate) fn tick(&mut self, index: usize) -> Option<Activity> {
+        let client = &mut self.0[index];
+        client.frames += 1;
+        (client.frames >= HOP).then(|| client.activity.clone())
+    }
+
+    /// Gives a twin's client the request of the original one. Returns whether that was possible.
+    pub(crate) fn imitate(&mut self, cluster: &Cluster, original: &Client) -> bool {
+        let Ok(index) = self.place(cluster, &original.name, original.node) else { return false };
+        let client = &mut self.0[index];
+        (client.id, client.request, client.answer) = (original.id, original.request.clone(), None);
+        true
+    }
+
+    /// Hands a request to its node.
+    pub(crate) fn send(&mut self, index: usize, world: &mut World) {
+        let Some(client) = self.0.get_mut(index) else { return };
+        let number = client.request.clone().and_then(|operation| {
+            world.act(Action::Client { client: client.id, node: client.node, operation }).ok()?;
+            Some(world.operations().last()?.number)
+        });
+        client.begin(number.map_or(Activity::Idle, Activity::Waiting));
+    }
+
+    /// Hands an answer to its client.
+    pub(crate) fn receive(&mut self, index: usize, answer: &Rc<Answer>) -> News {
+        let client = &mut self.0[index];
+        client.answer = Some(answer.clone());
+        client.answers.push(answer.clone());
+        client.answers.drain(..client.answers.len().saturating_sub(ANSWERS_MAX));
+        client.begin(Activity::Idle);
+        let slow = if answer.finding == Finding::Late { ", slow" } else { "" };
+        let label = answer.word.tone.word(format!("{}: {}{slow}", client.name, answer.word.text));
+        News::new(Topic::General, label, answer.sentence.clone())
+            .because(answer.explanation.clone())
+    }
+
+    pub(crate) fn keep_reason(&mut self, index: usize, reason: Option<Rc<Reason>>) {
+        self.0[index].reason = reason;
+    }
+}
+
+/// Whether this is a read whose node has crashed, and which another node could answer.
+fn is_repeated_elsewhere(cluster: &Cluster, record: &OperationRecord) -> bool {
+    let is_lost = matches!(record.outcome, Some((_, Err(_)))) && !cluster.world.is_up(record.node);
+    let may_repeat = is_read(record) && !cluster.setup.clients_stay;
+    is_lost && may_repeat && cluster.awake().next().is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_goes_to_the_next_node_if_its_own_is_down() {
+        let (mut cluster, mut clients) = (Cluster::new("").unwrap(), Clients::default());
+        cluster.world.act(Action::Crash { node: 0 }).unwrap();
+        clients.request(&cluster, "phone", "get n1 cart").unwrap();
+        assert!(clients.have_message());
+        assert_eq!(clients[0].node, 1);
+    }
+}

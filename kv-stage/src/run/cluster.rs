@@ -1,0 +1,159 @@
+//! A simulated cluster with the keys that are shown of it, and what can be read from its nodes and links.
+
+use kv_core::collections;
+use kv_core::gossip::HeartbeatView;
+use kv_core::model::Keyspace;
+use kv_core::model::id::{NodeId, PartitionId};
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::raft::GroupView;
+use kv_sim::action::command::quoted;
+use kv_sim::{Action, ActionRefused, SimConfig, World};
+
+use super::setup::{Extra, Setup};
+use crate::lists::distinct;
+use crate::scene::State;
+use crate::words::{name, pairs};
+
+/// The most nodes whose links are all drawn.
+pub(crate) const SMALL: u16 = 9;
+
+#[derive(Clone)]
+pub(crate) struct Cluster {
+    pub(crate) world: World,
+    pub(crate) setup: Setup,
+}
+
+impl Cluster {
+    /// Starts a cluster. Unless the pairs say otherwise, all messages take equally long, so that a lesson
+    /// does not change if the core sends one more.
+    pub(crate) fn new(text: &str) -> Result<Self, ActionRefused> {
+        let defaults = [("nodes", "3"), ("partitions", "8"), ("latency", "20ms")];
+        let config = SimConfig::default().with_pairs(&defaults)?.with_pairs(&pairs(text)?)?;
+        Ok(Self { world: World::new(config)?, setup: Setup::default() })
+    }
+
+    /// The first key that is shown; empty if none is.
+    pub(crate) fn key(&self) -> &[u8] {
+        self.setup.keys.first().map_or(&[], String::as_bytes)
+    }
+
+    pub(crate) fn shows(&self, key: &[u8]) -> bool {
+        self.setup.keys.iter().any(|shown| shown.as_bytes() == key)
+    }
+
+    pub(crate) fn has(&self, extra: Extra) -> bool {
+        self.setup.extras.contains(&extra)
+    }
+
+    /// Whether generated clients use the key. Its messages then never end, so they do not slow time down.
+    pub(crate) fn shows_generated_key(&self) -> bool {
+        self.world.workload().per_second > 0
+            && matches!(self.key(), [b'k', digits @ ..] if digits.iter().all(u8::is_ascii_digit))
+    }
+
+    pub(crate) fn nodes(&self) -> std::ops::Range<u16> {
+        0..self.world.nodes()
+    }
+
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
+        self.world.index_of(id).map_or_else(|| "another node".into(), name)
+    }
+
+    /// The indices of these nodes, ascending.
+    pub(crate) fn indices(&self, ids: &[NodeId]) -> Vec<u16> {
+        let mut indices: Vec<u16> = ids.iter().filter_map(|id| self.world.index_of(*id)).collect();
+        collections::sort(&mut indices);
+        indices
+    }
+
+    pub(crate) fn state(&self, node: u16) -> State {
+        match self.world.node(node) {
+            _ if self.world.is_removed(node) => State::Removed,
+            None if self.world.failure(node).is_some() => State::Halted,
+            None => State::Down,
+            Some(running) if running.halted().is_some() => State::Halted,
+            Some(_) if self.world.is_paused(node) => State::Frozen,
+            Some(_) => State::Up,
+        }
+    }
+
+    /// Whether a node runs, and is neither frozen nor halted.
+    pub(crate) fn is_awake(&self, node: u16) -> bool {
+        self.state(node) == State::Up
+    }
+
+    pub(crate) fn awake(&self) -> impl Iterator<Item = u16> {
+        self.nodes().filter(|node| self.is_awake(*node))
+    }
+
+    /// The index of the action that was just carried out.
+    pub(crate) fn latest_action(&self) -> usize {
+        self.world.actions().len() - 1
+    }
+
+    /// How much longer a node waits for its leader.
+    pub(crate) fn time_left(&self, node: u16, group: &GroupView) -> Option<Micros> {
+        let deadline = self.world.clocks(node)?.truth(group.deadline?);
+        Some(Micros(deadline.0.saturating_sub(self.world.now().0)))
+    }
+
+    /// The gossip table of a node, if it runs.
+    pub(crate) fn gossip_table(&self, node: u16) -> impl Iterator<Item = HeartbeatView> {
+        let running = self.world.node(node).zip(self.world.clocks(node));
+        running
+            .into_iter()
+            .flat_map(|(it, clocks)| it.gossip_table(clocks.at(self.world.now()).mono))
+    }
+
+    /// The nodes that some node which is awake suspects.
+    pub(crate) fn suspects(&self) -> Vec<u16> {
+        let suspected = self.opinions().filter(|row| !row.alive);
+        distinct(suspected.filter_map(|row| self.world.index_of(row.node)).collect())
+    }
+
+    pub(crate) fn opinions(&self) -> impl Iterator<Item = HeartbeatView> {
+        self.awake().flat_map(|node| self.gossip_table(node))
+    }
+
+    pub(crate) fn cuts(&self) -> Vec<(u16, u16)> {
+        self.links().filter(|(from, to)| self.world.is_cut(*from, *to)).collect()
+    }
+
+    pub(crate) fn links(&self) -> impl Iterator<Item = (u16, u16)> {
+        self.nodes().flat_map(|from| self.nodes().map(move |to| (from, to)))
+    }
+
+    /// Whether a node knows all members, their settings and their leaders, and no data is moving.
+    pub(crate) fn is_ready(&self, node: u16) -> bool {
+        let Some(view) = self.world.view(node) else { return self.world.is_removed(node) };
+        let members = self.nodes().filter(|node| !self.world.is_removed(*node)).count();
+        let initial = &self.world.config().settings;
+        let is_changed =
+            || self.world.actions().iter().any(|it| matches!(it.action, Action::Set { .. }));
+        view.layout.is_some_and(|layout| {
+            layout.members.len() == members
+                && layout.replicas == view.settings.get(Setting::Replicas)
+                && layout.is_settled()
+                && layout.unsettled().is_none()
+        }) && (initial.iter().all(|(setting, value)| view.settings.get(*setting) == *value)
+            || is_changed())
+            && view.peers.iter().all(|peer| peer.alive)
+            && view.groups.iter().all(|group| group.leader.is_some() && !group.changing)
+    }
+
+    /// The number of live eventual keys that a node stores in a partition.
+    pub(crate) fn keys_in(&self, node: u16, partition: PartitionId) -> u64 {
+        self.world.node(node).map_or(0, |node| node.live_keys(partition))
+    }
+
+    /// A request in the keyspace that is shown, as a command: `verb` is `get`, `put` or `delete`.
+    pub(crate) fn operation(&self, verb: &str, node: u16, key: &[u8]) -> String {
+        let prefix = match self.setup.keyspace {
+            Keyspace::Eventual => "",
+            Keyspace::Causal => "causal_",
+            Keyspace::Strong => "strong_",
+        };
+        format!("{prefix}{verb} {} {}", name(node), quoted(key))
+    }
+}

@@ -1,0 +1,180 @@
+//! The copies of the keys on the stage: who should have one, what it says, and whether it is old.
+//!
+//! One rule serves all keyspaces: a value is old if a running node or a client knows of a write that has replaced it.
+
+use kv_core::collections;
+use kv_core::model::Keyspace;
+use kv_core::model::id::GroupId;
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::version::{Dot, Object};
+use kv_core::raft::{GroupView, RaftRole};
+use kv_sim::{Action, OperationRecord};
+
+use super::cluster::Cluster;
+use crate::lists::distinct;
+use crate::scene::{State, Tone, Word};
+use crate::words::{joined, listed, names, sentence, text};
+
+impl Cluster {
+    /// The values of a node as they are drawn. Without their keys, those of several keys would look like siblings.
+    pub(crate) fn labelled_chips(&self, node: u16) -> Vec<Word> {
+        if self.setup.keys.len() < 2 {
+            return self.chips(node);
+        }
+        let of_key = |key: &String| {
+            let (chips, key) = (self.copy(node, key.as_bytes()), text(key.as_bytes()));
+            chips.into_iter().map(move |chip| chip.tone.word(format!("{key}: {}", chip.text)))
+        };
+        self.setup.keys.iter().flat_map(of_key).collect()
+    }
+
+    /// Whether a node stores a delete of the eventual key that is shown.
+    pub(crate) fn has_tombstone(&self, node: u16) -> bool {
+        self.setup.keyspace == Keyspace::Eventual
+            && self.world.object(node, self.key()).is_some_and(|it| !it.is_live())
+    }
+
+    pub(crate) fn chips(&self, node: u16) -> Vec<Word> {
+        self.setup.keys.iter().flat_map(|key| self.copy(node, key.as_bytes())).collect()
+    }
+
+    /// The values that a node holds under a key of the keyspace that is shown.
+    pub(crate) fn copy(&self, node: u16, key: &[u8]) -> Vec<Word> {
+        let word =
+            |is_old, value: &[u8]| if is_old { Tone::Old } else { Tone::New }.word(text(value));
+        let values = match self.setup.keyspace {
+            Keyspace::Eventual => self.world.object(node, key).map(|it| self.values(key, &it)),
+            Keyspace::Causal => self.world.causal_version(node, key).and_then(|own| {
+                let stored =
+                    self.nodes().filter_map(|it| Some(self.world.causal_version(it, key)?.rank()));
+                let told =
+                    self.operations_on(key).filter_map(|it| Some(it.causal_version()?.0.rank()));
+                let is_old = stored.chain(told).any(|rank| rank > own.rank());
+                Some(vec![word(is_old, own.value.as_ref()?)])
+            }),
+            Keyspace::Strong => self.world.strong_value(node, key).map(|(own, value)| {
+                let stored =
+                    self.nodes().filter_map(|it| Some(self.world.strong_value(it, key)?.0));
+                let told = self.operations_on(key).filter_map(|record| match record.outcome {
+                    Some((_, Ok(Reply::Strong(StrongReply::Written { revision, .. })))) => {
+                        Some(revision)
+                    }
+                    _ => None,
+                });
+                vec![word(stored.chain(told).any(|revision| revision > own), &value)]
+            }),
+        };
+        values.unwrap_or_default()
+    }
+
+    /// The values in a copy of an eventual key, in alphabetical order.
+    pub(crate) fn values(&self, key: &[u8], object: &Object) -> Vec<Word> {
+        let values = object.siblings().filter_map(|(dot, sibling)| {
+            let tone = if self.is_replaced(key, dot) { Tone::Old } else { Tone::New };
+            Some(tone.word(text(sibling.value.as_ref()?)))
+        });
+        let mut values: Vec<Word> = values.collect();
+        collections::sort_by_key(&mut values, |word| word.text.clone());
+        values
+    }
+
+    fn is_replaced(&self, key: &[u8], write: Dot) -> bool {
+        // A node that has seen a write but does not hold its value knows that it was replaced, even once the
+        // tombstone of a delete is gone.
+        let knows = |node: u16| {
+            let Some((running, disk)) = self.world.node(node).zip(self.world.disk(node)) else {
+                return false;
+            };
+            let holds =
+                || self.world.object(node, key).is_some_and(|it| it.live().any(|dot| dot == write));
+            disk.inspect(|disk| running.has_seen(key, write, disk))
+                && !holds()
+                && !self.world.is_lost(node, key)
+        };
+        self.world.replicas(Keyspace::Eventual, key).into_iter().any(knows)
+            || self.operations_on(key).any(|record| match &record.outcome {
+                Some((_, Ok(Reply::Eventual(EventualReply::Written { dot, context, .. })))) => {
+                    *dot != write && context.covers(write)
+                }
+                _ => false,
+            })
+    }
+
+    fn operations_on<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a OperationRecord> {
+        self.world.operations().filter(move |record| record.operation.key() == key)
+    }
+
+    /// The nodes that should have a copy of the first key that is shown, running or not.
+    pub(crate) fn owners(&self) -> Vec<u16> {
+        match self.world.replicas(self.setup.keyspace, self.key()) {
+            // The first request starts the causal keyspace, with all nodes in one shard.
+            none if none.is_empty() && self.setup.keyspace == Keyspace::Causal => {
+                self.nodes().collect()
+            }
+            owners => owners,
+        }
+    }
+
+    /// The Raft group of the first key that is shown, if that key is strong.
+    pub(crate) fn group_id(&self) -> Option<GroupId> {
+        (self.setup.keyspace == Keyspace::Strong).then(|| self.group_of(self.key()))?
+    }
+
+    pub(crate) fn group_of(&self, key: &[u8]) -> Option<GroupId> {
+        self.nodes().find_map(|node| Some(self.world.node(node)?.layout()?.shard_of(key)?.group()))
+    }
+
+    /// A node's view of that group.
+    pub(crate) fn group(&self, node: u16) -> Option<GroupView> {
+        Some(self.world.node(node)?.raft_group(self.group_id()?)?.view())
+    }
+
+    /// The node that leads that group in the highest term.
+    pub(crate) fn leader(&self) -> Option<u16> {
+        self.in_role(RaftRole::Leader).into_iter().max_by_key(|it| Some(self.group(*it)?.term))
+    }
+
+    /// All keys of a keyspace that may have been written, in order.
+    pub(crate) fn known_keys(&self, keyspace: Keyspace) -> Vec<Vec<u8>> {
+        let written = self.world.actions().iter().filter_map(|timed| match &timed.action {
+            Action::Client { operation, .. } if operation.keyspace() == keyspace => {
+                operation.value().map(|_| operation.key().to_vec())
+            }
+            _ => None,
+        });
+        let generated =
+            (1..=self.world.workload().keys.min(1_000)).map(|it| format!("k{it}").into());
+        distinct(written.chain(generated).collect())
+    }
+
+    /// The nodes that believe that they have a role in the group of the key, in whichever term.
+    pub(crate) fn in_role(&self, role: RaftRole) -> Vec<u16> {
+        self.nodes().filter(|node| self.group(*node).is_some_and(|it| it.role == role)).collect()
+    }
+
+    /// Says who holds what.
+    pub(crate) fn situation(&self) -> String {
+        let mut groups: Vec<(String, Vec<u16>)> = Vec::new();
+        for node in self.nodes() {
+            let what = match self.labelled_chips(node) {
+                _ if self.state(node) == State::Down => "no power".into(),
+                chips if chips.is_empty() => continue,
+                chips => format!("“{}”", joined(chips).text),
+            };
+            match groups.iter_mut().find(|(other, _)| *other == what) {
+                Some((_, nodes)) => nodes.push(node),
+                None => groups.push((what, vec![node])),
+            }
+        }
+        let clauses = groups.iter().map(|(what, nodes)| {
+            format!("{} {} {what}", names(nodes), if nodes.len() == 1 { "has" } else { "have" })
+        });
+        match clauses.collect::<Vec<_>>().join("; ") {
+            all if !all.is_empty() => sentence(&all),
+            _ if self.setup.keys.is_empty() => String::new(),
+            _ => format!("No copy of {} exists yet.", listed(&self.setup.keys)),
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The faults of a node's clock and disk: the badge that shows each, what to expect, and how to provoke it.
+
+use kv_core::model::Keyspace;
+use kv_core::model::id::{FileId, FileKind};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_sim::action::command::number;
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, World};
+
+use super::cluster::Cluster;
+use super::story::News;
+use crate::scene::{Offer, State};
+use crate::words::name;
+
+/// In texts and commands, `{n}` stands for the node, and `{key}` for an eventual key that it owns.
+pub(crate) struct Fault {
+    pub(crate) name: &'static str,
+    /// The label of its button, and its badge.
+    pub(crate) label: &'static str,
+    /// The action that injects it. That of a flipped bit depends on the files.
+    action: &'static str,
+    expectation: &'static str,
+    /// The label of the button that provokes it, and its commands.
+    provocation: (&'static str, &'static [&'static str]),
+}
+
+const TIMEOUT: (&str, &[&str]) = (
+    "Make {n} wait 2 s in vain",
+    &["show eventual {key}", "partition {n}", "phone: put {n} {key} eggs", "until quiet", "heal"],
+);
+const EXPIRY: (&str, &[&str]) = (
+    "Save a key for one minute at {n}",
+    &[
+        "show strong offer",
+        "phone: strong_put {n} offer open ttl=60s",
+        "until quiet",
+        "run 1s",
+        "phone: strong_get {n} offer",
+    ],
+);
+const WRITE: (&str, &[&str]) =
+    ("Write at {n}", &["show eventual {key}", "phone: put {n} {key} eggs"]);
+const FILL: (&str, &[&str]) = (
+    "Write 200 kB to {n}",
+    &["show eventual {key}", "load {n} 50 bytes=4000", "run 1s", "phone: put {n} {key} eggs"],
+);
+
+pub(crate) const FAULTS: [Fault; 10] = [
+    Fault {
+        name: "fast",
+        label: "fast clock",
+        action: "drift {n} fast=100000",
+        expectation: "The clock of {n} now runs 10 % fast. Its timeouts will end early.",
+        provocation: TIMEOUT,
+    },
+    Fault {
+        name: "slow",
+        label: "slow clock",
+        action: "drift {n} slow=100000",
+        expectation: "The clock of {n} now runs 10 % slow. Its timeouts will end late.",
+        provocation: TIMEOUT,
+    },
+    Fault {
+        name: "ahead",
+        label: "clock ahead",
+        action: "jump {n} ahead=1h",
+        expectation: "The clock of {n} jumped an hour ahead. It will notice, and no key should expire early.",
+        provocation: EXPIRY,
+    },
+    Fault {
+        name: "behind",
+        label: "clock behind",
+        action: "jump {n} back=1h",
+        expectation: "The clock of {n} jumped an hour back. It will notice, and keys should live as long as ever.",
+        provocation: EXPIRY,
+    },
+    Fault {
+        name: "slow_disk",
+        label: "slow disk",
+        action: "slow {n} 250ms",
+        expectation: "Each sync on {n} now takes 250 ms. Writes that wait for its disk will be slow.",
+        provocation: WRITE,
+    },
+    Fault {
+        name: "failing_sync",
+        label: "failing sync",
+        action: "failsync {n}",
+        expectation: "The next sync on {n} will fail. It will halt rather than guess what is on its disk.",
+        provocation: WRITE,
+    },
+    Fault {
+        name: "full",
+        label: "full disk",
+        action: "fill {n} free=0",
+        expectation: "The disk of {n} is now full. It will refuse writes once its log needs another file.",
+        provocation: FILL,
+    },
+    Fault {
+        name: "no_files",
+        label: "no new files",
+        action: "exhaust {n}",
+        expectation: "{n} can no longer create files. It cannot flush, and will refuse writes once its memory is full.",
+        provocation: FILL,
+    },
+    Fault {
+        name: "misread",
+        label: "misread",
+        action: "misread {n}",
+        expectation: "The next read of a table on {n} will return the wrong bytes. A checksum should catch that.",
+        provocation: ("Read the tables of {n}", &["reread {n}"]),
+    },
+    Fault {
+        name: "flip",
+        label: "flipped bit",
+        action: "",
+        expectation: "A bit flipped on the disk of {n}. A checksum should catch it at the next read.",
+        provocation: (
+            "Restart {n} and read everything",
+            &["power {n}", "power {n}", "run 2s", "reread {n}"],
+        ),
+    },
+];
+
+impl Fault {
+    pub(crate) fn named(name: &str) -> Result<&'static Self, ActionRefused> {
+        let found = FAULTS.iter().find(|fault| fault.name == name);
+        found.ok_or_else(|| ActionRefused(format!("there is no fault named {name}")))
+    }
+}
+
+/// Injects and ends faults.
+#[derive(Clone, Default)]
+pub(crate) struct Faults {
+    /// The button that provokes the latest fault, until it is pressed.
+    provocation: Option<Offer>,
+}
+
+impl Faults {
+    /// Returns what the reader should expect.
+    pub(crate) fn inject(
+        &mut self,
+        cluster: &mut Cluster,
+        node: u16,
+        fault: &Fault,
+        file: Option<&str>,
+    ) -> Result<News, ActionRefused> {
+        let n = name(node);
+        cluster.world.act(match fault.action {
+            "" => flip(cluster, node, file.map(number).transpose()?)?,
+            action => Action::parse(&cluster.world, &action.replace("{n}", &n))?,
+        })?;
+        let label = fault.provocation.0.replace("{n}", &n);
+        self.provocation = Some(Offer { label, command: format!("provoke {n} {}", fault.name) });
+        let expectation = fault.expectation.replace("{n}", &n);
+        Ok(News::of_latest_action(cluster, &format!("{n}: {}", fault.label), expectation))
+    }
+
+    /// The commands that make a fault show its effect.
+    pub(crate) fn provoke(&mut self, cluster: &Cluster, node: u16, fault: &Fault) -> Vec<String> {
+        self.provocation = None;
+        let (n, key) = (name(node), key_owned_by(cluster, node));
+        fault.provocation.1.iter().map(|it| it.replace("{n}", &n).replace("{key}", &key)).collect()
+    }
+
+    /// Ends the faults of a node's clock and disk. A flipped bit stays.
+    pub(crate) fn repair(&mut self, world: &mut World, node: u16) -> Result<(), ActionRefused> {
+        let by = -world.clocks(node).map_or(0, |clocks| clocks.ahead());
+        self.provocation = None;
+        world.act(Action::Drift { node, ppm: 0 })?;
+        world.act(Action::Jump { node, by })?;
+        world.act(Action::Slow { node, wait: world.config().sync })?;
+        world.act(Action::Free { node })
+    }
+
+    /// What the reader could try next: to provoke the latest fault, to repair all, or to cause one that matters.
+    pub(crate) fn offer(&self, cluster: &Cluster) -> Option<Offer> {
+        if self.provocation.is_some() {
+            return self.provocation.clone();
+        }
+        if !faulty_nodes(cluster).is_empty() || !cluster.cuts().is_empty() {
+            return Some(Offer { label: "Repair everything".into(), command: "repair".into() });
+        }
+        let (n, role) = match cluster.leader() {
+            Some(leader) => (name(leader), "the leader, "),
+            None => (name(*cluster.owners().last()?), ""),
+        };
+        Some(Offer { label: format!("Pull the plug on {role}{n}"), command: format!("power {n}") })
+    }
+}
+
+/// The commands that inject a fault. One that needs a table first writes enough for one.
+pub(crate) fn preparation(
+    cluster: &Cluster,
+    node: u16,
+    fault: &Fault,
+    file: &str,
+    has_loaded: bool,
+) -> Result<Vec<String>, ActionRefused> {
+    let needs_table = ["misread", "flip"].contains(&fault.name) && file.is_empty();
+    let (n, mut commands) = (name(node), Vec::new());
+    if needs_table && (!has_loaded || !cluster.world.disk(node).is_some_and(MemoryDisk::has_tables))
+    {
+        if !cluster.is_awake(node) {
+            return refuse(format!("{n} has to write a table first, but is not running; start it"));
+        }
+        let key = key_owned_by(cluster, node);
+        commands.extend([format!("show eventual {key}"), format!("load {n} 40 bytes=2000")]);
+        commands.push(format!("hurry until loaded and tables {n}"));
+    }
+    commands.push(format!("inject {n} {} {file}", fault.name));
+    Ok(commands)
+}
+
+/// The labels of the faults that a node has.
+pub(crate) fn badges(cluster: &Cluster, node: u16) -> Vec<String> {
+    let Some((clocks, disk)) = cluster.world.clocks(node).zip(cluster.world.disk(node)) else {
+        return Vec::new();
+    };
+    let present = [
+        clocks.drift() > 0,
+        clocks.drift() < 0,
+        clocks.ahead() > 0,
+        clocks.ahead() < 0,
+        cluster.world.sync_time(node) > Some(cluster.world.config().sync),
+        disk.will_fail_sync(),
+        disk.capacity().is_some(),
+        disk.is_exhausted(),
+        disk.will_misread(),
+        disk.is_damaged(),
+    ];
+    FAULTS.iter().zip(present).filter(|(_, is)| *is).map(|(fault, _)| fault.label.into()).collect()
+}
+
+pub(crate) fn faulty_nodes(cluster: &Cluster) -> Vec<u16> {
+    let is_faulty = |node: &u16| match cluster.state(*node) {
+        State::Removed => false,
+        State::Up => badges(cluster, *node).iter().any(|badge| badge != "flipped bit"),
+        State::Down | State::Frozen | State::Halted | State::Silent => true,
+    };
+    cluster.nodes().filter(is_faulty).collect()
+}
+
+/// Flips a bit of a file: by default, of the largest table.
+fn flip(cluster: &Cluster, node: u16, file: Option<u64>) -> Result<Action, ActionRefused> {
+    let found = cluster.world.disk(node).and_then(|disk| {
+        let largest = || files(disk, FileKind::Table).max_by_key(|it| disk.len(*it).ok());
+        let file = file.map(FileId).or_else(largest)?;
+        Some(Action::Flip { node, file, offset: written_bytes(disk, file)? * 2 / 3, bit: 0 })
+    });
+    found.map_or_else(|| refuse(format!("{} has no such file", name(node))), Ok)
+}
+
+/// The first key that is shown, if the node owns it in the eventual keyspace, or else one that it does own.
+fn key_owned_by(cluster: &Cluster, node: u16) -> String {
+    let shown =
+        cluster.setup.keys.iter().filter(|key| key.chars().all(|it| it.is_ascii_alphanumeric()));
+    let mut keys = shown.cloned().chain((2..2_000).map(|number| format!("cart{number}")));
+    let owned =
+        keys.find(|key| cluster.world.replicas(Keyspace::Eventual, key.as_bytes()).contains(&node));
+    owned.unwrap_or_else(|| "cart".into())
+}
+
+pub(crate) fn files(disk: &MemoryDisk, kind: FileKind) -> impl Iterator<Item = FileId> {
+    disk.list().unwrap_or_default().into_iter().filter(move |file| file.kind() == Some(kind))
+}
+
+/// The length of a file. For the log, without the space at its end that is reserved for later writes.
+pub(crate) fn written_bytes(disk: &MemoryDisk, file: FileId) -> Option<u64> {
+    const CHUNK: u64 = 4_096;
+    let mut end = disk.len(file).ok()?;
+    while end > 0 && file.kind() == Some(FileKind::Log) {
+        let start = end.saturating_sub(CHUNK);
+        let chunk = disk.read_at(file, start, end - start).ok()?;
+        match chunk.iter().rposition(|byte| *byte != 0) {
+            Some(last) => return Some(start + last as u64 + 1),
+            None => end = start,
+        }
+    }
+    Some(end)
+}

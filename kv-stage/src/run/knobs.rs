@@ -1,0 +1,193 @@
+//! The definitions of the sliders: their names, their labels and all values that they can have.
+
+use kv_core::model::Keyspace;
+use kv_core::model::settings::{Kind, Setting};
+use kv_core::model::time::Micros;
+use kv_sim::{ActionRefused, World};
+
+use crate::words::{listed, span};
+
+/// The definition of a slider.
+pub(crate) struct Knob {
+    pub(crate) name: &'static str,
+    pub(super) label: &'static str,
+    pub(crate) topic: &'static str,
+    /// For a setting of the cluster, these come from the core: its unit, what it does, and its values.
+    pub(super) own: Option<(&'static str, &'static str, &'static [u64])>,
+}
+
+const fn setting(topic: &'static str, name: &'static str, label: &'static str) -> Knob {
+    Knob { name, label, topic, own: None }
+}
+
+const fn other(
+    (topic, name, label): (&'static str, &'static str, &'static str),
+    (unit, values): (&'static str, &'static [u64]),
+    help: &'static str,
+) -> Knob {
+    Knob { name, label, topic, own: Some((unit, help, values)) }
+}
+
+const RARE: (&str, &[u64]) = ("%", &[0, 1, 2, 5, 10, 20, 40, 60]);
+
+const SHARE: (&str, &[u64]) = ("%", &[0, 10, 25, 50, 75, 90, 100]);
+
+pub(super) static KNOBS: [Knob; 33] = [
+    setting("Copies", "replicas", "N"),
+    setting("Copies", "read_quorum", "R"),
+    setting("Copies", "write_quorum", "W"),
+    setting("Copies", "sloppy_quorum", "Sloppy quorum"),
+    setting("Copies", "request_timeout_ms", "Request timeout"),
+    other(
+        ("Network", "latency", "Latency"),
+        ("ms", &[2, 5, 10, 20, 50, 100, 200, 500, 1_200]),
+        "How long a message takes.",
+    ),
+    other(("Network", "loss", "Loss"), RARE, "How many messages are lost."),
+    other(("Network", "duplication", "Duplicates"), RARE, "How many messages arrive twice."),
+    other(("Network", "reordering", "Reordering"), RARE, "How many messages may overtake others."),
+    other(
+        ("Network", "stragglers", "Stragglers"),
+        RARE,
+        "How many messages take far longer than others.",
+    ),
+    other(
+        ("Network", "straggle", "Straggler delay"),
+        ("×", &[1, 2, 5, 10, 20, 50, 100, 1_000]),
+        "How many times longer a straggler takes at most.",
+    ),
+    other(
+        ("Other clients", "requests", "Requests"),
+        ("per second", &[0, 1, 2, 5, 10, 20, 50, 100]),
+        "How many requests they send. They use the keys k1, k2, … on random nodes.",
+    ),
+    other(("Other clients", "writes", "Writes"), SHARE, "How many of their requests write."),
+    other(("Other clients", "strong", "Strong keys"), SHARE, "How many use the strong keyspace."),
+    other(("Other clients", "causal", "Causal keys"), SHARE, "How many use the causal keyspace."),
+    setting("Failure detection", "gossip_interval_ms", "Gossip interval"),
+    setting("Failure detection", "gossip_allowed_ms", "Allowed silence"),
+    setting("Repair", "read_repair", "Read repair"),
+    setting("Repair", "blocking_read_repair", "Repair before answering"),
+    setting("Repair", "hinted_handoff", "Hinted handoff"),
+    setting("Repair", "hints_max", "Most hints"),
+    setting("Repair", "anti_entropy_interval_ms", "Anti-entropy interval"),
+    setting("Repair", "merkle_buckets", "Merkle buckets"),
+    setting("Repair", "repair_bytes_per_second", "Repair speed"),
+    setting("Versions", "clock_threshold", "Version vector threshold"),
+    setting("Versions", "siblings_max", "Most siblings"),
+    setting("Raft", "election_timeout_ms", "Election timeout"),
+    setting("Raft", "raft_heartbeat_ms", "Heartbeat interval"),
+    setting("Storage", "value_bytes_max", "Largest value"),
+    setting("Storage", "compaction_tables", "Tables per compaction"),
+    setting("Storage", "history_ms", "History length"),
+    setting("Storage", "history_bytes", "History size"),
+    setting("Storage", "move_bytes_per_second", "Moving speed"),
+];
+
+impl Knob {
+    pub(crate) fn named(name: &str) -> Result<&'static Self, ActionRefused> {
+        let found = KNOBS.iter().find(|knob| knob.name == name);
+        found.ok_or_else(|| ActionRefused(format!("there is no slider named {name}")))
+    }
+
+    /// Its label with a value, such as "R = 2".
+    pub(crate) fn at(&self, value: u64) -> String {
+        format!("{} = {}", self.label, self.text(value))
+    }
+
+    pub(crate) fn setting(&self) -> Option<Setting> {
+        Setting::of_name(self.name)
+    }
+
+    pub(crate) fn text(&self, value: u64) -> String {
+        let spec = self.setting().map(Setting::spec);
+        let unit =
+            self.own.map(|own| own.0).or_else(|| spec.map(|spec| spec.unit)).unwrap_or_default();
+        match (unit, value) {
+            _ if spec.is_some_and(|spec| spec.kind == Kind::Switch) => {
+                if value == 0 { "off" } else { "on" }.into()
+            }
+            ("ms", 7_200_000..) => format!("{} h", value / 3_600_000),
+            ("ms", 120_000..) => format!("{} min", value / 60_000),
+            ("ms", _) => span(Micros::from_millis(value)).replace(".0 s", " s"),
+            ("bytes" | "bytes/s", 1_024..) => {
+                let power = (value.ilog2() / 10).min(4);
+                let (shift, prefix) = (10 * power, ["", "Ki", "Mi", "Gi", "Ti"][power as usize]);
+                format!("{} {prefix}B{}", value >> shift, &unit["bytes".len()..])
+            }
+            ("nodes" | "keys" | "values" | "buckets" | "tables" | "pairs", _) => value.to_string(),
+            _ => format!("{value} {unit}"),
+        }
+    }
+
+    /// All values that it ever offers.
+    pub(crate) fn scale(&self) -> Vec<u64> {
+        let Some(spec) = self.setting().map(Setting::spec) else {
+            return self.own.map_or_else(Vec::new, |own| own.2.into());
+        };
+        let powers = |base: u64| (0..32).map_while(move |exponent| base.checked_pow(exponent));
+        let (min, max, steps): (u64, u64, Vec<u64>) = match spec.kind {
+            Kind::Switch => (0, 1, Vec::new()),
+            Kind::PowerOfTwo { min, max } => (min, max, powers(2).collect()),
+            Kind::Number { min, max } if max <= 16 => (min, max, (min..max).collect()),
+            Kind::Number { min, max } if spec.unit.starts_with("bytes") => {
+                (min, max, powers(4).collect())
+            }
+            Kind::Number { min, max } => {
+                (min, max, powers(10).take(8).flat_map(|it| [it, 2 * it, 5 * it]).collect())
+            }
+        };
+        let between = steps.into_iter().filter(|step| (min..max).contains(step));
+        between.chain([min, max, spec.default]).collect()
+    }
+
+    /// Says that it was moved, and with which effects, if they were measured.
+    pub(crate) fn report(
+        &self,
+        (old, new): (u64, u64),
+        effects: Option<Vec<String>>,
+        shown: Keyspace,
+    ) -> String {
+        let (whose, remark) = match shown {
+            Keyspace::Eventual => ("", ""),
+            _ if self.name.ends_with("_quorum") => {
+                ("for other clients, ", " It applies only to eventual keys.")
+            }
+            _ => ("for other clients, ", ""),
+        };
+        let effect = match effects {
+            None => String::new(),
+            Some(none) if none.is_empty() => {
+                format!(": {whose}nothing changes noticeably in this situation")
+            }
+            Some(effects) => format!(": {whose}{}", listed(&effects)),
+        };
+        let (old, new) = (self.text(old), self.text(new));
+        format!("{} {old} → {new}{effect}.{remark}", self.label)
+    }
+
+    /// The command of the simulator that gives it a value. `None` for a setting of the cluster.
+    pub(crate) fn command(&self, world: &World, value: u64) -> Option<String> {
+        let network = world.network();
+        Some(match self.name {
+            "latency" if network.latency_min == network.latency_max => {
+                format!("network latency={value}ms")
+            }
+            "latency" => format!(
+                "network latency={}us..{}us",
+                value.saturating_mul(500),
+                value.saturating_mul(1_500)
+            ),
+            "loss" => format!("network lose={value}/100"),
+            "duplication" => format!("network twice={value}/100"),
+            "reordering" => format!("network overtake={value}/100"),
+            "stragglers" => format!("network late={value}/100"),
+            "straggle" => format!("network times={value}"),
+            "requests" => format!("workload per_second={value}"),
+            "writes" => format!("workload writes={value}/100"),
+            "strong" => format!("workload strong={value}/100"),
+            "causal" => format!("causal share={value}/100"),
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,48 @@
+//! The requests with which `load` fills nodes with keys, and `reread` reads them back.
+
+use kv_core::model::Keyspace;
+use kv_sim::{Action, ClientOperation, World};
+
+use super::cluster::Cluster;
+
+#[derive(Clone, Default)]
+pub(crate) struct Loader {
+    /// How many keys were tried.
+    items: u32,
+}
+
+impl Loader {
+    pub(crate) fn has_loaded(&self) -> bool {
+        self.items > 0
+    }
+
+    /// A write of the next key in the keyspace that is shown. `None` unless an owner is awake, and is the wanted one.
+    pub(crate) fn write(
+        &mut self,
+        cluster: &Cluster,
+        wanted: Option<u16>,
+        bytes: usize,
+    ) -> Option<Action> {
+        let (item, key) = (self.items, format!("item{}", self.items));
+        self.items += 1;
+        let mut owners = cluster.world.replicas(cluster.setup.keyspace, key.as_bytes());
+        owners = if owners.is_empty() { cluster.nodes().collect() } else { owners };
+        owners.retain(|it| cluster.is_awake(*it) && wanted.is_none_or(|node| node == *it));
+        let node = *owners.first()?;
+        let put = ClientOperation::Put { key: key.into(), value: format!("{item:0bytes$}").into() };
+        let operation = match cluster.setup.keyspace {
+            Keyspace::Eventual => put,
+            Keyspace::Causal => put.in_causal(),
+            Keyspace::Strong => put.in_strong(),
+        };
+        Some(Action::Client { client: None, node, operation })
+    }
+
+    /// Reads of the latest keys that were written to a node.
+    pub(crate) fn reads(&self, world: &World, node: u16) -> Vec<Action> {
+        let keys = (0..self.items).rev().map(|item| format!("item{item}"));
+        let owned = keys.filter(|key| world.node(node).is_some_and(|it| it.owns(key.as_bytes())));
+        let reads = owned.take(300).map(|key| ClientOperation::Get { key: key.into() });
+        reads.map(|operation| Action::Client { client: None, node, operation }).collect()
+    }
+}

@@ -1,0 +1,190 @@
+//! The operator's changes of members, shards and settings. They take a while, and may be refused much later.
+
+use std::rc::Rc;
+
+use kv_core::health::Diagnosis;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::settings::{Setting, Settings};
+use kv_core::node::metadata::METADATA;
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, World};
+
+use super::answer::cause;
+use super::cluster::{Cluster, SMALL};
+use crate::words::sentence;
+
+#[derive(Clone, Default)]
+pub(crate) struct Members {
+    /// The layout before the latest change that was requested.
+    before: Option<Rc<Layout>>,
+    /// Whether that change has yet to be reported as complete.
+    is_changing: bool,
+    operator: u16,
+    /// The number of copies that was requested, until it is in force or has been refused.
+    replicas: Option<u64>,
+    /// The nodes to switch off once they have left, and have answered their last requests.
+    leaving: Vec<u16>,
+    /// How many errors of the operator have been told.
+    errors: usize,
+}
+
+impl Members {
+    /// Remembers the layout if an action is about to change it.
+    pub(crate) fn before(&mut self, world: &World, action: &Action) {
+        let changes = match action {
+            Action::Add | Action::Remove { .. } | Action::Reshard { .. } => true,
+            Action::Set { changes, .. } => changes.iter().any(|(it, _)| *it == Setting::Replicas),
+            _ => false,
+        };
+        if changes && world.check_action(action).is_ok() {
+            (self.before, self.is_changing) = (world.layout().cloned().map(Rc::new), true);
+        }
+    }
+
+    pub(crate) fn earlier_layout(&self) -> Option<&Layout> {
+        self.before.as_deref()
+    }
+
+    pub(crate) fn requested_replicas(&self) -> Option<u64> {
+        self.replicas
+    }
+
+    /// Changes settings on all nodes of a small cluster at once. The others learn them by gossip.
+    pub(crate) fn set(
+        &mut self,
+        cluster: &mut Cluster,
+        mut changes: Vec<(Setting, u64)>,
+    ) -> Result<(), ActionRefused> {
+        let operator = self.operator(cluster)?;
+        let action = Action::Set { node: operator, changes: changes.clone() };
+        cluster.world.check_action(&action)?;
+        if let Some((_, number)) = changes.extract_if(.., |it| it.0 == Setting::Replicas).last() {
+            if !self.can_change_members(cluster) {
+                return refuse("too few nodes can agree on a change; repair the cluster first");
+            }
+            self.replicas = Some(number);
+        }
+        self.before(&cluster.world, &action);
+        cluster.world.act(action)?;
+        let others = cluster.awake().filter(|it| *it != operator && !changes.is_empty());
+        for node in others.take(SMALL.into()).collect::<Vec<_>>() {
+            // A node that has missed an earlier change may refuse this one, until gossip brings it both.
+            drop(cluster.world.act(Action::Set { node, changes: changes.clone() }));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn dismiss(&mut self, node: u16) {
+        self.leaving.push(node);
+    }
+
+    /// The node that an operator talks to.
+    pub(crate) fn operator(&self, cluster: &Cluster) -> Result<u16, ActionRefused> {
+        let node = self.operator;
+        if cluster.is_awake(node) {
+            Ok(node)
+        } else {
+            refuse("no node is running; start one first")
+        }
+    }
+
+    /// The settings of that node, if it is awake.
+    pub(super) fn settings<'a>(&self, cluster: &'a Cluster) -> Option<&'a Settings> {
+        Some(cluster.world.node(self.operator(cluster).ok()?)?.settings())
+    }
+
+    /// What the member with the best view would tell an operator.
+    pub(crate) fn diagnosis(&self, cluster: &Cluster) -> Option<Diagnosis> {
+        cluster.world.diagnosis(self.best_operator(cluster, None)?)
+    }
+
+    /// The member that is awake and reaches the most others. Of equal ones, the present operator, which knows best.
+    pub(crate) fn best_operator(&self, cluster: &Cluster, except: Option<u16>) -> Option<u16> {
+        let is_member =
+            |node: u16| cluster.world.node(node).is_some_and(|it| it.layout().is_some());
+        let awake = cluster.awake().filter(|it| is_member(*it) && Some(*it) != except);
+        let cuts = |from: u16| cluster.nodes().filter(|to| cluster.world.is_cut(from, *to)).count();
+        awake.min_by_key(|node| (cuts(*node), *node != self.operator))
+    }
+
+    pub(crate) fn choose_operator(&mut self, cluster: &Cluster) {
+        self.operator = self.best_operator(cluster, None).unwrap_or(self.operator);
+    }
+
+    /// Whether the node that an operator would ask reaches a majority of the metadata group.
+    pub(crate) fn can_change_members(&self, cluster: &Cluster) -> bool {
+        let Ok(by) = self.operator(cluster) else { return false };
+        let groups =
+            cluster.nodes().filter_map(|node| cluster.world.node(node)?.raft_group(METADATA));
+        let Some(group) = groups.max_by_key(|group| group.applied()) else { return false };
+        let voters = &group.membership().voters;
+        let indices = voters.iter().filter_map(|voter| cluster.world.index_of(voter.node));
+        let reaches = |to: &u16| {
+            cluster.is_awake(*to)
+                && !cluster.world.is_cut(by, *to)
+                && !cluster.world.is_cut(*to, by)
+        };
+        2 * indices.filter(reaches).count() > voters.len()
+    }
+
+    /// Whether the node that an operator would ask follows a running leader of the metadata group, if it is in that group.
+    pub(crate) fn operator_has_leader(&self, cluster: &Cluster) -> bool {
+        let group = |node: u16| cluster.world.node(node)?.raft_group(METADATA);
+        let Some(own) = group(self.operator) else { return true };
+        let leader = own.leader().and_then(|it| group(cluster.world.index_of(it.node)?));
+        leader.is_some_and(|leader| leader.leader() == own.leader())
+    }
+
+    /// Whether no data is moving between nodes.
+    pub(crate) fn is_settled(&self, cluster: &Cluster) -> bool {
+        cluster.world.layout().is_some_and(|layout| {
+            let is_member = |node| layout.members.contains_key(&cluster.world.node_id(node));
+            let is_dismissed =
+                |node| cluster.world.is_removed(node) || self.leaving.contains(&node);
+            let mut running = cluster.nodes().filter(|node| cluster.world.is_up(*node));
+            layout.is_settled()
+                && layout.unsettled().is_none()
+                && layout.causal.is_settled()
+                && running.all(|it| is_member(it) != is_dismissed(it))
+        })
+    }
+
+    /// Whether copies are moving, or are about to.
+    pub(crate) fn is_busy(&self, cluster: &Cluster) -> bool {
+        self.replicas.is_some() || !self.is_settled(cluster)
+    }
+
+    /// The dismissed nodes that can now be switched off.
+    pub(crate) fn take_gone(&mut self, world: &World) -> Vec<u16> {
+        let is_done = |node| world.is_removed(node) && !world.has_open_requests(node);
+        self.leaving.extract_if(.., |node| is_done(*node)).collect()
+    }
+
+    /// Gives up a change that has failed since the last call. Returns a sentence on that.
+    pub(crate) fn take_failure(&mut self, world: &World) -> Option<String> {
+        let error = world.operator_errors().get(self.errors..)?.last()?;
+        (self.errors, self.replicas) = (world.operator_errors().len(), None);
+        self.leaving.retain(|node| {
+            let member = world.layout().and_then(|it| it.members.get(&world.node_id(*node)));
+            member.is_none_or(|member| member.leaving)
+        });
+        Some(sentence(&format!("the change failed: {}", cause(error))))
+    }
+
+    /// Follows the latest change. Returns true once, when it is complete.
+    pub(crate) fn follow_change(&mut self, cluster: &Cluster) -> bool {
+        let is_pending =
+            |number| self.settings(cluster).is_some_and(|it| it.get(Setting::Replicas) != number);
+        self.replicas = self.replicas.filter(|number| is_pending(*number));
+        let has_changed = || self.earlier_layout().is_some_and(|it| has_moved_from(cluster, it));
+        let is_complete = self.is_changing && has_changed() && self.is_settled(cluster);
+        self.is_changing &= !is_complete;
+        is_complete
+    }
+}
+
+fn has_moved_from(cluster: &Cluster, before: &Layout) -> bool {
+    cluster.world.layout().is_some_and(|now| {
+        now.ring_epoch != before.ring_epoch || now.causal.shards != before.causal.shards
+    })
+}

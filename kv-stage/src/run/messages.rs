@@ -1,0 +1,193 @@
+//! Follows the messages that matter to the keys on the stage, and counts all others.
+
+use kv_core::model::Keyspace;
+use kv_core::model::message::Message;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
+use kv_core::model::time::{Micros, Mono};
+use kv_sim::{ActionRefused, InFlight, World};
+
+use super::clients::Client;
+use super::cluster::{Cluster, SMALL};
+use super::gate::Gate;
+use super::labels::{Labeller, ShownRequest};
+use crate::scene::{Flight, Traffic, Word};
+
+/// The most messages with a word that are drawn at once.
+const SHOWN_MAX: usize = 6;
+/// The most other messages that are drawn at once.
+const TRAFFIC_MAX: usize = 200;
+/// How many messages are remembered after they have arrived.
+const PAST_MAX: usize = 40;
+
+#[derive(Clone, Default)]
+pub(crate) struct Messages {
+    /// The number of the latest message that was looked at.
+    latest: u64,
+    under_way: Vec<(InFlight, Word)>,
+    /// The latest messages of this step that have arrived or were lost.
+    past: Vec<(InFlight, Word)>,
+    pub(crate) gate: Gate,
+    requests: Vec<ShownRequest>,
+    /// The receivers and arrival times of the latest messages of hinted handoff and anti-entropy.
+    exchanges: Vec<(u16, Mono)>,
+    counts: Counts,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Counts {
+    /// How many messages were sent in this step.
+    pub(crate) sent: u64,
+    /// How many of them overtook an earlier one on their link.
+    pub(crate) overtaking: u64,
+    /// How many keys the comparisons of this step have listed.
+    pub(crate) keys_listed: u64,
+}
+
+impl Messages {
+    pub(crate) fn begin_step(&mut self) {
+        self.past.clear();
+        self.counts = Counts::default();
+    }
+
+    pub(crate) fn flights(&self, world: &World) -> Vec<Flight> {
+        let flights = self.travelling(world.now()).map(|(info, word)| Flight {
+            number: info.number,
+            from: info.from,
+            to: info.to,
+            word: word.clone(),
+            progress: self.gate.progress(info, world.now()),
+            lost: info.lost || !world.is_up(info.to),
+        });
+        flights.take(SHOWN_MAX).collect()
+    }
+
+    pub(crate) fn traffic(&self, world: &World, wanted: Traffic) -> Vec<(u16, u16, u64)> {
+        let is_wanted = |info: &&InFlight| match wanted {
+            Traffic::Hidden => false,
+            Traffic::Data => !info.kind.starts_with("heartbeat"),
+            Traffic::All => true,
+        };
+        let now = world.now();
+        let moving = world.in_flight().filter(is_wanted).filter(|it| !it.lost && it.arrives >= now);
+        let others = moving.filter(|it| self.word(it.number).is_none()).take(TRAFFIC_MAX);
+        others.map(|it| (it.from, it.to, self.gate.progress(it, now))).collect()
+    }
+
+    /// What a message says, if it is shown.
+    pub(crate) fn word(&self, number: u64) -> Option<&Word> {
+        self.under_way.iter().find(|(info, _)| info.number == number).map(|(_, word)| word)
+    }
+
+    /// The pace at which the fastest message can be followed. A hop of 20 ms takes about a second on the
+    /// screen, and a slower one a little longer. Heartbeats never end, so they do not slow time down.
+    pub(crate) fn pace(&self, cluster: &Cluster) -> Option<Micros> {
+        let now = cluster.world.now();
+        let flights = self.travelling(now).filter(|(info, _)| info.kind != "heartbeats");
+        let moving = flights.filter(|(info, _)| self.gate.left(info.number).is_none());
+        let latency = moving.map(|(info, _)| self.gate.latency(info)).min()?;
+        let frames = 22 + 8 * u64::from(latency.as_millis().clamp(2, 32).ilog2());
+        (!cluster.shows_generated_key()).then_some(Micros((latency.0 / frames).max(1)))
+    }
+
+    /// The nodes to which a node has passed requests on in a period, in order.
+    pub(crate) fn forwarded(&self, from: u16, (first, last): (Mono, Mono)) -> Vec<u16> {
+        let all = self.past.iter().chain(&self.under_way).map(|(info, _)| info);
+        let forwards =
+            all.filter(|it| ["forward", "strong_ask", "causal_forward"].contains(&it.kind));
+        let own = forwards.filter(|it| it.from == from && (first..=last).contains(&it.sent));
+        let mut nodes: Vec<u16> = own.map(|info| info.to).collect();
+        nodes.dedup();
+        nodes
+    }
+
+    /// Whether earlier messages of this step may have been forgotten.
+    pub(crate) fn is_forgetting(&self) -> bool {
+        self.past.len() == PAST_MAX
+    }
+
+    /// Whether a message of hinted handoff or anti-entropy has reached a node at this time.
+    pub(crate) fn is_exchange(&self, node: u16, at: Mono) -> bool {
+        self.exchanges.contains(&(node, at))
+    }
+
+    /// A message for a frozen node stays in the network after it is due.
+    fn travelling(&self, now: Mono) -> impl Iterator<Item = &(InFlight, Word)> {
+        self.under_way.iter().filter(move |(info, _)| info.arrives >= now)
+    }
+
+    fn follow(&mut self, world: &World) {
+        let ended = self.under_way.extract_if(.., |(info, _)| match world.message(info.number) {
+            Some(now) => {
+                (info.lost, info.arrives) = (now.lost, now.arrives);
+                false
+            }
+            None => {
+                info.lost |= !world.is_up(info.to);
+                true
+            }
+        });
+        self.past.extend(ended);
+        self.past.drain(..self.past.len().saturating_sub(PAST_MAX));
+    }
+
+    pub(crate) fn under_way(&self) -> &[(InFlight, Word)] {
+        &self.under_way
+    }
+
+    pub(crate) fn past(&self) -> &[(InFlight, Word)] {
+        &self.past
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// The messages that wait for the player, oldest first.
+    pub(crate) fn standing(&self) -> impl Iterator<Item = &(InFlight, Word)> {
+        self.under_way.iter().filter(|(info, _)| self.gate.left(info.number).is_some())
+    }
+
+    /// Stops the messages that have reached the gate, and lets those go that no longer have to wait.
+    pub(crate) fn operate_gate(&mut self, world: &mut World) -> Result<(), ActionRefused> {
+        for info in self.under_way.iter().map(|(info, _)| info.clone()).collect::<Vec<_>>() {
+            let is_movable = info.arrives > world.now() && info.kind != "heartbeats";
+            if is_movable && !self.gate.check(world, &info)? {
+                self.under_way.retain(|(other, _)| other.number != info.number);
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks at the messages that were sent since the last call. Returns whether one of them is shown.
+    pub(crate) fn observe(&mut self, cluster: &Cluster, clients: &[Client]) -> bool {
+        let world = &cluster.world;
+        self.follow(world);
+        let before = self.under_way.len();
+        for (info, message) in world.sent_after(self.latest) {
+            (self.latest, self.counts.sent) = (info.number, self.counts.sent + 1);
+            if world.network().reordering.numerator > 0 && world.nodes() <= SMALL {
+                let is_ahead = |it: &InFlight| {
+                    (it.from, it.to, it.lane) == (info.from, info.to, info.lane)
+                        && it.number < info.number
+                };
+                self.counts.overtaking += u64::from(
+                    world.in_flight().any(|it| is_ahead(it) && it.arrives > info.arrives),
+                );
+            }
+            if let Message::Eventual(EventualMessage::AntiEntropy(exchange)) = message {
+                if let (AntiEntropy::Versions(versions), Keyspace::Eventual) =
+                    (exchange, cluster.setup.keyspace)
+                {
+                    self.counts.keys_listed += versions.objects.len() as u64;
+                }
+                self.exchanges.retain(|(_, arrives)| *arrives >= world.now());
+                self.exchanges.push((info.to, info.arrives));
+            }
+            let word =
+                Labeller { cluster, clients, requests: &mut self.requests, info }.word(message);
+            self.under_way.extend(word.map(|word| (info.clone(), word)));
+        }
+        self.under_way.len() > before
+    }
+}

@@ -1,0 +1,100 @@
+//! Moves sliders, except those that the reader holds in place.
+
+use kv_core::model::settings::Setting;
+use kv_sim::action::command::settings_of;
+use kv_sim::{Action, ActionRefused};
+
+use super::cluster::Cluster;
+use super::knobs::Knob;
+use super::members::Members;
+use super::meter::Tally;
+use super::sliders::{Sliders, changes};
+use super::story::{News, Topic};
+use crate::scene::Tone;
+
+/// A slider that is held at a value.
+pub(crate) type Pin = (String, u64);
+
+#[derive(Clone, Default)]
+pub(crate) struct Pins(Vec<Pin>);
+
+impl Pins {
+    pub(crate) fn all(&self) -> &[Pin] {
+        &self.0
+    }
+
+    /// Moves a slider and holds it there.
+    pub(crate) fn hold(
+        &mut self,
+        cluster: &mut Cluster,
+        members: &mut Members,
+        (knob, value): (&Knob, u64),
+    ) -> Result<(), ActionRefused> {
+        if (Sliders { cluster, members }).value(knob) != value {
+            turn(cluster, members, knob, value)?;
+        }
+        self.0.push((knob.name.into(), value));
+        Ok(())
+    }
+
+    /// Moves a slider. With a forecast, the news says what that does to the generated clients.
+    pub(crate) fn slide(
+        &self,
+        cluster: &mut Cluster,
+        members: &mut Members,
+        (knob, value): (&Knob, u64),
+        with_forecast: bool,
+    ) -> Result<Option<News>, ActionRefused> {
+        let old = Sliders { cluster, members }.value(knob);
+        if old == value || self.holds(knob.name) {
+            return Ok(None);
+        }
+        let is_measured = cluster.world.workload().per_second > 0 && knob.topic != "Other clients";
+        let without = (is_measured && with_forecast).then(|| cluster.world.clone());
+        turn(cluster, members, knob, value)?;
+        let effects = without
+            .map(|world| Tally::forecast(cluster.world.clone()).effects(&Tally::forecast(world)));
+        let sentence = knob.report((old, value), effects, cluster.setup.keyspace);
+        let topic = Topic::Slider(cluster.latest_action(), knob.name);
+        Ok(Some(News::new(topic, Tone::Plain.word(knob.at(value)), sentence)))
+    }
+
+    /// The changes in pairs such as `read_quorum=1`, without those of sliders that are held.
+    pub(crate) fn free(
+        &self,
+        pairs: &[(&str, &str)],
+    ) -> Result<Vec<(Setting, u64)>, ActionRefused> {
+        settings_of(&pairs.iter().copied().filter(|it| !self.holds(it.0)).collect::<Vec<_>>())
+    }
+
+    fn holds(&self, name: &str) -> bool {
+        self.0.iter().any(|(pinned, _)| pinned == name)
+    }
+}
+
+fn turn(
+    cluster: &mut Cluster,
+    members: &mut Members,
+    knob: &Knob,
+    value: u64,
+) -> Result<(), ActionRefused> {
+    if let Some(command) = knob.command(&cluster.world, value) {
+        return cluster.world.act(Action::parse(&cluster.world, &command)?);
+    }
+    let changes = members.settings(cluster).map(|settings| changes(settings, knob, value));
+    members.set(cluster, changes.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slider_that_is_held_does_not_move() {
+        let (cluster, members) = (&mut Cluster::new("").unwrap(), &mut Members::default());
+        let (mut pins, loss) = (Pins::default(), Knob::named("loss").unwrap());
+        pins.hold(cluster, members, (loss, 10)).unwrap();
+        assert!(pins.slide(cluster, members, (loss, 20), false).unwrap().is_none());
+        assert_eq!(Sliders { cluster, members }.value(loss), 10);
+    }
+}

@@ -1,0 +1,82 @@
+//! What a script has chosen to show, and how fast.
+
+use kv_core::model::Keyspace;
+use kv_core::model::time::Micros;
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+use crate::scene::View;
+
+/// How long a frame is on the screen.
+pub(crate) const FRAME: Micros = Micros(16_667);
+
+#[derive(Clone)]
+pub(crate) struct Setup {
+    pub(crate) keyspace: Keyspace,
+    /// The keys whose values are shown.
+    pub(crate) keys: Vec<String>,
+    pub(crate) extras: Vec<Extra>,
+    pub(crate) sliders: Vec<String>,
+    pub(crate) view: Option<(View, u16)>,
+    /// The pace while no message is shown.
+    pub(crate) quiet_pace: Micros,
+    /// Whether a client keeps asking a node that is down.
+    pub(crate) clients_stay: bool,
+}
+
+/// Something that is hidden unless a script asks for it.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Extra {
+    Quorums,
+    Heartbeats,
+    Suspicions,
+    Elections,
+    Entries,
+    Hints,
+    Comparisons,
+    Tables,
+    Filters,
+    Diagram,
+}
+
+impl Default for Setup {
+    fn default() -> Self {
+        Self {
+            keyspace: Keyspace::Eventual,
+            keys: Vec::new(),
+            extras: Vec::new(),
+            sliders: Vec::new(),
+            view: None,
+            quiet_pace: FRAME,
+            clients_stay: false,
+        }
+    }
+}
+
+impl Setup {
+    /// Shows what a reader needs who goes on without the script.
+    pub(crate) fn take_over(&mut self) {
+        (self.quiet_pace, self.clients_stay) = (FRAME, false);
+        self.extras.retain(|extra| *extra != Extra::Comparisons);
+        self.extras.extend([Extra::Elections, Extra::Hints, Extra::Suspicions]);
+        self.keys.extend(self.keys.is_empty().then(|| "cart".into()));
+    }
+}
+
+impl Extra {
+    pub(crate) fn parse(name: &str) -> Result<Self, ActionRefused> {
+        Ok(match name {
+            "quorums" => Self::Quorums,
+            "heartbeats" => Self::Heartbeats,
+            "suspicions" => Self::Suspicions,
+            "elections" => Self::Elections,
+            "entries" => Self::Entries,
+            "hints" => Self::Hints,
+            "comparisons" => Self::Comparisons,
+            "tables" => Self::Tables,
+            "filters" => Self::Filters,
+            "diagram" => Self::Diagram,
+            _ => return refuse(format!("the stage cannot show {name}")),
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! The sliders: every setting of the cluster, of its network and of its generated clients.
+//!
+//! A slider offers only the values that would be accepted now. The number of copies takes the quorums along.
+
+use kv_core::model::settings::{Setting, Settings};
+use kv_core::rng::Ratio;
+use kv_sim::{Action, TimedAction};
+
+use super::cluster::Cluster;
+use super::knobs::{KNOBS, Knob};
+use super::members::Members;
+use crate::lists::distinct;
+use crate::scene::{Slider, State};
+use crate::words::names;
+
+/// Reads the positions of the sliders from a cluster.
+pub(crate) struct Sliders<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) members: &'a Members,
+}
+
+impl Sliders<'_> {
+    pub(crate) fn all(&self) -> Vec<Slider> {
+        KNOBS.iter().map(|knob| self.slider(knob)).collect()
+    }
+
+    pub(crate) fn slider(&self, knob: &Knob) -> Slider {
+        // Copies and quorums shrink to fit a cluster that has lost members.
+        let counts_nodes = ["replicas", "read_quorum", "write_quorum"].contains(&knob.name);
+        let most = if counts_nodes { self.members_count() } else { u64::MAX };
+        let value = self.value(knob).min(most);
+        let others = knob.scale().into_iter().filter(|it| *it <= most && self.accepts(knob, *it));
+        let values = distinct(others.chain([value]).collect());
+        let meaning = || knob.setting().map_or("", |setting| setting.spec().meaning);
+        Slider {
+            name: knob.name,
+            label: knob.label,
+            topic: knob.topic,
+            help: knob.own.map_or_else(meaning, |own| own.1),
+            position: values.partition_point(|it| *it < value),
+            values: values.into_iter().map(|value| (value, knob.text(value))).collect(),
+            obstacle: self.obstacle(knob),
+        }
+    }
+
+    fn accepts(&self, knob: &Knob, value: u64) -> bool {
+        let has_nodes = match (knob.setting(), self.members.requested_replicas()) {
+            (Some(Setting::ReadQuorum | Setting::WriteQuorum), Some(copies)) => value <= copies,
+            (Some(Setting::ClockThreshold), Some(copies)) => value >= copies + 2,
+            _ => true,
+        };
+        let settings = self.members.settings(self.cluster);
+        has_nodes && settings.is_none_or(|it| it.with(&changes(it, knob, value)).is_ok())
+    }
+
+    fn members_count(&self) -> u64 {
+        let world = &self.cluster.world;
+        world.layout().map_or_else(|| world.nodes().into(), |it| it.staying().count() as u64)
+    }
+
+    /// Why a slider cannot be moved now; empty if it can.
+    fn obstacle(&self, knob: &Knob) -> String {
+        match knob.setting() {
+            Some(_) if self.members.operator(self.cluster).is_err() => "No node is running.".into(),
+            Some(Setting::Replicas) if self.members.is_busy(self.cluster) => {
+                let is_absent =
+                    |node: &u16| !matches!(self.cluster.state(*node), State::Up | State::Removed);
+                let advice =
+                    match self.cluster.nodes().filter(is_absent).collect::<Vec<_>>().as_slice() {
+                        [] => String::new(),
+                        absent => format!(" Bring {} back.", names(absent)),
+                    };
+                format!("N cannot change while copies are moving.{advice}")
+            }
+            Some(Setting::Replicas) if !self.members.can_change_members(self.cluster) => {
+                "Too few nodes can agree on a change.".into()
+            }
+            Some(Setting::Replicas) if !self.members.operator_has_leader(self.cluster) => {
+                "N cannot change until the nodes have elected a leader.".into()
+            }
+            _ => String::new(),
+        }
+    }
+
+    /// The current value of a slider. For a setting, it is that of the node which an operator would ask.
+    pub(crate) fn value(&self, knob: &Knob) -> u64 {
+        let (network, workload) = (self.cluster.world.network(), self.cluster.world.workload());
+        let percent = |it: Ratio| 100 * u64::from(it.numerator) / u64::from(it.denominator.max(1));
+        let share = |timed: &TimedAction| match timed.action {
+            Action::CausalShare(share) => Some(percent(share)),
+            _ => None,
+        };
+        if let ("replicas", Some(requested)) = (knob.name, self.members.requested_replicas()) {
+            return requested;
+        }
+        match knob.name {
+            "latency" => (network.latency_min.0 + network.latency_max.0) / 2_000,
+            "loss" => percent(network.loss),
+            "duplication" => percent(network.duplication),
+            "reordering" => percent(network.reordering),
+            "stragglers" => percent(network.stragglers),
+            "straggle" => network.straggle.into(),
+            "requests" => workload.per_second.into(),
+            "writes" => percent(workload.writes),
+            "strong" => percent(workload.strong),
+            "causal" => self.cluster.world.actions().iter().rev().find_map(share).unwrap_or(0),
+            _ => knob.setting().map_or(0, |setting| {
+                let settings = self.members.settings(self.cluster);
+                settings.map_or_else(|| setting.spec().default, |it| it.get(setting))
+            }),
+        }
+    }
+}
+
+/// The changes that give a slider a value. There are none unless it is a setting.
+pub(super) fn changes(settings: &Settings, knob: &Knob, value: u64) -> Vec<(Setting, u64)> {
+    let mut changes = Vec::from_iter(knob.setting().map(|setting| (setting, value)));
+    if knob.setting() == Some(Setting::Replicas) {
+        let quorums = [Setting::ReadQuorum, Setting::WriteQuorum].into_iter();
+        changes.extend(quorums.filter(|it| settings.get(*it) > value).map(|it| (it, value)));
+        let threshold = value.saturating_add(2);
+        if settings.get(Setting::ClockThreshold) < threshold {
+            changes.push((Setting::ClockThreshold, threshold));
+        }
+    }
+    changes
+}

@@ -1,0 +1,211 @@
+//! The conditions that scripts wait for and prove their claims with, and what is true of their subjects.
+
+use kv_core::raft::RaftRole;
+use kv_sim::ActionRefused;
+use kv_sim::action::command::{node_of, number};
+use kv_sim::config::refuse;
+
+use crate::explain::news::headline;
+use crate::run::checkers::violation;
+use crate::run::{Client, Cluster, Knob, Sight};
+use crate::scene::{State, Tone};
+use crate::view::diagram::storage::{Lookup, lookup_sentence, storage};
+use crate::view::measure::measure;
+use crate::view::twin::Twins;
+use crate::words::{count, joined, listed, name, names, sentence, text};
+
+/// Decides conditions on a stage, and on its twin if it has one.
+pub(crate) struct Conditions<'a> {
+    sight: Sight<'a>,
+    twins: Option<Twins<'a>>,
+}
+
+impl<'a> Conditions<'a> {
+    pub(crate) fn new(sight: Sight<'a>, twins: Option<Twins<'a>>) -> Self {
+        Self { sight, twins }
+    }
+
+    /// Whether a condition such as `told phone milk and not holds n3 eggs` holds now.
+    pub(crate) fn holds(&self, condition: &str) -> Result<bool, ActionRefused> {
+        let words: Vec<&str> = condition.split_whitespace().collect();
+        words
+            .split(|word| *word == "and")
+            .try_fold(true, |all, fact| Ok(self.is_fact(fact)? && all))
+    }
+
+    fn is_fact(&self, fact: &[&str]) -> Result<bool, ActionRefused> {
+        let sight = &self.sight;
+        let Sight { cluster, world, clients, .. } = *sight;
+        let twin =
+            || self.twins.as_ref().map_or_else(|| refuse("there is no twin"), |it| Ok(&it.twin));
+        Ok(match fact {
+            ["not", "not", ..] => return refuse("a condition can have only one `not`"),
+            ["not", fact @ ..] => !self.is_fact(fact)?,
+            ["twin", "has", "more", what] => measure(twin()?, what)?.0 > measure(sight, what)?.0,
+            ["twin", "has", "fewer", what] => measure(twin()?, what)?.0 < measure(sight, what)?.0,
+            ["twin", fact @ ..] => Self::new(*twin()?, None).is_fact(fact)?,
+            ["ready"] => cluster.nodes().all(|node| cluster.is_ready(node)),
+            ["settled"] => sight.members.is_settled(cluster),
+            ["loaded"] => world.operations().all(|it| it.client.is_some() || it.outcome.is_some()),
+            ["quiet"] => sight.is_quiet(),
+            ["answered", name] => !clients.named(name)?.is_busy(),
+            ["told", name, text @ ..] => {
+                clients.named(name)?.told().is_some_and(|word| word.text == text.join(" "))
+            }
+            ["replicated", name] => {
+                let written =
+                    clients.named(name)?.answer.as_ref().and_then(|it| it.record.operation.value());
+                let has =
+                    |node, value| cluster.chips(node).iter().any(|chip| chip.text == text(value));
+                written
+                    .is_some_and(|value| cluster.owners().into_iter().all(|node| has(node, value)))
+            }
+            ["cut", a, b] => world.is_cut(node_of(a)?, node_of(b)?),
+            ["stale"] => was_told(sight, Tone::Old),
+            ["failed"] => was_told(sight, Tone::Failed),
+            ["agree"] => {
+                let owners = cluster.owners().into_iter().filter(|node| world.is_up(*node));
+                let copies: Vec<_> = owners.map(|node| cluster.chips(node)).collect();
+                !copies.is_empty()
+                    && copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
+            }
+            ["slider", name, value] => {
+                sight.sliders().value(Knob::named(name)?) == number::<u64>(value)?
+            }
+            [quantity, "under", limit] => measure(sight, quantity)?.0 < number(limit)?,
+            ["broken", property] => violation(sight.checkers, property)?.is_some(),
+            ["leaders", least] => cluster.in_role(RaftRole::Leader).len() >= number(least)?,
+            ["siblings", least] => {
+                let answers = clients.iter().filter_map(|client| client.answer.as_ref());
+                answers.map(|answer| answer.siblings()).max() >= Some(number(least)?)
+            }
+            ["survived"] => sight.story.survived(),
+            [what, nodes, rest @ ..] if *nodes == "any" || nodes.starts_with('n') => {
+                let nodes: Vec<_> = match *nodes {
+                    "any" => cluster.nodes().map(Ok).collect(),
+                    named => named.split('-').map(node_of).collect(),
+                };
+                let mut facts = nodes.into_iter().map(|node| is_true_of(sight, node?, what, rest));
+                facts.try_fold(false, |any, fact| fact.map(|fact| any || fact))?
+            }
+            _ => return refuse(format!("`{}` is not a condition", fact.join(" "))),
+        })
+    }
+
+    /// Like [`Self::outcome`], but falls back on the latest news.
+    pub(crate) fn outcome_or_news(&self, condition: &str) -> String {
+        self.outcome(condition).unwrap_or_else(|| headline(&self.sight, false).0)
+    }
+
+    /// Says what is true of the subject of a condition's first fact, whether the condition holds or not. That is the
+    /// answer to the question of a step. `None` if the latest news says it better.
+    pub(crate) fn outcome(&self, condition: &str) -> Option<String> {
+        if let Some(twins) = &self.twins {
+            return Some(twins.verdict());
+        }
+        let sight = &self.sight;
+        let Sight { cluster, world, .. } = *sight;
+        let words: Vec<&str> = condition.split_whitespace().filter(|word| *word != "not").collect();
+        let facts: Vec<&[&str]> = words.split(|word| *word == "and").collect();
+        Some(match facts.first()? {
+            ["told" | "answered", ..] => {
+                let named =
+                    facts.iter().filter(|fact| matches!(fact, ["told" | "answered", _, ..]));
+                let clients = named.filter_map(|fact| sight.clients.named(fact[1]).ok());
+                what_was_told(&clients.collect::<Vec<_>>())?
+            }
+            ["holds" | "agree" | "tombstone", ..] => cluster.situation(),
+            ["withholds", node] => {
+                let node = node_of(node).ok().filter(|node| world.is_up(*node))?;
+                let (held, shown) =
+                    (world.causal_held(node) as u64, joined(cluster.chips(node)).text);
+                let shown = if shown == "nothing" { shown } else { format!("“{shown}”") };
+                format!("{} holds {} back, and shows {shown}.", name(node), count(held, "write"))
+            }
+            ["leads" | "stands", ..] => leadership(cluster),
+            ["leaders", ..] if cluster.in_role(RaftRole::Leader).len() > 1 => {
+                format!("{} believe that they lead.", names(&cluster.in_role(RaftRole::Leader)))
+            }
+            ["broken", property] => violation(sight.checkers, property).ok()??.clone(),
+            ["owns", ..] => {
+                format!("{} belongs to {}.", cluster.setup.keys.first()?, names(&cluster.owners()))
+            }
+            ["moved", ..] => sentence(&measure(sight, "moved").ok()?.1),
+            ["lookup" | "memtable", node, ..] => lookup_sentence(sight, node_of(node).ok()?)?,
+            ["suspected", ..] => match cluster.suspects() {
+                none if none.is_empty() => "Nobody is suspected.".into(),
+                suspects => format!("Under suspicion: {}.", names(&suspects)),
+            },
+            ["listed", ..] => format!(
+                "They listed {}. {}",
+                count(sight.messages.counts().keys_listed, "key"),
+                cluster.situation()
+            ),
+            _ => return None,
+        })
+    }
+}
+
+fn is_true_of(
+    sight: &Sight<'_>,
+    node: u16,
+    what: &str,
+    rest: &[&str],
+) -> Result<bool, ActionRefused> {
+    let Sight { cluster, world, .. } = *sight;
+    Ok(match (what, rest) {
+        ("holds", text) => world.is_up(node) && joined(cluster.chips(node)).text == text.join(" "),
+        ("up", []) => cluster.is_awake(node),
+        ("down", []) => cluster.state(node) == State::Down,
+        ("owns", []) => cluster.owners().contains(&node),
+        ("tombstone", []) => cluster.has_tombstone(node),
+        ("uncommitted", []) => cluster.group(node).is_some_and(|it| it.commit < it.last.index),
+        ("voter", []) => {
+            cluster.group(node).is_some_and(|it| it.membership.voters.contains(&it.me))
+        }
+        ("memtable", []) => storage(sight, node).memory.is_some_and(|it| it.has_key),
+        ("lookup", [result]) => {
+            let wanted = Lookup::parse(result)?;
+            storage(sight, node).tables.iter().any(|table| table.lookup == wanted)
+        }
+        ("withholds", []) => world.causal_held(node) > 0,
+        ("leads", []) => cluster.in_role(RaftRole::Leader).contains(&node),
+        ("stands", []) => cluster.in_role(RaftRole::Candidate).contains(&node),
+        ("suspected", []) => cluster.suspects().contains(&node),
+        ("tables", []) => world.node(node).is_some_and(|it| it.store().view().table_bytes() > 0),
+        ("reported", [event]) => sight.meter.events_of(node, event) > 0,
+        _ => return refuse(format!("`{what}` is not a condition, or its arguments are wrong")),
+    })
+}
+
+/// Whether a client got such an answer in this step.
+fn was_told(sight: &Sight<'_>, tone: Tone) -> bool {
+    let mut answers = sight.clients.iter().flat_map(|client| &client.answers);
+    answers.any(|answer| answer.word.tone == tone && sight.story.has_answer(answer))
+}
+
+fn leadership(cluster: &Cluster) -> String {
+    let leader = cluster.leader().and_then(|node| Some((node, cluster.group(node)?.term)));
+    match (leader, cluster.in_role(RaftRole::Candidate).as_slice()) {
+        (Some((leader, term)), _) => format!("{} is the leader of term {}.", name(leader), term.0),
+        (None, []) => "Nobody leads.".into(),
+        (None, nodes) => {
+            format!("Nobody leads: {} asked for votes, and no one has a majority.", names(nodes))
+        }
+    }
+}
+
+fn what_was_told(clients: &[&Client]) -> Option<String> {
+    let clause =
+        |client: &&Client| match client.told().filter(|_| !client.is_busy() || client.repeats) {
+            Some(word) => format!("{} was told “{}”", client.called(), word.text),
+            None if client.is_busy() => format!("{} is still waiting", client.called()),
+            None => format!("{} has no answer", client.called()),
+        };
+    match clients {
+        [client] if !client.is_busy() => {
+            client.answer.as_ref().map(|answer| answer.sentence.clone())
+        }
+        _ => Some(sentence(&listed(&clients.iter().map(clause).collect::<Vec<_>>()))),
+    }
+}

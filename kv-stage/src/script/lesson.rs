@@ -1,0 +1,223 @@
+//! Lessons: text files that ask a question, and let a simulated cluster answer it.
+//!
+//! This file reads the text, whose format `docs/lessons.md` describes. A [`crate::Tape`] plays it.
+
+mod draft;
+
+use std::{fmt, mem};
+
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+pub use self::draft::draft;
+use crate::scene::References;
+use crate::words::first_word;
+
+/// The script of the Lab: a cluster with a few generated clients, in which the reader may do anything.
+#[must_use]
+pub fn lab(nodes: u16, seed: u64) -> String {
+    let (replicas, quorum) = (nodes.min(3), nodes.min(2));
+    let laptop = if nodes > 1 { "{b}" } else { "{a}" };
+    format!(
+        "title Lab
+cluster nodes={nodes} seed={seed} partitions=64 latency=50ms..150ms sync=8ms clients=100 keys=12 \
+replicas={replicas} read_quorum={quorum} write_quorum={quorum}
+show cart
+with elections hints suspicions
+sliders replicas read_quorum write_quorum latency loss
+name a b by owner
+clients phone@{{a}} laptop@{laptop}
+phone: save milk
+until agree and quiet
+workload per_second=10
+run 2s
+lab
+"
+    )
+}
+
+/// A title and at least one step.
+#[derive(Default)]
+pub(crate) struct Lesson {
+    pub(crate) title: String,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) references: Option<References>,
+}
+
+/// One press of the button, with what the reader is told before and after it.
+#[derive(Clone, Default)]
+pub(crate) struct Step {
+    /// The commands that are carried out before the reader sees the step.
+    pub(crate) preparation: Vec<Line>,
+    pub(crate) introduction: Vec<String>,
+    pub(crate) question: String,
+    pub(crate) choices: Vec<Choice>,
+    pub(crate) button: String,
+    /// The commands that the reader watches.
+    pub(crate) commands: Vec<Line>,
+    pub(crate) explanation: Vec<String>,
+    pub(crate) takeaway: String,
+    /// What must hold for the takeaway to be true, besides the right answer.
+    pub(crate) proof: Option<Line>,
+    /// Whether the step has no button and no end.
+    pub(crate) is_free: bool,
+}
+
+/// An answer that the reader can guess.
+#[derive(Clone)]
+pub(crate) struct Choice {
+    pub(crate) text: String,
+    pub(crate) is_right: bool,
+    /// What holds at the end of the step if this is what happened. The right answer always has one.
+    pub(crate) condition: Option<Line>,
+}
+
+/// A command or a condition. It is parsed when its turn comes, because it may name nodes by their roles.
+#[derive(Clone)]
+pub(crate) struct Line {
+    pub(crate) number: u32,
+    pub(crate) text: String,
+}
+
+/// A mistake in the text of a lesson.
+#[derive(Debug, PartialEq)]
+pub struct LessonError {
+    /// The line to correct, counted from 1. `None` if something is missing.
+    pub line: Option<u32>,
+    /// What is wrong.
+    pub reason: String,
+}
+
+impl Lesson {
+    /// Reads the text of a lesson. The error names the line to correct.
+    pub(crate) fn parse(text: &str) -> Result<Self, LessonError> {
+        let (mut lesson, mut step) = (Self::default(), Step::default());
+        let mut is_complete = false;
+        for line in lines(text) {
+            match first_word(&line.text) {
+                ("title", title) => lesson.title = title.into(),
+                (word @ ("term" | "paper" | "source" | "$" | ">"), rest) => {
+                    let references = lesson.references.get_or_insert_default();
+                    references.add(word, rest).map_err(|error| line.blame(&error))?;
+                }
+                (word, _) => {
+                    step.add(&line).map_err(|error| line.blame(&error))?;
+                    is_complete = word == "take" || word == "lab";
+                    if is_complete {
+                        lesson.steps.push(mem::take(&mut step));
+                    }
+                }
+            }
+        }
+        match (lesson.title.is_empty(), is_complete) {
+            (true, _) => refuse("the lesson has no title; add a line that begins with `title`")?,
+            (_, false) => refuse("the last step has no end; add a line that begins with `take`")?,
+            _ => Ok(lesson),
+        }
+    }
+}
+
+impl Step {
+    fn add(&mut self, line: &Line) -> Result<(), ActionRefused> {
+        let (word, rest) = first_word(&line.text);
+        match (word, self.button.is_empty()) {
+            ("say", true) => self.introduction.push(rest.into()),
+            ("say", false) => self.explanation.push(rest.into()),
+            ("ask", true) => self.question = rest.into(),
+            ("-" | "=", true) => self.choices.push(Choice::parse(word == "=", rest, line.number)?),
+            ("do", true) => self.button = rest.into(),
+            ("ask" | "-" | "=" | "do", false) => {
+                return refuse("this step already has its button; end it with `take` first");
+            }
+            ("take", true) => return refuse("this step has no button; add `do` and a label"),
+            ("take", false) => {
+                let right = self.choices.iter().filter(|choice| choice.is_right).count();
+                if right != usize::from(!self.question.is_empty()) {
+                    return refuse(
+                        "a question needs `ask`, and exactly one answer marked with `=`",
+                    );
+                }
+                (self.takeaway, self.proof) = with_condition(rest, line.number);
+            }
+            ("lab", true) => self.is_free = true,
+            ("lab", false) => {
+                return refuse("a step with a button ends with `take`, not with `lab`");
+            }
+            (_, true) => self.preparation.push(line.clone()),
+            (_, false) => self.commands.push(line.clone()),
+        }
+        Ok(())
+    }
+}
+
+impl References {
+    fn add(&mut self, word: &str, text: &str) -> Result<(), ActionRefused> {
+        match (word, self.commands.last_mut()) {
+            ("term", _) => self.term = text.into(),
+            ("paper", _) => {
+                let (citation, address) = text.split_once(" | ").unwrap_or((text, ""));
+                if !address.is_empty() && !address.starts_with("https://") {
+                    return refuse("the address of a paper must begin with https://");
+                }
+                self.papers.push((citation.into(), address.into()));
+            }
+            ("source", _) => self.sources.push(text.into()),
+            ("$", _) => self.commands.push((text.into(), Vec::new())),
+            (_, Some((_, output))) => output.push(text.into()),
+            (_, None) => return refuse("output needs a command; add a line that begins with `$`"),
+        }
+        Ok(())
+    }
+}
+
+impl Choice {
+    fn parse(is_right: bool, text: &str, number: u32) -> Result<Self, ActionRefused> {
+        match with_condition(text, number) {
+            (_, None) if is_right => {
+                refuse("the right answer needs a condition, as in `= Milk | told phone milk`")
+            }
+            (text, condition) => Ok(Self { text, is_right, condition }),
+        }
+    }
+}
+
+impl Line {
+    /// Adds the number of this line to an error.
+    pub(crate) fn blame(&self, error: &ActionRefused) -> LessonError {
+        LessonError { line: Some(self.number), reason: error.0.clone() }
+    }
+}
+
+impl From<ActionRefused> for LessonError {
+    fn from(error: ActionRefused) -> Self {
+        Self { line: None, reason: error.0 }
+    }
+}
+
+impl fmt::Display for LessonError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "line {line}: {}", self.reason),
+            None => f.write_str(&self.reason),
+        }
+    }
+}
+
+impl std::error::Error for LessonError {}
+
+/// The lines of a script, without empty ones and comments.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = Line> {
+    let all = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    all.filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
+        .map(|(number, text)| Line { number, text: text.into() })
+}
+
+/// Splits a text from the condition after its `|`, if it has one.
+pub(crate) fn with_condition(text: &str, number: u32) -> (String, Option<Line>) {
+    match text.split_once('|') {
+        Some((text, condition)) => {
+            (text.trim().into(), Some(Line { number, text: condition.trim().into() }))
+        }
+        None => (text.into(), None),
+    }
+}

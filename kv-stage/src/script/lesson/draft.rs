@@ -1,0 +1,85 @@
+//! Writes a recorded run as a lesson: to show it, or for a teacher to add the words.
+
+use kv_core::model::time::{Micros, Mono};
+use kv_sim::action::command::quoted;
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, ClientOperation, NetworkConfig, Run, TimedAction};
+
+use crate::run::clients::CLIENTS_MAX;
+use crate::words::keyspace_name;
+
+const CLIENTS: [&str; CLIENTS_MAX] = ["phone", "laptop", "tablet", "watch"];
+/// The clients of the page have numbers from this one on.
+const NAMED: u16 = 1_000;
+
+/// The text of a lesson with one step, which repeats the run exactly.
+pub fn draft(run: &Run) -> Result<String, ActionRefused> {
+    let mut pairs = run.config.pairs();
+    let network = run.config.network;
+    if network == NetworkConfig::default() {
+        // Lessons have another default.
+        pairs.push(format!("latency={}..{}", network.latency_min, network.latency_max));
+    }
+    let start = run.actions.first().map_or_else(Mono::default, |first| first.at);
+    // Without slow motion, the run takes at most a minute.
+    let speed = ((run.until - start).as_millis() / 600).max(100);
+    let requests: Vec<_> = run.actions.iter().filter_map(request).collect();
+    let (last, has_cast) =
+        (requests.last(), requests.iter().any(|(client, _)| *client >= Some(NAMED)));
+    let is_shown = |client: Option<u16>, operation: &ClientOperation| match has_cast {
+        true => client >= Some(NAMED),
+        false => last.is_some_and(|(_, last)| show(last) == show(operation)),
+    };
+    let first = requests.iter().find(|(client, operation)| is_shown(*client, operation));
+    let mut shown = first.map_or_else(|| "show k1".into(), |(_, operation)| show(operation));
+    let mut lines = vec![
+        "title A recorded run".into(),
+        format!("begin {}", pairs.join(" ")),
+        "clients stay\nwith elections hints suspicions".into(),
+        format!("speed {speed}%\n{shown}\n{}", wait(start)),
+        "\n# say Describe the situation.\n# ask What does the phone show?".into(),
+        "# - An error | told phone error\n# = Milk | told phone milk\ndo Play the run".into(),
+    ];
+    let (mut now, mut clients) = (start, Vec::new());
+    for timed in &run.actions {
+        if timed.at > now {
+            now = timed.at;
+            lines.push(wait(now));
+        }
+        let Some(mut command) = timed.action.command() else {
+            return refuse(
+                "the run has a key or value that is too long for the page, or is not text",
+            );
+        };
+        if let Some((client, operation)) = request(timed).filter(|it| is_shown(it.0, it.1)) {
+            if show(operation) != shown {
+                shown = show(operation);
+                lines.push(shown.clone());
+            }
+            clients.extend((!clients.contains(&client)).then_some(client));
+            if let Some((name, _)) = CLIENTS.iter().zip(&clients).find(|(_, id)| **id == client) {
+                command = format!("{name}: {command}");
+            }
+        }
+        lines.push(command);
+    }
+    lines.extend([wait(run.until), "take\n".into()]);
+    Ok(lines.join("\n"))
+}
+
+fn request(timed: &TimedAction) -> Option<(Option<u16>, &ClientOperation)> {
+    match &timed.action {
+        Action::Client { client, operation, .. } => Some((*client, operation)),
+        _ => None,
+    }
+}
+
+fn wait(until: Mono) -> String {
+    format!("run until={}", Micros(until.0))
+}
+
+/// The command that shows the key of a request.
+fn show(operation: &ClientOperation) -> String {
+    let keyspace = keyspace_name(operation.keyspace());
+    format!("show {keyspace} {}", quoted(operation.key()))
+}

@@ -1,0 +1,41 @@
+//! The commands that are still to be carried out, and since when the first of them has been waiting.
+
+use std::collections::VecDeque;
+
+use kv_core::model::time::Mono;
+
+use super::lesson::Line;
+
+#[derive(Clone, Default)]
+pub(crate) struct Queue {
+    lines: VecDeque<Line>,
+    waiting_since: Option<(u32, Mono)>,
+}
+
+impl Queue {
+    pub(crate) fn first(&self) -> Option<&Line> {
+        self.lines.front()
+    }
+
+    /// The frame and the time at which the first command was first tried. That may be now.
+    pub(crate) fn waiting_since(&mut self, now: (u32, Mono)) -> (u32, Mono) {
+        *self.waiting_since.get_or_insert(now)
+    }
+
+    pub(crate) fn append(&mut self, lines: Vec<Line>) {
+        self.lines.extend(lines);
+    }
+
+    /// Puts commands before all others. Their mistakes are blamed on the line with this number.
+    pub(crate) fn prepend(&mut self, number: u32, texts: Vec<String>) {
+        for text in texts.into_iter().rev() {
+            self.lines.push_front(Line { number, text });
+            self.waiting_since = None;
+        }
+    }
+
+    pub(crate) fn finish_first(&mut self) {
+        self.lines.pop_front();
+        self.waiting_since = None;
+    }
+}

@@ -1,0 +1,7 @@
+//! What is drawn and measured of a run. All of it only reads a [`crate::run::Sight`].
+
+pub mod details;
+pub mod diagram;
+pub(crate) mod measure;
+pub(crate) mod picture;
+pub(crate) mod twin;

@@ -1,0 +1,68 @@
+//! Diagrams: each shows one mechanism, drawn from the state of the nodes.
+
+pub mod gossip;
+pub mod log;
+pub mod merkle;
+pub mod ring;
+pub mod space_time;
+pub mod storage;
+pub mod versions;
+
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+
+use self::log::Logs;
+use crate::run::Sight;
+pub use crate::scene::View;
+
+/// Which diagram the reader looks at, and which part of it.
+#[derive(Clone, Copy, Deserialize, Tsify)]
+pub struct Focus {
+    /// The kind of diagram.
+    pub view: View,
+    /// The node whose storage, Merkle trees or gossip table are shown.
+    pub node: u16,
+    /// The node whose Merkle trees are compared with those of `node`; by default, one that differs.
+    #[tsify(optional)]
+    pub peer: Option<u16>,
+    /// The partition that is opened in these trees; by default, one that differs.
+    #[tsify(optional)]
+    pub partition: Option<u16>,
+    /// The bucket that is opened in that partition; by default, one that differs.
+    #[tsify(optional)]
+    pub bucket: Option<u16>,
+}
+
+/// One mechanism in detail.
+#[derive(Serialize, Tsify)]
+#[serde(tag = "kind", content = "data", rename_all = "snake_case")]
+pub enum Diagram {
+    /// The Raft log of the key's shard.
+    Log(log::RaftLog),
+    /// The requests and messages that concern the key, in time.
+    SpaceTime(space_time::SpaceTime),
+    /// The version vectors of the key's copies, and the contexts of the clients.
+    Versions(versions::Versions),
+    /// The memory and the disk of one node.
+    Storage(storage::Storage),
+    /// Who owns which part of the keyspace.
+    Ring(ring::Ring),
+    /// The Merkle trees of two nodes.
+    Merkle(merkle::Merkle),
+    /// What the nodes know of each other's heartbeats.
+    Gossip(gossip::Gossip),
+}
+
+pub(crate) fn draw(sight: &Sight<'_>, logs: &Logs, focus: &Focus) -> Diagram {
+    let Sight { cluster, .. } = *sight;
+    let focus = Focus { node: focus.node.min(sight.world.nodes() - 1), ..*focus };
+    match focus.view {
+        View::Log => Diagram::Log(logs.raft_log(cluster)),
+        View::SpaceTime => Diagram::SpaceTime(space_time::space_time(sight)),
+        View::Versions => Diagram::Versions(versions::versions(sight)),
+        View::Storage => Diagram::Storage(storage::storage(sight, focus.node)),
+        View::Ring => Diagram::Ring(ring::ring(sight)),
+        View::Merkle => Diagram::Merkle(merkle::merkle(cluster, &focus)),
+        View::Gossip => Diagram::Gossip(gossip::gossip(cluster, focus.node)),
+    }
+}

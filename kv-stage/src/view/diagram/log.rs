@@ -1,0 +1,160 @@
+//! The Raft log of the shard of the key that is shown: one row for each replica.
+
+use kv_core::model::id::{GroupId, Index};
+use kv_core::model::message::raft::{Entry, EntryId, Payload};
+use kv_core::model::request::strong::Action;
+use kv_core::raft::RaftRole;
+use kv_core::strong;
+use serde::Serialize;
+use tsify::Tsify;
+
+use crate::run::Cluster;
+use crate::scene::State;
+use crate::words::{membership, text};
+
+/// How many indices are shown.
+const WIDTH: u64 = 6;
+
+/// The latest entries of all replicas. There are no rows unless the key is strong.
+#[derive(Serialize, Tsify)]
+pub struct RaftLog {
+    /// The index of the first cell of each row.
+    pub first: u64,
+    /// One for each replica.
+    pub rows: Vec<LogRow>,
+}
+
+/// The log of one replica.
+#[derive(Clone, Serialize, Tsify)]
+pub struct LogRow {
+    /// The index of its node.
+    pub node: u16,
+    /// Its role and its term, or why it has none.
+    pub role: String,
+    /// The last index that a snapshot has replaced; 0 if none has.
+    pub snapshot: u64,
+    /// Its entries.
+    pub cells: Vec<LogCell>,
+}
+
+/// An entry.
+#[derive(Clone, Debug, Serialize, Tsify)]
+pub struct LogCell {
+    /// Its place in the log.
+    pub index: u64,
+    /// The term of the leader that appended it.
+    pub term: u64,
+    /// What it says.
+    pub label: String,
+    /// Whether it writes a key that is shown.
+    pub matters: bool,
+    /// Whether the replica knows that it is committed.
+    pub committed: bool,
+    /// What the replica had in this place before another leader replaced it.
+    pub replaced: Option<String>,
+}
+
+/// Remembers the entries that were replaced, of which a log keeps no trace.
+#[derive(Clone, Default)]
+pub(crate) struct Logs {
+    group: Option<GroupId>,
+    /// The uncommitted writes of each node.
+    open: Vec<(u16, EntryId, String)>,
+    replaced: Vec<(u16, Index, String)>,
+    /// What the nodes had on their disks when they last lost power.
+    stored: Vec<LogRow>,
+}
+
+impl Logs {
+    pub(crate) fn follow(&mut self, cluster: &Cluster) {
+        let (world, Some(id)) = (&cluster.world, cluster.group_id()) else { return };
+        if self.group.replace(id) != Some(id) {
+            *self = Self { group: Some(id), ..Self::default() };
+        }
+        for node in 0..world.nodes() {
+            let Some(group) = world.node(node).and_then(|it| it.raft_group(id)) else { continue };
+            let log = group.log();
+            for (_, id, label) in self.open.extract_if(.., |(owner, ..)| *owner == node) {
+                if id.index > log.base().index && log.term(id.index) != Some(id.term) {
+                    self.replaced.push((node, id.index, label));
+                }
+            }
+            let writes = log
+                .from(Index(group.applied().0 + 1))
+                .filter(|it| matches!(it.payload, Payload::Command(_)));
+            self.open.extend(
+                writes.take(WIDTH as usize).map(|entry| (node, entry.id, label(entry, cluster).0)),
+            );
+        }
+        self.replaced.drain(..self.replaced.len().saturating_sub(20));
+    }
+
+    /// Notes the durable entries of a node that an action is about to stop, so that they stay in view.
+    pub(crate) fn remember(&mut self, cluster: &Cluster, action: &kv_sim::Action) {
+        let (kv_sim::Action::Crash { node } | kv_sim::Action::Wipe { node }) = *action else {
+            return;
+        };
+        let durable = cluster.group(node).filter(|_| *action == kv_sim::Action::Crash { node });
+        let row = self.raft_log(cluster).rows.into_iter().find(|row| row.node == node);
+        self.stored.retain(|row| row.node != node);
+        if let Some((mut row, view)) = row.zip(durable) {
+            row.cells.retain(|cell| cell.index <= view.durable.0);
+            self.stored.push(LogRow { role: "no power".into(), ..row });
+        }
+    }
+
+    pub(super) fn raft_log(&self, cluster: &Cluster) -> RaftLog {
+        let Some(id) = cluster.group_id() else { return RaftLog { first: 1, rows: Vec::new() } };
+        let last = cluster.nodes().filter_map(|node| Some(cluster.group(node)?.last.index.0)).max();
+        let first = (last.unwrap_or(0) + 1).saturating_sub(WIDTH).max(1);
+        let owners = cluster.owners();
+        let nodes =
+            cluster.nodes().filter(|node| owners.contains(node) || cluster.group(*node).is_some());
+        let row = |node| {
+            self.running_row(cluster, node, id, first).unwrap_or_else(|| {
+                let is_down = cluster.state(node) == State::Down;
+                let stored = self.stored.iter().find(|row| is_down && row.node == node);
+                let role = if is_down { "no power" } else { "no replica" }.into();
+                stored.cloned().unwrap_or(LogRow { node, role, snapshot: 0, cells: Vec::new() })
+            })
+        };
+        RaftLog { first, rows: nodes.map(row).collect() }
+    }
+
+    fn running_row(&self, cluster: &Cluster, node: u16, id: GroupId, first: u64) -> Option<LogRow> {
+        let group = cluster.world.node(node)?.raft_group(id)?;
+        let (view, log) = (group.view(), group.log());
+        let cell = |entry: &Entry| {
+            let (EntryId { index, term }, (label, matters)) = (entry.id, label(entry, cluster));
+            let replaced = self.replaced.iter().rfind(|it| (it.0, it.1) == (node, index));
+            let (replaced, committed) = (replaced.map(|it| it.2.clone()), index <= view.commit);
+            LogCell { index: index.0, term: term.0, label, matters, committed, replaced }
+        };
+        let role = match view.role {
+            RaftRole::Leader => "leader",
+            RaftRole::Candidate | RaftRole::PreCandidate => "candidate",
+            RaftRole::Follower => "follower",
+            RaftRole::Learner => "learner",
+        };
+        let role = format!("{role}, term {}", view.term.0);
+        let cells = (first..first + WIDTH).filter_map(|it| log.get(Index(it))).map(cell).collect();
+        Some(LogRow { node, role, snapshot: log.base().index.0, cells })
+    }
+}
+
+/// What an entry says, and whether it writes a key that is shown.
+fn label(entry: &Entry, cluster: &Cluster) -> (String, bool) {
+    let writes = match &entry.payload {
+        Payload::Empty => return ("elected".into(), false),
+        Payload::Membership(members) => return (membership(members), false),
+        Payload::Command(command) => strong::writes_in(command),
+    };
+    match writes.first() {
+        None => ("upkeep".into(), false),
+        Some(write) if !cluster.shows(&write.key) => (text(&write.key), false),
+        Some(write) => match &write.action {
+            Action::Put { value, .. } => (text(value), true),
+            _ => ("delete".into(), true),
+        },
+    }
+}

@@ -1,0 +1,67 @@
+//! The quantities that a script can compare with a limit, or with those of a twin.
+
+use kv_core::model::id::PartitionId;
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+use super::diagram::ring::ring;
+use crate::run::{Cluster, Sight};
+use crate::words::count;
+
+/// A quantity of this step: its number, and a text with that number.
+pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String), ActionRefused> {
+    let Sight { cluster, world, messages, meter, .. } = *sight;
+    let counted =
+        |number: u64, noun: &str, rest: &str| (number, format!("{}{rest}", count(number, noun)));
+    Ok(match quantity {
+        "messages" => counted(messages.counts().sent, "message", ""),
+        "overtaking" => counted(messages.counts().overtaking, "message", " out of order"),
+        "listed" => counted(messages.counts().keys_listed, "key", " listed"),
+        "failures" => counted(meter.total().failed, "failed request", ""),
+        "stale" => counted(meter.total().stale, "stale read", ""),
+        "suspicions" => counted(meter.events("suspected"), "suspicion", ""),
+        "missing" => counted(missing_copies(cluster), "copy", " missing"),
+        "owners" => counted(cluster.owners().len() as u64, "owner", ""),
+        "moved" => {
+            let ring = ring(sight);
+            let text = format!("{} of {} moved", ring.moved_keys, count(ring.keys, "key"));
+            (100 * ring.moved_keys / ring.keys.max(1), text)
+        }
+        "unmerged" => {
+            let levels = world.node(0).map(|node| node.store().view().levels).unwrap_or_default();
+            let tables = levels.first().map_or(0, |level| level.tables.len() as u64);
+            counted(tables, "unmerged table", " on n1")
+        }
+        "history" => {
+            let kept = world.node(0).and_then(|node| node.revisions_kept(cluster.key()));
+            counted(kept.unwrap_or(0), "revision", " kept on n1")
+        }
+        "pairs" => {
+            let copy = world.object(0, cluster.key());
+            counted(copy.map_or(0, |copy| copy.clock().pairs()), "pair", " on n1")
+        }
+        "waiting" => {
+            let answer = sight.clients.first().and_then(|client| client.answer.as_ref());
+            let millis = answer.map_or(0, |it| (it.ended - it.record.called).as_millis());
+            (millis, format!("{millis} ms of waiting"))
+        }
+        "latency" => {
+            let slowest = meter.samples().iter().map(|sample| sample.p99_ms).max().unwrap_or(0);
+            (slowest, format!("{slowest} ms for the slowest request"))
+        }
+        _ => return refuse(format!("{quantity} cannot be measured")),
+    })
+}
+
+/// How many eventual keys the running owners lack, each compared with the node that has the most.
+fn missing_copies(cluster: &Cluster) -> u64 {
+    let Some(layout) = cluster.world.layout() else { return 0 };
+    let partitions = (0..layout.ring.partitions()).map(PartitionId);
+    let missing = partitions.map(|partition| {
+        let keys = |node| cluster.keys_in(node, partition);
+        let most = cluster.nodes().map(keys).max().unwrap_or(0);
+        let owners = cluster.indices(&layout.owners(partition)).into_iter();
+        owners.filter(|node| cluster.is_awake(*node)).map(|node| most - keys(node)).sum::<u64>()
+    });
+    missing.sum()
+}

@@ -1,0 +1,129 @@
+//! Draws the cluster: what its nodes hold, who leads, and what they think of each other.
+
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+use kv_core::raft::{GroupView, RaftRole};
+
+use crate::run::faults::badges;
+use crate::run::finding::is_read;
+use crate::run::{Client, Cluster, Extra, SMALL, Sight};
+use crate::scene::{Picture, Server, State, Traffic};
+use crate::words::{count, name, names, span};
+
+/// The most cuts in a picture: all of a small cluster.
+const CUTS_MAX: usize = (SMALL * SMALL) as usize;
+
+pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
+    let Sight { cluster, world, clients, messages, .. } = *sight;
+    let quorum = |reads: bool| {
+        let answers = clients.iter().filter_map(|client| client.answer.as_ref());
+        let answers = answers.filter(|it| is_read(&it.record) == reads);
+        let latest =
+            answers.max_by_key(|it| it.record.number).filter(|_| cluster.has(Extra::Quorums));
+        latest.map_or_else(Vec::new, |it| it.quorum.clone())
+    };
+    let (mut cuts, suspects, owners) = (cluster.cuts(), cluster.suspects(), cluster.owners());
+    let server = |node| {
+        let cut_off = cuts.iter().filter(|(from, _)| *from == node).count();
+        server(cluster, node, owners.contains(&node), suspects.contains(&node), cut_off)
+    };
+    let servers = cluster.nodes().map(server).collect();
+    if cuts.len() > CUTS_MAX {
+        let matters = |node: &u16| {
+            owners.contains(node) || clients.iter().any(|it| it.device().node == *node)
+        };
+        cuts.retain(|(from, to)| matters(from) && matters(to));
+        cuts.truncate(CUTS_MAX);
+    }
+    Picture {
+        servers,
+        clients: clients.iter().map(Client::device).collect(),
+        messages: messages.flights(world),
+        traffic: messages.traffic(world, traffic),
+        cuts,
+        tuned: tuned_links(cluster),
+        written: quorum(false),
+        read: quorum(true),
+    }
+}
+
+fn tuned_links(cluster: &Cluster) -> Vec<(u16, u16, String)> {
+    let tuned = cluster.links().filter_map(|(from, to)| {
+        let link = cluster.world.link_config(from, to)?;
+        let latency = span(Micros((link.latency_min.0 + link.latency_max.0) / 2));
+        let lost = 100 * u64::from(link.loss.numerator) / u64::from(link.loss.denominator);
+        Some((from, to, if lost == 0 { latency } else { format!("{latency}, {lost} % lost") }))
+    });
+    tuned.take(CUTS_MAX).collect()
+}
+
+fn server(cluster: &Cluster, node: u16, owns: bool, is_suspected: bool, cut_off: usize) -> Server {
+    let (state, group) = (cluster.state(node), cluster.group(node));
+    let timer = cluster.world.node(node).zip(group.as_ref()).and_then(|(running, group)| {
+        let longest = 2 * running.settings().span(Setting::ElectionTimeoutMs).0;
+        Some((cluster.time_left(node, group)?.0 * 1_000 / longest).min(1_000))
+    });
+    let mut badges = badges(cluster, node);
+    if cluster.world.nodes() > SMALL && 2 * cut_off >= cluster.nodes().len() {
+        badges.push("cut off".into());
+    }
+    let runs = matches!(state, State::Up | State::Frozen);
+    let note = runs.then(|| note(cluster, node, group.as_ref(), is_suspected)).flatten();
+    Server {
+        name: name(node),
+        zone: cluster.world.zone(node).into(),
+        state,
+        owns,
+        chips: cluster.labelled_chips(node),
+        note: note.unwrap_or_default(),
+        badges,
+        leads: group.is_some_and(|group| group.role == RaftRole::Leader),
+        timer: timer.filter(|_| cluster.has(Extra::Elections)),
+    }
+}
+
+fn note(
+    cluster: &Cluster,
+    node: u16,
+    group: Option<&GroupView>,
+    is_suspected: bool,
+) -> Option<String> {
+    match group {
+        Some(GroupView { role: RaftRole::Leader, term, .. }) if cluster.has(Extra::Elections) => {
+            return Some(format!("leader, term {}", term.0));
+        }
+        Some(GroupView { role: RaftRole::Leader, .. }) => return Some("leader".into()),
+        Some(GroupView { role: RaftRole::Candidate, term, votes, .. }) => {
+            return Some(format!("{}, term {}", count(votes.len() as u64, "vote"), term.0));
+        }
+        Some(GroupView { role: RaftRole::Learner, .. }) => return Some("learner".into()),
+        _ => {}
+    }
+    let (running, id) = (cluster.world.node(node)?, cluster.world.node_id(node));
+    match running.layout().map(|layout| layout.members.get(&id)) {
+        None | Some(None) => return Some("joining".into()),
+        Some(Some(member)) if member.leaving => return Some("leaving".into()),
+        Some(Some(_)) => {}
+    }
+    if cluster.has_tombstone(node) {
+        return Some("tombstone".into());
+    }
+    if let held @ 1.. = running.causal_held() {
+        return Some(format!("{} held back", count(held as u64, "write")));
+    }
+    cluster.setup.extras.iter().find_map(|extra| match extra {
+        Extra::Heartbeats | Extra::Suspicions if is_suspected => Some("suspected".into()),
+        Extra::Heartbeats if cluster.world.is_paused(node) => {
+            let silent = cluster.opinions().filter(|row| row.node == id).map(|row| row.silent);
+            Some(format!("silent for {}", span(silent.max()?)))
+        }
+        Extra::Hints => {
+            let (owners, hints): (Vec<_>, Vec<u64>) = running.hints().into_iter().unzip();
+            let hints = count(hints.into_iter().reduce(|all, next| all + next)?, "hint");
+            let owners = cluster.indices(&owners);
+            Some(if owners.len() == 1 { format!("{hints} for {}", names(&owners)) } else { hints })
+        }
+        Extra::Comparisons => Some(count(cluster.world.view(node)?.repairs.owned_keys, "key")),
+        _ => None,
+    })
+}
