@@ -19,9 +19,8 @@ use crate::run::{
     Pins, Sight, Story,
 };
 use crate::script::condition::Conditions;
-use crate::view::diagram;
 use crate::view::diagram::log::Logs;
-use crate::view::diagram::{Diagram, Focus};
+use crate::view::diagram::{self, Diagram, Focus};
 use crate::view::twin::Twins;
 
 #[derive(Clone)]

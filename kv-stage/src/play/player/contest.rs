@@ -8,8 +8,7 @@ use crate::play::stage::Stage;
 use crate::run::Handling;
 use crate::script::command::Command;
 use crate::script::lesson::{LessonError, Line};
-use crate::script::moves;
-use crate::script::moves::{Allowed, Effect, WAIT};
+use crate::script::moves::{self, Allowed, Effect, WAIT};
 use crate::script::roles::Roles;
 
 /// How many hops a turn lasts at least: enough for a node to start, and to greet the others.

@@ -5,9 +5,8 @@ use std::rc::Rc;
 use kv_sim::{Action, OperationRecord};
 
 use super::{Role, Stage};
-use crate::explain;
-use crate::explain::news;
 use crate::explain::reasons::{general, illustrated};
+use crate::explain::{self, news};
 use crate::run::{News, Topic};
 use crate::scene::{Reason, Tone};
 use crate::view::diagram::ring::{Ring, ring};
