@@ -5,13 +5,11 @@
 mod backup;
 mod check;
 mod client;
-mod exit;
 mod mgmt;
 mod outdated;
 mod output;
 mod overview;
 mod play;
-mod probe;
 mod proxy;
 mod recover;
 mod replay;
@@ -21,7 +19,7 @@ mod simulate;
 mod storage;
 mod table;
 
-pub(crate) use exit::{Exit, Kind};
+pub(crate) use crate::exit::{Exit, Kind};
 pub(crate) use output::{ask, confirm, is_json, json_line, output, report, say, tell, warn};
 
 use std::ffi::OsString;
@@ -35,6 +33,7 @@ use serde_json::json;
 use crate::cli::client::args::{
     AtArgs, AuthCommand, KeyArgs, MembersCommand, PutArgs, ScanArgs, WatchArgs,
 };
+use crate::exit;
 use crate::server::config::NodeArgs;
 use crate::server::secure;
 use client::{HistoryCommand, LeaseCommand, UpgradeCommand};
@@ -132,7 +131,7 @@ enum Command {
     ///
     /// The backup reflects every write and delete that was acknowledged before it began, so it needs all
     /// members. Clients can keep writing: each shard of strong and causal is saved as it was at one instant.
-    /// To restore it as a new cluster, use kv node --restore.
+    /// kv node --restore founds a new cluster from it; kv restore imports its keys into a running one.
     Backup {
         #[command(flatten)]
         at: AtArgs,
@@ -149,6 +148,8 @@ enum Command {
         dir: PathBuf,
     },
     /// Import the keys of a backup into a running cluster
+    ///
+    /// To found a new cluster from a backup instead, with its settings and users, use kv node --restore.
     ///
     /// Replaces the values of existing keys, and brings deleted keys back. Keys that are not in the backup
     /// stay as they are, and so do settings, members, users and roles. If the backup is of another cluster,
@@ -300,7 +301,7 @@ pub(crate) enum StorageCommand {
 #[must_use]
 pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
     let result = parse(&arguments(std::env::args_os())).and_then(|command| run(command, page));
-    result.map_or_else(Exit::report, |()| ExitCode::SUCCESS)
+    result.map_or_else(output::failure, |()| ExitCode::SUCCESS)
 }
 
 /// Parses the arguments, and chooses the format of the output. Ends the process after printing help.

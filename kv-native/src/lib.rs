@@ -5,6 +5,8 @@
 //!
 //! ```text
 //! cli       the commands; `serve` puts a node together
+//! local     starts nodes on this machine, signals them, and waits until they have settled
+//! client    calls nodes; `exit` says how a call or a command has failed
 //! proxy     one address in front of many nodes
 //! api       v1 │ compat: items │ causal │ dkv │ pairs    dialects, which never use each other
 //!           http                                        what they share
@@ -18,8 +20,11 @@
 #![forbid(unsafe_code)]
 
 pub mod cli;
+pub mod client;
+pub mod local;
 pub mod server;
 
 mod api;
+mod exit;
 mod proxy;
 mod service;

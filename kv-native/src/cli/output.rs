@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kv_core::text;
@@ -94,6 +95,16 @@ pub(crate) fn tell(message: &str) {
 /// Reports a problem that does not stop the command.
 pub(crate) fn warn(message: &str) {
     note(&json!({ "warning": message }), &format!("kv: warning: {message}"));
+}
+
+/// Prints why a command has failed, and returns its exit code.
+pub(super) fn failure(exit: Exit) -> ExitCode {
+    let message = exit.message().to_owned();
+    let (code, data) = exit.into_parts();
+    if !message.is_empty() {
+        note(&data, &format!("kv: {message}"));
+    }
+    code
 }
 
 /// Prints a line to standard error: `data` with `--json`, otherwise `text`.

@@ -22,12 +22,15 @@ use include_dir::Dir;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
 
 use self::playground::Playground;
-use self::process::Ended;
+pub(super) use self::playground::{Description, Move};
+pub(super) use self::process::State;
+pub(super) use self::relay::LinkFault;
 use super::{Exit, say};
 use crate::api::http::files::PageFiles;
+use crate::client::probe;
+use crate::local::retry;
 use crate::server::secure::Reach;
 
 const NODES: u16 = 3;
@@ -72,6 +75,10 @@ impl PlayArgs {
         self.sandbox.unwrap_or(NODES)
     }
 
+    fn addresses(&self) -> Vec<String> {
+        (0..self.count()).map(|place| format!("127.0.0.1:{}", self.nodes + place)).collect()
+    }
+
     /// Where the page and the nodes listen.
     fn host(&self) -> &'static str {
         if self.all_addresses { "0.0.0.0" } else { "127.0.0.1" }
@@ -101,9 +108,9 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
 
-    let (report_end, mut ended) = mpsc::unbounded_channel();
+    let mut children = signal(SignalKind::child()).map_err(no_signals)?;
     let (listener, console) = listen_for_console(args).await?;
-    let playground = Playground::start(args, report_end).await?;
+    let playground = Playground::start(args).await?;
     let _gateway = gateway::serve(Arc::clone(&playground), &files, listener)?;
     if let Some(page) = page {
         // This is how "Real cluster" finds the console.
@@ -112,7 +119,10 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     }
     // A signal during the start ends the start, and then everything.
     let started = tokio::select! {
-        result = all_healthy(args, &mut ended) => result.map(|()| true),
+        result = all_healthy(args) => result.map(|()| true),
+        node = playground.next_end(&mut children) => {
+            Err(Exit::failed(format!("{} did not start.{}", node.name, node.last_lines())))
+        }
         _ = interrupt.recv() => Ok(false),
         _ = terminate.recv() => Ok(false),
     };
@@ -128,7 +138,7 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     }
     while running {
         tokio::select! {
-            Some(node) = ended.recv() => say(&format!("\n{}", node.message())),
+            node = playground.next_end(&mut children) => say(&format!("\n{}", node.message())),
             _ = interrupt.recv() => running = false,
             _ = terminate.recv() => running = false,
         }
@@ -180,40 +190,18 @@ fn check_ports(host: &str, ports: impl Iterator<Item = u16>) -> Result<(), Exit>
     Ok(())
 }
 
-fn address(args: &PlayArgs, index: u16) -> String {
-    format!("127.0.0.1:{}", args.nodes + index - 1)
-}
-
 /// Waits until every node is a member.
-async fn all_healthy(
-    args: &PlayArgs,
-    ended: &mut mpsc::UnboundedReceiver<Ended>,
-) -> Result<(), Exit> {
-    let urls: Vec<String> =
-        (1..=args.count()).map(|index| format!("http://{}/health", address(args, index))).collect();
-    let healthy = async {
-        for url in urls {
-            while !is_healthy(url.clone()).await {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-    };
-    tokio::select! {
-        done = tokio::time::timeout(START_WAIT, healthy) => done.map_err(|_| {
-            Exit::failed(format!(
-                "the nodes did not form a cluster within {START_WAIT:?}; their logs are in {}",
-                args.data.display()
-            ))
-        }),
-        Some(node) = ended.recv() => {
-            Err(Exit::failed(format!("{} did not start.{}", node.name, node.last_lines())))
-        }
+async fn all_healthy(args: &PlayArgs) -> Result<(), Exit> {
+    let addresses = args.addresses();
+    let check =
+        move || addresses.iter().try_for_each(|it| probe::member_at(it).map(drop).ok_or(()));
+    match tokio::task::spawn_blocking(|| retry(START_WAIT, check)).await {
+        Ok(Ok(())) => Ok(()),
+        _ => Err(Exit::failed(format!(
+            "the nodes did not form a cluster within {START_WAIT:?}; their logs are in {}",
+            args.data.display()
+        ))),
     }
-}
-
-async fn is_healthy(url: String) -> bool {
-    let request = tokio::task::spawn_blocking(move || ureq::get(url).call().is_ok());
-    request.await.unwrap_or(false)
 }
 
 fn welcome(args: &PlayArgs, console: Option<u16>) -> String {
@@ -228,11 +216,11 @@ fn welcome(args: &PlayArgs, console: Option<u16>) -> String {
     } else {
         text.push_str("  The page    is missing from this build; cargo xtask install adds it, and needs Node.js\n");
     }
-    for index in 1..=args.count() {
+    for (index, address) in (1..).zip(args.addresses()) {
         let label = if index == 1 { "The nodes" } else { "" };
-        text.push_str(&format!("  {label:<10}  http://{}  (n{index})\n", address(args, index)));
+        text.push_str(&format!("  {label:<10}  http://{address}  (n{index})\n"));
     }
-    let (first, second) = (address(args, 1), address(args, 2));
+    let [first, second] = [0, 1].map(|place| format!("127.0.0.1:{}", args.nodes + place));
     text.push_str(&format!(
         "\n  Store a value on one node and read it on another:\n\n    curl -X PUT http://{first}/items/foo -H 'Content-Type: application/json' -d '{{\"value\":\"bar\"}}'\n    curl http://{second}/items/foo\n\n  API reference   http://{first}/docs\n  Data and logs   {}\n\n  Ctrl-C stops everything.\n",
         args.data.display()

@@ -17,7 +17,8 @@ use rustix::process::geteuid;
 use serde_json::json;
 
 use super::serve::{allow_many_files, keep_files_private, random};
-use super::{Exit, Kind, ask, confirm, probe, tell};
+use super::{Exit, Kind, ask, confirm, tell};
+use crate::client::probe;
 use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
 
 /// The options of `kv recover`.

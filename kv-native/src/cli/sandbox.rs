@@ -2,18 +2,20 @@
 //!
 //! It is `kv play` in the background, with its own ports and folder. The faults are those of its console.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
 use serde_json::{Value, json};
 use ureq::http::Request;
 
+use super::play::{Description, LinkFault, Move, State};
 use super::{Exit, report};
+use crate::client::{self, probe};
+use crate::local::{self, Log};
 
 const FOLDER: &str = "kv-data/sandbox";
 /// How long a change may take to show at all nodes.
@@ -76,15 +78,16 @@ struct Links {
 }
 
 impl Nodes {
-    fn moves(&self, kind: &str) -> Vec<Value> {
-        self.nodes.iter().map(|node| json!({ kind: node })).collect()
+    fn moves(&self, kind: fn(String) -> Move) -> Vec<Move> {
+        self.nodes.iter().cloned().map(kind).collect()
     }
 }
 
 impl Links {
-    fn moves(&self, cut: bool, delay_ms: u16) -> Vec<Value> {
-        let link = |to| json!({ "between": [&self.node, to], "cut": cut, "delay_ms": delay_ms });
-        self.others.iter().map(|to| json!({ "link": link(to) })).collect()
+    fn moves(&self, cut: bool, delay_ms: u16) -> Vec<Move> {
+        let fault = LinkFault { cut, delay_ms };
+        let link = |other| Move::Link { between: [self.node.clone(), other], fault };
+        self.others.iter().cloned().map(link).collect()
     }
 }
 
@@ -97,21 +100,23 @@ impl Sandbox {
                 report(&(), "unset KV_ADDR KV_KEYSPACE n1 n2 n3 n4 n5\n")?;
                 return self.stop();
             }
-            Action::Kill(nodes) => nodes.moves("kill"),
-            Action::Restart(nodes) => nodes.moves("restart"),
-            Action::Pause(nodes) => nodes.moves("pause"),
-            Action::Resume(nodes) => nodes.moves("resume"),
+            Action::Kill(nodes) => nodes.moves(Move::Kill),
+            Action::Restart(nodes) => nodes.moves(Move::Restart),
+            Action::Pause(nodes) => nodes.moves(Move::Pause),
+            Action::Resume(nodes) => nodes.moves(Move::Resume),
             Action::Cut(links) => links.moves(true, 0),
             Action::Delay(links) => links.moves(false, 20_000),
             Action::Heal(links) => links.moves(false, 0),
         };
         for next in moves {
-            self.call(0, "POST", "/play", &next.to_string())?;
+            self.call(0, "POST", "/play", &json!(next).to_string())?;
         }
         wait("the nodes to notice the change", || Ok(self.knows_links().unwrap_or(false)))?;
         if let Action::Restart(Nodes { nodes }) = &self.action {
-            let play = self.call(0, "GET", "/play", "")?;
-            if let Some(node) = nodes.iter().find(|node| play["nodes"][node] == "stopped") {
+            let play = self.describe()?;
+            if let Some(node) =
+                nodes.iter().find(|node| play.nodes.get(*node) == Some(&State::Stopped))
+            {
                 return Err(Exit::failed(format!("{node} did not start; see {FOLDER}/{node}.log")));
             }
         }
@@ -134,8 +139,8 @@ impl Sandbox {
         play.args(format!("play --sandbox {nodes} --data {FOLDER} {ports}").split(' '));
         // The lessons look for events in the logs.
         play.env("KV_LOG", "info,kv_native::server::driver::events=trace");
-        play.stdin(Stdio::null()).stdout(Stdio::null());
-        let mut play = play.stderr(File::create(&log).map_err(failed)?).spawn().map_err(failed)?;
+        Log(log.clone().into()).capture(play.stdin(Stdio::null())).map_err(failed)?;
+        let mut play = play.spawn().map_err(failed)?;
         let mut is_ready = || match play.try_wait().map_err(failed)? {
             Some(_) => Err(Exit::failed(format!("the sandbox did not start; see {log}"))),
             None => Ok(self.knows_links().unwrap_or(false) && self.is_settled(nodes)),
@@ -150,7 +155,7 @@ impl Sandbox {
     fn stop(&self) -> Result<(), Exit> {
         wait(&format!("port {} to be free; KV_SANDBOX_PORT chooses another", self.port), || {
             // The process may end before it answers.
-            let _ = self.call(0, "POST", "/play", r#""stop""#);
+            let _ = self.call(0, "POST", "/play", &json!(Move::Stop).to_string());
             Ok(TcpStream::connect(self.address(0)).is_err())
         })?;
         match fs::remove_dir_all(FOLDER) {
@@ -163,38 +168,38 @@ impl Sandbox {
 
     /// Whether all nodes are members with the same settings, and nothing is moving.
     fn is_settled(&self, nodes: u16) -> bool {
-        let mut first = None;
-        (1..=nodes).all(|node| {
-            let status = self.call(node, "GET", "/v1/status", "").unwrap_or_default();
-            let cluster = &status["cluster"];
-            let view = [status["settings"].clone(), cluster["epoch"].clone()];
-            cluster["members"] == nodes
-                && cluster["moving"].is_null()
-                && cluster["moving_shards"] == 0
-                && *first.get_or_insert_with(|| view.clone()) == view
-        })
+        let view = |node| {
+            let status = local::settled(&self.address(node), nodes.into()).ok()?;
+            Some((status.settings, status.cluster?.epoch))
+        };
+        let first = view(1);
+        first.is_some() && (2..=nodes).all(|node| view(node) == first)
     }
 
     /// Whether each running node knows which of its links work. It cannot tell for delays and paused nodes.
     fn knows_links(&self) -> Result<bool, Exit> {
-        let play = self.call(0, "GET", "/play", "")?;
+        let play = self.describe()?;
         let mut knows = true;
-        for node in (1..=5).filter(|node| play["nodes"][format!("n{node}")] == "running") {
-            let status = self.call(node, "GET", "/v1/status", "")?;
-            knows &= status["cluster"].is_object();
-            for peer in items(&status["peers"]) {
-                let ends = [&status["node"]["name"], &peer["name"]];
-                let link = items(&play["links"])
-                    .find(|link| items(&link["between"]).all(|end| ends.contains(&end)));
-                let state = &play["nodes"][peer["name"].as_str().unwrap_or_default()];
-                if state == "stopped" || link.is_some_and(|link| link["fault"]["cut"] == true) {
-                    knows &= peer["linked"] == false;
-                } else if state == "running" && link.is_none() {
-                    knows &= peer["linked"] == true && peer["alive"] == true;
-                }
+        for (node, (name, _)) in
+            (1..).zip(&play.nodes).filter(|(_, (_, it))| **it == State::Running)
+        {
+            let status = probe::status(&self.address(node)).map_err(Exit::failed)?;
+            knows &= status.cluster.is_some();
+            for peer in &status.peers {
+                let is_end = |end| end == name || end == &peer.name;
+                let link = play.links.iter().find(|link| link.between.iter().all(is_end));
+                knows &= match (play.nodes.get(&peer.name), link.map(|link| link.fault.cut)) {
+                    (Some(State::Stopped), _) | (_, Some(true)) => !peer.linked,
+                    (Some(State::Running), None) => peer.linked && peer.alive,
+                    _ => true,
+                };
             }
         }
         Ok(knows)
+    }
+
+    fn describe(&self) -> Result<Description, Exit> {
+        client::parse(&self.call(0, "GET", "/play", "")?)
     }
 
     /// The address of a node, or of the console for 0.
@@ -202,19 +207,16 @@ impl Sandbox {
         format!("127.0.0.1:{}", self.port + node)
     }
 
-    fn call(&self, node: u16, method: &str, path: &str, body: &str) -> Result<Value, Exit> {
+    fn call(&self, node: u16, method: &str, path: &str, body: &str) -> Result<Vec<u8>, Exit> {
         let exchange = || {
-            let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
-            let agent = config.timeout_global(Some(WAIT)).build().new_agent();
             let url = format!("http://{}{path}", self.address(node));
             let request = Request::builder().method(method).uri(url).body(body)?;
-            agent.run(request)?.body_mut().read_to_vec()
+            client::direct(WAIT).run(request)?.body_mut().read_to_vec()
         };
         let answer = exchange().map_err(|error| {
             Exit::failed(format!("no sandbox answers: {error}; kv sandbox start starts one"))
         })?;
-        let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
-        match answer["error"].as_str() {
+        match client::parse::<Value>(&answer).unwrap_or_default()["error"].as_str() {
             Some(error) => Err(Exit::failed(error)),
             None => Ok(answer),
         }
@@ -226,17 +228,10 @@ fn setting(text: &str) -> Result<(String, Value), &'static str> {
     parsed.ok_or("write NAME=VALUE, with a number, true or false")
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 fn wait(what: &str, mut is_done: impl FnMut() -> Result<bool, Exit>) -> Result<(), Exit> {
-    let deadline = Instant::now() + WAIT;
-    while !is_done()? {
-        if Instant::now() > deadline {
-            return Err(Exit::failed(format!("waited in vain for {what}")));
-        }
-        sleep(Duration::from_millis(50));
-    }
-    Ok(())
+    let outcome = local::retry(WAIT, || match is_done() {
+        Ok(false) => Err(()),
+        end => Ok(end.map(drop)),
+    });
+    outcome.unwrap_or_else(|()| Err(Exit::failed(format!("waited in vain for {what}"))))
 }

@@ -104,7 +104,8 @@ pub struct NodeArgs {
     )]
     pub cluster: Vec<String>,
     /// Found a new cluster from the backup in this folder; the data folder must be empty. With --cluster, give it
-    /// to all nodes: the first of the list loads the backup, and the others wait for it
+    /// to all nodes: the first of the list loads the backup, and the others wait for it. To import keys into a
+    /// running cluster instead, use kv restore
     #[arg(long, env = "KV_RESTORE", value_name = "DIR", conflicts_with = "join")]
     pub restore: Option<PathBuf>,
     /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose

@@ -18,9 +18,9 @@ use super::pages::{End, PageWriter};
 use super::styled;
 use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
-use crate::cli::client::{Client, Request};
 use crate::cli::serve::allow_many_files;
 use crate::cli::{Exit, Kind, confirm};
+use crate::client::{Client, Request};
 use crate::server::clock::Clock;
 use crate::server::disk::{FileDisk, FolderError, make_folder, sync_folder};
 
@@ -38,7 +38,7 @@ type Fetched = (Bytes, Option<String>);
 
 /// Runs `kv backup`.
 pub(in crate::cli) fn create(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
-    Client::run(at, |client| {
+    at.run(|client| {
         let fetch = |pages: &SyncSender<_>| fetch(client, stale, pages);
         create_with(folder, Origin { stale, ..Origin::default() }, fetch)
     })

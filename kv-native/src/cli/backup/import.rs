@@ -27,8 +27,8 @@ use super::{json_lines, pages, revisions, styled};
 use crate::api::http::names::CONTEXT;
 use crate::api::http::query::encoded;
 use crate::cli::client::args::AtArgs;
-use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
 use crate::cli::{Exit, Kind, confirm};
+use crate::client::{CONNECTIONS_MAX, Client, Request};
 use crate::service::status::Status;
 
 /// The import stops after this many writes with an unknown outcome. A node that fails causes at most one for each
@@ -61,7 +61,7 @@ pub(super) struct Summary {
 
 /// Runs `kv restore`.
 pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
-    Client::run(at, |client| {
+    at.run(|client| {
         let manifest = match manifest::format_of(folder)? {
             json_lines::FORMAT => None,
             _ => Some(Manifest::read(folder)?),

@@ -9,7 +9,8 @@ use tracing::{info, warn};
 
 use super::manifest::Manifest;
 use super::{pages, unusable};
-use crate::cli::{Exit, probe};
+use crate::cli::Exit;
+use crate::client::probe;
 use crate::server::disk::FileDisk;
 
 /// Checks the backup in a folder, and loads it. The node then founds a new cluster when it is opened.

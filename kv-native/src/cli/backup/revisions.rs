@@ -10,8 +10,8 @@ use ureq::http::Method;
 
 use super::styled;
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision, StrongPage, StrongRecord};
-use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
 use crate::cli::{Exit, Kind};
+use crate::client::{CONNECTIONS_MAX, Client, Request};
 use crate::server::clock::Clock;
 
 const KEYS: &str = "/v1/strong/keys";

@@ -1,17 +1,16 @@
 //! The options of the client commands.
 
 use std::ffi::OsString;
-use std::fmt;
 use std::path::PathBuf;
-use std::str::FromStr;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, value_parser};
 use kv_core::model::ring::WEIGHT_MAX;
 
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
-use crate::cli::Exit;
-use crate::server::config::{Address, LISTEN};
+use crate::cli::{Exit, Kind, warn};
+use crate::client::{Client, NodeAddress};
+use crate::server::config::LISTEN;
 
 /// Nodes shorten any longer time limit to this one.
 const TIMEOUT_MS_MAX: u64 = 600_000;
@@ -255,38 +254,29 @@ pub(crate) enum AuthCommand {
     Disable,
 }
 
-/// An entry of `--addr`. It is displayed as `HOST:PORT`.
-#[derive(Clone, Debug)]
-pub(crate) struct NodeAddress {
-    address: Address,
-    pub(super) is_tls: bool,
-}
-
-impl From<Address> for AtArgs {
-    /// One node, without TLS and without a token.
-    fn from(address: Address) -> Self {
-        Self { addr: vec![NodeAddress { address, is_tls: false }], token_file: None, ca_file: None }
+impl AtArgs {
+    /// Runs a command with the nodes that the options name.
+    pub(crate) fn run(
+        &self,
+        command: impl FnOnce(&Client) -> Result<(), Exit>,
+    ) -> Result<(), Exit> {
+        self.client()?.session(command).map_err(|exit| match exit.kind() {
+            Kind::Unavailable => {
+                exit.advise("Check that the nodes are running, or choose others with --addr")
+            }
+            _ => exit,
+        })
     }
-}
 
-impl FromStr for NodeAddress {
-    type Err = String;
-
-    /// With a scheme, the port may be left out.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (is_tls, port, rest) = match text.trim().trim_end_matches('/').split_once("://") {
-            Some(("https", rest)) => (true, ":443", rest),
-            Some(("http", rest)) => (false, ":80", rest),
-            _ => (false, "", text),
-        };
-        let address = Address::parse(&format!("{rest}{port}")).or_else(|_| Address::parse(rest))?;
-        Ok(Self { address, is_tls })
-    }
-}
-
-impl fmt::Display for NodeAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.address.fmt(f)
+    /// A client of these nodes.
+    pub(crate) fn client(&self) -> Result<Client, Exit> {
+        let client = Client::new(&self.addr, self.token_file.as_deref(), self.ca_file.as_deref())?;
+        for address in self.addr.iter().filter(|it| self.ca_file.is_some() && !it.is_tls) {
+            warn(&format!(
+                "--ca-file has no effect on {address}, which is used without TLS; write https://{address}"
+            ));
+        }
+        Ok(client)
     }
 }
 

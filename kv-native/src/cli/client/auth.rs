@@ -11,14 +11,15 @@ use serde_json::json;
 use ureq::http::Method;
 
 use super::args::{AtArgs, AuthCommand};
-use super::{Client, Request, encoded, with_secret};
 use crate::api::http::names::PASSWORD_RESET;
 use crate::api::v1::bodies::auth::{
     Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
     UsersAndRoles,
 };
+use crate::cli::serve::runtime;
 use crate::cli::table::Table;
 use crate::cli::{Exit, confirm, report, warn};
+use crate::client::{Client, Request, encoded, with_secret};
 use crate::server::secure::KeyRing;
 
 /// Runs `kv auth`.
@@ -36,7 +37,7 @@ pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exi
     }
     // The token may be lost, too.
     at.token_file.take_if(|_| matches!(command, Some(AuthCommand::Reset { .. })));
-    Client::run(&at, |client| match command {
+    at.run(|client| match command {
         Some(command) => run(client, command),
         None => {
             let auth = client.fetch(&Request::get("/v1/auth"))?;
@@ -105,7 +106,9 @@ fn reset(client: &Client, name: &str, secret_file: &Path) -> Result<(), Exit> {
     let password = ask_password(&format!("New password for {name}: "))?;
     let body = Credentials { user: name.into(), password };
     let request = Request::new(Method::POST, PASSWORD_RESET).json(&body);
-    client.try_nodes(|node| with_secret::call(&node.address, &secret, &request))?;
+    client.try_nodes(|node| {
+        runtime()?.block_on(with_secret::call(&node.address, &secret, &request))
+    })?;
     let message = format!(
         "{name} has a new password, and all earlier tokens of {name} are revoked; get a new one with kv auth login"
     );

@@ -5,10 +5,10 @@ use std::time::Duration;
 use ureq::http::Method;
 
 use super::args::AtArgs;
-use super::{Client, Request};
 use crate::api::v1::bodies::cluster::Compacted;
 use crate::cli::table::format_bytes;
 use crate::cli::{Exit, confirm};
+use crate::client::Request;
 
 /// A compaction reads all tables, which can take long.
 const WAIT: Duration = Duration::from_secs(24 * 3_600);
@@ -18,7 +18,7 @@ pub(crate) fn compact(at: &AtArgs) -> Result<(), Exit> {
     if at.addr.len() > 1 {
         return Err(Exit::misuse("kv compact works on one node; give --addr only one address"));
     }
-    Client::run(at, |client| {
+    at.run(|client| {
         let done: Compacted =
             client.fetch(&Request::new(Method::POST, "/v1/compact").wait(WAIT))?;
         let [before, after] = [done.bytes_before, done.bytes_after].map(format_bytes);

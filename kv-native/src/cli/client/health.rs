@@ -10,8 +10,8 @@ use kv_core::health::{Diagnosis, Finding, Presence};
 use serde_json::json;
 
 use super::args::AtArgs;
-use super::{Client, Request};
 use crate::cli::{Exit, Kind, confirm, tell, warn};
+use crate::client::{Client, Request};
 use crate::service::monitor::{ClusterReport, Recording};
 
 /// How long the members may take to report.
@@ -82,7 +82,7 @@ fn check(client: &Client, name: &str) -> Result<(), Exit> {
 
 /// Runs `kv report`.
 pub(crate) fn save_report(at: &AtArgs, path: &Path) -> Result<(), Exit> {
-    Client::run(at, |client| {
+    at.run(|client| {
         let response =
             client.call(&Request::get("/v1/cluster/recording").wait(Duration::from_secs(60)))?;
         let (Recording { latest, missing, moments, .. }, name) =

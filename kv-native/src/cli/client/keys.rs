@@ -15,11 +15,10 @@ use ureq::http::header::{IF_MATCH, IF_NONE_MATCH};
 
 use super::args::{KeyArgs, PutArgs, check_options};
 use super::record::Record;
-use super::request::parse;
-use super::{Client, Request, Response, encoded};
 use crate::api::http::names::{CONTEXT, RECEIPT};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, Kind, is_json, output, report, say};
+use crate::client::{Request, Response, encoded, parse};
 
 /// Runs `kv get`.
 pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<(), Exit> {
@@ -142,7 +141,7 @@ fn call(
     request: &Request,
     print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
 ) -> Result<(), Exit> {
-    Client::run(&args.at, |client| {
+    args.at.run(|client| {
         // A read that finds no value has a context and a receipt, too.
         let response = client.exchange(request)?;
         if let (Some(path), Some(context)) = (&args.context, response.header(CONTEXT)) {

@@ -9,10 +9,11 @@ use ureq::http::{Method, StatusCode};
 
 use super::args::{AtArgs, MembersCommand};
 use super::status::members_text;
-use super::{Client, Request, Response, encoded, health, recovery};
+use super::{health, recovery};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask, confirm, report, tell};
+use crate::client::{Client, Request, Response, encoded};
 use crate::service::status::{MemberList, MemberStatus};
 
 const PATH: &str = "/v1/members";
@@ -23,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(), Exit> {
     let plan =
         |change, member: &String| Request::get("/v1/plan").option(change, Some(encoded(member)));
-    Client::run(at, |client| match command {
+    at.run(|client| match command {
         None => {
             let list = list(client)?;
             report(&list, &(members_text(&list) + &paragraph(list.moving.as_deref())))

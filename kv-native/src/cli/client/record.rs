@@ -6,13 +6,13 @@ use serde_json::{Map, Value, json};
 use ureq::http::StatusCode;
 use ureq::http::header::ETAG;
 
-use super::Response;
 use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
 use crate::api::v1::bodies::causal::CausalRecord;
 use crate::api::v1::bodies::eventual::{EventualRecord, Siblings};
 use crate::api::v1::bodies::strong::StrongRecord;
 use crate::api::v1::bodies::{Base64, DeletedKey};
 use crate::cli::Exit;
+use crate::client::Response;
 
 /// A key with its values.
 #[derive(Default)]

@@ -5,9 +5,9 @@ use serde_json::json;
 use ureq::http::Method;
 
 use super::members::{await_copies, last_copies, list, request_removal};
-use super::{Client, Request};
 use crate::api::v1::bodies::cluster::{LostShard, LostShards};
 use crate::cli::{Exit, Kind, ask, confirm, tell};
+use crate::client::{Client, Request};
 
 const PATH: &str = "/v1/recovery";
 

@@ -6,12 +6,12 @@ use serde_json::json;
 
 use super::args::{ScanArgs, check_options};
 use super::record::Record;
-use super::{Client, Request, encoded};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
 use crate::api::v1::bodies::causal::CausalPage;
 use crate::api::v1::bodies::eventual::EventualPage;
 use crate::api::v1::bodies::strong::StrongPage;
 use crate::cli::{Exit, is_json, json_line, output, report};
+use crate::client::{Client, Request, encoded};
 
 /// Runs `kv scan`: prints each key with its value, or only their number.
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
@@ -35,7 +35,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
         .option("read", args.stale.then_some("stale"))
         .option("local", args.local.then_some(true))
         .option("values", (args.count && args.keyspace == Eventual).then_some(false));
-    Client::run(&args.at, |client| {
+    args.at.run(|client| {
         if args.count {
             let count = each_page(client, args.keyspace, &first, |_| Ok(()))?;
             return report(&json!({ "count": count }), &format!("{count}\n"));

@@ -6,16 +6,16 @@ use ureq::http::Method;
 
 use super::args::AtArgs;
 use super::members::until_complete;
-use super::{Client, Request};
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
 use crate::cli::table::Table;
 use crate::cli::{Exit, report};
+use crate::client::Request;
 
 const PATH: &str = "/v1/settings";
 
 /// Runs `kv settings`.
 pub(crate) fn settings(at: &AtArgs, name: Option<&str>, value: Option<&str>) -> Result<(), Exit> {
-    Client::run(at, |client| {
+    at.run(|client| {
         let all: SettingsTable = match name.zip(value) {
             Some((name, value)) => {
                 // The node knows which values are valid, and explains it.

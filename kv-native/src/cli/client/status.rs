@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use super::args::AtArgs;
 use super::health::{diagnosis_text, fresh_report};
-use super::{Client, Request};
 use crate::cli::table::{Table, format_bytes};
 use crate::cli::{Exit, report};
+use crate::client::Request;
 use crate::service::monitor::ClusterReport;
 use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
 
@@ -25,7 +25,7 @@ pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
         members: &'a MemberList,
         diagnosis: Option<&'a Diagnosis>,
     }
-    Client::run(at, |client| {
+    at.run(|client| {
         // All describe what one node sees.
         let (status, members, cluster) = &client.try_nodes(|node| {
             let status = node.call(&Request::get("/v1/status"))?.parse()?;

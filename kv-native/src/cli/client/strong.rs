@@ -12,11 +12,11 @@ use ureq::http::Method;
 
 use super::args::{AtArgs, lease_id};
 use super::scan::printed;
-use super::{Client, Request};
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
 use crate::cli::{Exit, confirm, json_line, report};
+use crate::client::Request;
 
 const LEASES: &str = "/v1/strong/leases";
 const HISTORY: &str = "/v1/strong/history";
@@ -87,7 +87,7 @@ pub(crate) fn txn(at: &AtArgs, file: &Path) -> Result<(), Exit> {
         Exit::misuse(format!("the transaction cannot be read from {}: {error}", file.display()))
     })?;
     let request = Request::new(Method::POST, "/v1/strong/transaction").body(body);
-    Client::run(at, |client| {
+    at.run(|client| {
         let outcome: Value = client.fetch(&request)?;
         report(&outcome, &json_line(&outcome))
     })
@@ -95,7 +95,7 @@ pub(crate) fn txn(at: &AtArgs, file: &Path) -> Result<(), Exit> {
 
 /// Runs `kv lease`.
 pub(crate) fn lease(at: &AtArgs, command: &LeaseCommand) -> Result<(), Exit> {
-    Client::run(at, |client| match command {
+    at.run(|client| match command {
         LeaseCommand::Grant { ttl, shard, key } => {
             let key = key.as_ref().map(|key| EncodedKey(key.as_encoded_bytes().to_vec().into()));
             let new = NewLease { ttl_ms: ttl.saturating_mul(1_000), shard: *shard, key };
@@ -136,7 +136,7 @@ pub(crate) fn history(
         Request::new(Method::POST, format!("{HISTORY}/{name}"))
             .json(&HistoryChange { revision, shard })
     };
-    Client::run(at, |client| match command {
+    at.run(|client| match command {
         None => {
             let now: ShardRevision = client.fetch(&Request::get(HISTORY).option("shard", shard))?;
             report(&now, &format!("{}\n", now.revision))

@@ -5,9 +5,9 @@ use kv_core::node::metadata::METADATA;
 use ureq::http::Method;
 
 use super::args::AtArgs;
-use super::{Client, Request};
 use crate::api::v1::bodies::cluster::TrustedReplica;
 use crate::cli::{Exit, confirm};
+use crate::client::Request;
 
 /// Runs `kv trust` for a shard, or else for the metadata group.
 pub(crate) fn trust(at: &AtArgs, shard: Option<u32>) -> Result<(), Exit> {
@@ -15,7 +15,7 @@ pub(crate) fn trust(at: &AtArgs, shard: Option<u32>) -> Result<(), Exit> {
         return Err(Exit::misuse("kv trust chooses one node; give --addr only its address"));
     }
     let group = shard.map_or(METADATA, |shard| ShardId(shard).group()).0;
-    Client::run(at, |client| {
+    at.run(|client| {
         let request = Request::new(Method::POST, "/v1/trust").json(&TrustedReplica { group });
         let done: TrustedReplica = client.fetch(&request)?;
         confirm(&done, "chose the data of this node; kv status shows when the others are rebuilt")

@@ -5,9 +5,9 @@ use ureq::http::Method;
 
 use super::args::AtArgs;
 use super::status::members_text;
-use super::{Client, Request};
 use crate::api::v1::bodies::cluster::Finalized;
 use crate::cli::{Exit, confirm, report};
+use crate::client::Request;
 use crate::service::status::MemberList;
 
 /// The subcommands of `kv upgrade`. Without one, it shows the releases of the members.
@@ -19,7 +19,7 @@ pub(crate) enum UpgradeCommand {
 
 /// Runs `kv upgrade`.
 pub(crate) fn upgrade(at: &AtArgs, command: Option<&UpgradeCommand>) -> Result<(), Exit> {
-    Client::run(at, |client| {
+    at.run( |client| {
         let Some(UpgradeCommand::Finalize) = command else {
             let list: MemberList = client.fetch(&Request::get("/v1/members"))?;
             let idle = format!(

@@ -7,14 +7,12 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::args::WatchArgs;
-use super::failover::{PAUSE, ROUNDS};
 use super::record::Record;
-use super::request::{exit_of, parse};
-use super::{Client, Request, encoded};
 use crate::api::v1::bodies::auth::KeyspaceName;
 use crate::api::v1::bodies::eventual::EventualEvent;
 use crate::api::v1::bodies::strong::{StrongChange, StrongEvent};
 use crate::cli::{Exit, Kind, report, tell};
+use crate::client::{Client, PAUSE, ROUNDS, Request, encoded, exit_of, parse};
 
 /// A stream that lasted this long has worked, even if nothing changed meanwhile.
 const STABLE: Duration = Duration::from_secs(10);
@@ -22,7 +20,7 @@ const STABLE: Duration = Duration::from_secs(10);
 /// Runs `kv watch`. It ends when no node can continue, and then prints the id from which to do so later.
 pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
     let mut id = args.after.clone();
-    let ended = Client::run(&args.at, |client| Err(follow(client, args, &mut id)));
+    let ended = args.at.run(|client| Err(follow(client, args, &mut id)));
     ended.map_err(|exit| match (exit.kind(), id) {
         (Kind::Usage | Kind::Missed, _) | (_, None) => exit,
         (_, Some(id)) => exit.also(&format!("continue with --after {id}")).with("after", id),

@@ -10,17 +10,18 @@ use ureq::http::header::IF_MATCH;
 
 use super::{MgmtArgs, missing};
 use crate::api::v1::bodies::auth::KeyspaceName;
+use crate::cli::client::each_page;
 use crate::cli::client::record::Record;
-use crate::cli::client::{Client, Request, each_page, encoded};
 use crate::cli::{Exit, Kind, is_json, output, report, say};
+use crate::client::{Client, NodeAddress, Request, encoded};
 
 /// How long a node may try to reach a majority, in milliseconds.
 const TRY_MS: u64 = 5_000;
 
 /// Runs one of these commands.
 pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
-    let at = args.host()?.reachable().into();
-    let result = Client::session(&at, |client| send(client, command, args));
+    let node = NodeAddress { address: args.host()?.reachable(), is_tls: false };
+    let result = Client::new(&[node], None, None)?.session(|client| send(client, command, args));
     result.map_err(|exit| match (exit.kind(), &args.key) {
         // The only condition that these commands set is that the key exists.
         (Kind::NotFound | Kind::Conflict, Some(key)) => Exit::failed(format!(

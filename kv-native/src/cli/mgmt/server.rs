@@ -8,12 +8,10 @@ mod home;
 mod list;
 mod process;
 mod registry;
-mod status;
 
 use std::net::{TcpListener, TcpStream};
 use std::process::Child;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -23,6 +21,8 @@ use self::registry::{Entry, Registry};
 use super::MgmtArgs;
 use crate::cli::serve::keep_files_private;
 use crate::cli::{self, Exit, Kind, say};
+use crate::client::probe;
+use crate::local::{has_all_voters, retry};
 use crate::server::config::{Address, default_name};
 
 /// How long a node may take to become a member.
@@ -31,8 +31,6 @@ const START_WAIT: Duration = Duration::from_secs(60);
 const SETTLE_WAIT: Duration = Duration::from_secs(15);
 /// How long a node may take to end after a signal.
 const STOP_WAIT: Duration = Duration::from_secs(15);
-/// The pause between two checks.
-const POLL_INTERVAL: Duration = Duration::from_millis(30);
 /// The most members that a new node gets in its `--join` list.
 const SEEDS: usize = 3;
 /// How many lines of its log are shown when a node fails to start.
@@ -75,7 +73,7 @@ fn start(home: &Home, host: &Address) -> Result<(), Exit> {
 /// Starts a node that joins a cluster.
 fn join(home: &Home, host: &Address) -> Result<(), Exit> {
     let through = host.reachable();
-    let seeds = match status::fetch(&through.to_string()) {
+    let seeds = match probe::status(&through.to_string()).ok() {
         Some(status) if status.cluster.is_none() => {
             return Err(Exit::failed(format!(
                 "{} at {host} is not a member of a cluster yet; nothing was changed. Try again shortly",
@@ -260,60 +258,35 @@ fn await_new_member(home: &Home, entry: &Entry, child: Result<Child, Exit>) -> R
 /// Waits until a node is a member, and returns the number of members. `child` is its process if this
 /// process started it.
 fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<u64, StartError> {
-    let deadline = Instant::now() + START_WAIT;
+    let log = home.log(&entry.name);
     let address = entry.address.reachable().to_string();
-    loop {
+    let outcome = retry(START_WAIT, || {
         if let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) {
-            return Err(StartError::Ended(Exit::failed(format!(
+            return Ok(Err(StartError::Ended(Exit::failed(format!(
                 "{} did not start ({status}); its log {} ends with:{}",
                 entry.name,
-                home.log(&entry.name).display(),
-                log_end(home, entry)
-            ))));
+                log.0.display(),
+                log.tail(LOG_LINES)
+            )))));
         }
-        let status = status::fetch(&address).filter(|status| status.node.name == entry.name);
-        if let Some(cluster) = status.and_then(|status| status.cluster) {
-            return Ok(cluster.members);
-        }
-        if deadline < Instant::now() {
-            return Err(StartError::TimedOut(Exit::new(
+        let status = probe::status(&address).ok().filter(|status| status.node.name == entry.name);
+        status.and_then(|status| status.cluster).map(|cluster| Ok(cluster.members)).ok_or(())
+    });
+    outcome.unwrap_or_else(|()| Err(StartError::TimedOut(Exit::new(
                 Kind::Partial,
                 format!(
                     "{} is running at {} but did not become a member within {START_WAIT:?}; it is still trying, but a majority of the cluster must be running (see kv mgmt -r server -c list and its log {})",
                     entry.name,
                     entry.address,
-                    home.log(&entry.name).display()
+                    log.0.display()
                 ),
-            )));
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
+            ))))
 }
 
 /// Waits until a member sees that the Raft groups have adapted to `members` members; false on timeout.
 fn settled(through: &[String], members: u64) -> bool {
-    let deadline = Instant::now() + SETTLE_WAIT;
-    loop {
-        if through
-            .iter()
-            .filter_map(|seed| status::fetch(seed))
-            .any(|status| status::settled(&status, members))
-        {
-            return true;
-        }
-        if deadline < Instant::now() {
-            return false;
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
-}
-
-fn log_end(home: &Home, entry: &Entry) -> String {
-    let log = std::fs::read(home.log(&entry.name)).unwrap_or_default();
-    let log = String::from_utf8_lossy(&log);
-    let lines: Vec<&str> = log.lines().collect();
-    let last = lines.iter().skip(lines.len().saturating_sub(LOG_LINES));
-    last.map(|line| format!("\n  | {line}")).collect()
+    let sees_it = |seed: &&String| probe::status(seed).is_ok_and(|it| has_all_voters(&it, members));
+    retry(SETTLE_WAIT, || through.iter().find(sees_it).ok_or(())).is_ok()
 }
 
 fn report(entry: &Entry, what: &str) -> Result<(), Exit> {

@@ -14,11 +14,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use axum::{Json, Router};
 use kv_core::model::error::{Code, RequestError, Unknown};
-use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use super::playground::Playground;
+use super::playground::{Description, Playground};
 use crate::api;
 use crate::api::http::error::Failure;
 use crate::api::http::files::PageFiles;
@@ -77,7 +76,7 @@ async fn mark(response: Response) -> impl IntoResponse {
     ([("kv-play", "1")], response)
 }
 
-async fn describe(State(playground): State<Arc<Playground>>) -> Json<Value> {
+async fn describe(State(playground): State<Arc<Playground>>) -> Json<Description> {
     Json(playground.describe().await)
 }
 
@@ -85,7 +84,7 @@ async fn make_move(
     playground: State<Arc<Playground>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<Value>, Failure> {
+) -> Result<Json<Description>, Failure> {
     let next = serde_json::from_slice(&body::small(&headers, body).await?);
     let next = next.map_err(|error| {
         Failure::new(Code::InvalidBody, format!("{error}; nothing was changed"))

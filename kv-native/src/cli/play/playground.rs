@@ -1,5 +1,6 @@
 //! The three nodes of `kv play`, and what the console can do to them. The nodes themselves know nothing of it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -7,15 +8,18 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rustix::process::{Signal, getpid, kill_process};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use tokio::sync::{Mutex, mpsc, watch};
+use serde::{Deserialize, Serialize};
+use tokio::signal::unix;
+use tokio::sync::{Mutex, watch};
+use tokio::task::block_in_place;
 use tokio::time::sleep;
 
+use super::PlayArgs;
 use super::process::{self, Ended, PlayNode, State};
 use super::relay::{self, LinkFault, LinkFaults};
-use super::{PlayArgs, address};
 use crate::cli::Exit;
+use crate::client;
+use crate::local::name_at;
 use crate::server::meter::KEYSPACES;
 
 /// The pause between two requests of the generated traffic, and the number of its keys in each keyspace.
@@ -30,13 +34,27 @@ pub(super) struct Playground {
     relays: Vec<SocketAddr>,
     links: watch::Sender<LinkFaults>,
     has_traffic: AtomicBool,
-    report_end: mpsc::UnboundedSender<Ended>,
+}
+
+/// The answer to `GET /play`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Description {
+    lab_port: u16,
+    pub(crate) links: Vec<FaultyLink>,
+    pub(crate) nodes: BTreeMap<String, State>,
+    traffic: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FaultyLink {
+    pub(crate) between: [String; 2],
+    pub(crate) fault: LinkFault,
 }
 
 /// The body of `POST /play`.
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Move {
+pub(crate) enum Move {
     Kill(String),
     Pause(String),
     Resume(String),
@@ -51,49 +69,50 @@ pub(super) enum Move {
 }
 
 impl Playground {
-    /// Starts the nodes. `report_end` gets those that end by themselves.
-    pub(super) async fn start(
-        args: &PlayArgs,
-        report_end: mpsc::UnboundedSender<Ended>,
-    ) -> Result<Arc<Self>, Exit> {
-        let addresses: Vec<String> = (1..=args.count()).map(|index| address(args, index)).collect();
+    /// Starts the nodes.
+    pub(super) async fn start(args: &PlayArgs) -> Result<Arc<Self>, Exit> {
         let (links, mut relays, mut nodes) = (watch::Sender::default(), Vec::new(), Vec::new());
-        for index in 1..=args.count() {
-            let relay = relay::start(relays.len(), addresses.clone(), links.subscribe()).await;
+        for place in 0..args.count().into() {
+            let relay = relay::start(place, args.addresses(), links.subscribe()).await;
             let relay =
                 relay.map_err(|error| Exit::failed(format!("cannot open a port: {error}")))?;
             relays.push(relay);
-            nodes.push(PlayNode::start(args, index, relay, &report_end)?);
+            nodes.push(PlayNode::start(args, place, relay)?);
         }
-        // A connection that is kept may lead to a node that was killed since.
-        let agent = ureq::Agent::config_builder()
-            .proxy(None)
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .max_idle_connections(0);
-        let agent = agent.timeout_global(Some(Duration::from_secs(30))).build().into();
+        let agent = client::direct(Duration::from_secs(30));
         let (args, nodes, has_traffic) = (args.clone(), nodes.into(), false.into());
-        let playground =
-            Arc::new(Self { args, agent, nodes, relays, links, has_traffic, report_end });
+        let playground = Arc::new(Self { args, agent, nodes, relays, links, has_traffic });
         tokio::spawn(Arc::clone(&playground).send_traffic());
         Ok(playground)
     }
 
     pub(super) async fn stop(&self) {
-        process::stop(std::mem::take(&mut *self.nodes.lock().await)).await;
+        let nodes = std::mem::take(&mut *self.nodes.lock().await);
+        block_in_place(|| process::stop(nodes));
     }
 
-    /// The answer to `GET /play`.
-    pub(super) async fn describe(&self) -> Value {
+    /// Waits until a node ends by itself. `children` receives SIGCHLD.
+    pub(super) async fn next_end(&self, children: &mut unix::Signal) -> Ended {
+        loop {
+            if let Some(ended) = self.nodes.lock().await.iter_mut().find_map(PlayNode::take_end) {
+                return ended;
+            }
+            children.recv().await;
+        }
+    }
+
+    pub(super) async fn describe(&self) -> Description {
         let nodes = self.nodes.lock().await;
-        let nodes: Value = nodes
-            .iter()
-            .enumerate()
-            .map(|(place, node)| (name_at(place), json!(node.state())))
-            .collect();
-        let link = |(ends, fault): (&[usize; 2], _)| json!({ "between": ends.map(name_at), "fault": fault });
-        let links: Value = self.links.borrow().iter().map(link).collect();
-        json!({ "nodes": nodes, "links": links, "traffic": self.has_traffic.load(Relaxed), "lab_port": self.args.port })
+        let nodes = (0..).map(name_at).zip(nodes.iter().map(PlayNode::state)).collect();
+        let link =
+            |(ends, &fault): (&[usize; 2], _)| FaultyLink { between: ends.map(name_at), fault };
+        let links = self.links.borrow().iter().map(link).collect();
+        Description {
+            lab_port: self.args.port,
+            links,
+            nodes,
+            traffic: self.has_traffic.load(Relaxed),
+        }
     }
 
     pub(super) async fn make(&self, next: Move) -> Result<(), String> {
@@ -105,18 +124,13 @@ impl Playground {
                 .ok_or("there is no such node; nothing was changed")
         };
         match &next {
-            Move::Kill(name) => nodes[place(name)?].kill().await,
+            Move::Kill(name) => nodes[place(name)?].kill(),
             Move::Pause(name) => nodes[place(name)?].set_paused(true),
             Move::Resume(name) => nodes[place(name)?].set_paused(false),
             Move::Restart(name) => {
                 let place = place(name)?;
-                nodes[place].kill().await;
-                let started = PlayNode::start(
-                    &self.args,
-                    place as u16 + 1,
-                    self.relays[place],
-                    &self.report_end,
-                );
+                nodes[place].kill();
+                let started = PlayNode::start(&self.args, place, self.relays[place]);
                 nodes[place] = started.map_err(|exit| exit.message().to_owned())?;
             }
             Move::Link { between: [one, other], fault } => {
@@ -140,9 +154,8 @@ impl Playground {
     /// The names and the addresses of the nodes that run.
     pub(super) async fn running(&self) -> Vec<(String, String)> {
         let nodes = self.nodes.lock().await;
-        let running =
-            (0..self.args.count()).zip(&*nodes).filter(|(_, node)| node.state() == State::Running);
-        running.map(|(place, _)| (name_at(place.into()), address(&self.args, place + 1))).collect()
+        let all = (0..).map(name_at).zip(self.args.addresses()).zip(&*nodes);
+        all.filter(|(_, node)| node.state() == State::Running).map(|(named, _)| named).collect()
     }
 
     /// Reads and writes the keys below `traffic/`. The nodes count the outcomes.
@@ -165,8 +178,4 @@ impl Playground {
             });
         }
     }
-}
-
-fn name_at(place: usize) -> String {
-    format!("n{}", place + 1)
 }

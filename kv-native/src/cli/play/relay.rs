@@ -19,10 +19,10 @@ use crate::server::link::tune;
 /// What is wrong with a link.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct LinkFault {
-    cut: bool,
+pub(crate) struct LinkFault {
+    pub(crate) cut: bool,
     /// How much longer a round trip takes.
-    delay_ms: u16,
+    pub(crate) delay_ms: u16,
 }
 
 /// The faults by the positions of the two nodes, the smaller one first.

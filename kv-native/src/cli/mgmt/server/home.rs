@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cli::Exit;
+use crate::local::Log;
 
 /// How long to wait for the lock. Others hold it only while they start processes.
 const LOCK_WAIT: Duration = Duration::from_secs(20);
@@ -62,8 +63,8 @@ impl Home {
     }
 
     /// The log of a node.
-    pub(super) fn log(&self, name: &str) -> PathBuf {
-        self.path.join("logs").join(format!("{name}.log"))
+    pub(super) fn log(&self, name: &str) -> Log {
+        Log(self.path.join("logs").join(format!("{name}.log")))
     }
 
     /// Waits for the lock.

@@ -7,10 +7,11 @@ use serde_json::json;
 use kv_core::model::status::{NodeStatus, RaftRole};
 
 use super::home::Home;
+use super::process;
 use super::registry::{Entry, Registry};
-use super::{process, status};
 use crate::cli::table::Table;
 use crate::cli::{Exit, report, say};
+use crate::client::probe;
 
 /// Prints all nodes as a table.
 pub(super) fn list(home: &Home) -> Result<(), Exit> {
@@ -41,7 +42,7 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
 /// Fetches the status of all nodes at the same time.
 pub(super) fn fetch_all(entries: &[Entry]) -> Vec<Option<NodeStatus>> {
     let ask = |entry: &Entry| {
-        let status = status::fetch(&entry.address.reachable().to_string());
+        let status = probe::status(&entry.address.reachable().to_string()).ok();
         // A node with another name may answer at this address.
         status.filter(|status| status.node.name == entry.name)
     };

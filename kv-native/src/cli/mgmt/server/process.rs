@@ -5,7 +5,7 @@
 //! even if its id is reused, so no signal reaches another process.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
@@ -22,6 +22,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, geteuid, pidfd_open, pidfd_send_s
 use super::home::Home;
 use super::registry::Entry;
 use crate::cli::{Exit, warn};
+use crate::local::processes_using;
 use crate::server::config::NodeArgs;
 
 /// The environment variables that a node inherits. Everything else is in its command line.
@@ -63,15 +64,13 @@ pub(super) fn start(home: &Home, entry: &Entry) -> Result<Child, Exit> {
         Exit::failed(format!("{} cannot be started: {error}; nothing was changed", entry.name))
     };
     warn_about_other_variables();
-    let log = home.log(&entry.name);
-    let log = File::options().create(true).append(true).open(log).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.arg0("kv").args(arguments(home, entry)).current_dir(home.path()).env_clear();
     command.envs(VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     let absolute = |name| std::path::absolute(std::env::var_os(name)?).ok();
     command.envs(FILES.iter().filter_map(|name| Some((name, absolute(name)?))));
     command.process_group(0).stdin(Stdio::null());
-    command.stdout(log.try_clone().map_err(failed)?).stderr(log).spawn().map_err(failed)
+    home.log(&entry.name).capture(&mut command).and_then(Command::spawn).map_err(failed)
 }
 
 /// Warns about the variables of `kv node` that are set, but that a node does not inherit.
@@ -92,12 +91,9 @@ fn warn_about_other_variables() {
 pub(super) fn find(home: &Home, entry: &Entry) -> Result<Option<Process>, Exit> {
     let failed = |what: &str, error: io::Error| Exit::failed(format!("{what}: {error}"));
     let expected = expected_command_line(home, entry);
-    let all = fs::read_dir("/proc");
-    for process in all.map_err(|error| failed("the processes in /proc cannot be listed", error))? {
-        // Skips what is not a process, or has just ended.
-        let Some(pid) = process.ok().and_then(|it| it.file_name().to_str()?.parse().ok()) else {
-            continue;
-        };
+    let all = processes_using(&home.data(&entry.name));
+    for pid in all.map_err(|error| failed("the processes in /proc cannot be listed", error))? {
+        let pid = pid.cast_signed();
         let Some(id) = Pid::from_raw(pid).filter(|_| is_own(pid) && command_line(pid) == expected)
         else {
             continue;

@@ -8,21 +8,21 @@
 //! another node to try, a node must pass a health check before it gets its first request.
 
 use std::io::Read;
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::args::AtArgs;
 use super::node::Node;
-use super::{Request, Response};
-use crate::cli::{Exit, Kind};
+use super::{NodeAddress, Request, Response};
+use crate::exit::{Exit, Kind};
 
 /// How often commands that run for long try all nodes before they give up.
-pub(super) const ROUNDS: u32 = 10;
+pub(crate) const ROUNDS: u32 = 10;
 /// The pause between two rounds.
-pub(super) const PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const PAUSE: Duration = Duration::from_millis(500);
 /// How long a node may take to answer the health check.
 const HEALTH_WAIT: Duration = Duration::from_secs(3);
 
@@ -44,27 +44,22 @@ struct State {
 }
 
 impl Client {
-    /// Runs a command with the nodes that the options name.
-    pub(crate) fn run(
-        args: &AtArgs,
-        command: impl FnOnce(&Self) -> Result<(), Exit>,
-    ) -> Result<(), Exit> {
-        Self::session(args, command).map_err(|exit| match exit.kind() {
-            Kind::Unavailable => {
-                exit.advise("Check that the nodes are running, or choose others with --addr")
-            }
-            _ => exit,
-        })
+    /// A client of these nodes, of which there must be at least one.
+    pub(crate) fn new(
+        addresses: &[NodeAddress],
+        token_file: Option<&Path>,
+        ca_file: Option<&Path>,
+    ) -> Result<Self, Exit> {
+        Ok(Self { nodes: Node::all(addresses, token_file, ca_file)?, state: Mutex::default() })
     }
 
-    /// Like [`Self::run`], without advice. Whatever fails after a successful write, the command is partly done.
+    /// Runs a command. Whatever fails after a successful write, the command is partly done.
     pub(crate) fn session<T>(
-        args: &AtArgs,
+        self,
         command: impl FnOnce(&Self) -> Result<T, Exit>,
     ) -> Result<T, Exit> {
-        let client = Self { nodes: Node::all(args)?, state: Mutex::default() };
-        command(&client).map_err(|exit| {
-            match client.state().has_written && exit.kind() != Kind::Partial {
+        command(&self).map_err(|exit| {
+            match self.state().has_written && exit.kind() != Kind::Partial {
                 true => exit
                     .into_kind(Kind::Partial)
                     .also("the cluster had already accepted the change"),
@@ -97,7 +92,7 @@ impl Client {
     }
 
     /// Like [`Self::call`], but also returns a response with an error that any node would report.
-    pub(super) fn exchange(&self, request: &Request) -> Result<Response, Exit> {
+    pub(crate) fn exchange(&self, request: &Request) -> Result<Response, Exit> {
         self.try_nodes(|node| {
             let response = node.send(request)?;
             match response.check(request) {
@@ -113,7 +108,7 @@ impl Client {
 
     /// Opens a stream at the first node that can serve it. The next request will begin with another node,
     /// because a stream ends only if something has failed.
-    pub(super) fn stream(&self, request: &Request) -> Result<impl Read + use<>, Exit> {
+    pub(crate) fn stream(&self, request: &Request) -> Result<impl Read + use<>, Exit> {
         let stream = self.try_nodes(|node| node.stream(request))?;
         let current = self.state().current;
         self.prefer(current + 1, false);
@@ -121,12 +116,12 @@ impl Client {
     }
 
     /// The node that has served the last request.
-    pub(super) fn current(&self) -> &Node {
+    pub(crate) fn current(&self) -> &Node {
         &self.nodes[self.state().current]
     }
 
     /// Makes at most one attempt at each node.
-    pub(super) fn try_nodes<T>(
+    pub(crate) fn try_nodes<T>(
         &self,
         attempt: impl Fn(&Node) -> Result<T, Exit>,
     ) -> Result<T, Exit> {

@@ -13,7 +13,7 @@ use ureq::http::header::AsHeaderName;
 use ureq::http::{HeaderMap, HeaderName, Method, StatusCode};
 
 use crate::api::http::error::{ErrorBody, Outcome, status_of};
-use crate::cli::{Exit, Kind};
+use crate::exit::{Exit, Kind};
 
 /// How long to wait for a response by default: longer than the largest `request_timeout_ms`.
 const WAIT: Duration = Duration::from_secs(70);
@@ -36,8 +36,8 @@ pub(crate) struct Request {
 
 /// A complete response.
 pub(crate) struct Response {
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
@@ -91,7 +91,7 @@ impl Request {
     }
 
     /// The failure if this request may have reached a node, but no response of that node came back.
-    pub(super) fn lost(&self, reason: &str) -> Exit {
+    pub(crate) fn lost(&self, reason: &str) -> Exit {
         let exit = match self.is_write {
             true => Exit::new(Kind::Unknown, reason).also(
                 "it is unknown whether the write took effect, and it was not repeated. It may still arrive, so try again only if repeating it is harmless",
@@ -113,7 +113,7 @@ impl Response {
     }
 
     /// The response, unless it reports a failure of `request`.
-    pub(super) fn check(&self, request: &Request) -> Result<&Self, Exit> {
+    pub(crate) fn check(&self, request: &Request) -> Result<&Self, Exit> {
         if self.status.is_success() || self.status == StatusCode::MULTIPLE_CHOICES {
             return Ok(self);
         }
@@ -134,7 +134,7 @@ pub(crate) fn encoded(bytes: impl AsRef<[u8]>) -> String {
 }
 
 /// Reads JSON that a node has sent.
-pub(super) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Exit> {
+pub(crate) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Exit> {
     serde_json::from_slice(json).map_err(|error| {
         Exit::failed(format!(
             "the node's response cannot be read: {error}; use the same version of kv as the node"
@@ -143,7 +143,7 @@ pub(super) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Exit> {
 }
 
 /// The failure for an error that a node has reported.
-pub(super) fn exit_of(error: ErrorBody, is_write: bool) -> Exit {
+pub(crate) fn exit_of(error: ErrorBody, is_write: bool) -> Exit {
     let kind = match error.outcome {
         Outcome::Unknown if is_write => Kind::Unknown,
         Outcome::Unknown => Kind::Unavailable,

@@ -1,25 +1,27 @@
-//! Fetches the status of a node, and tells from it whether its cluster has settled.
-
-use std::time::Duration;
+//! Tells from the status of a node whether its cluster has settled.
 
 use kv_core::model::status::NodeStatus;
 
-use crate::cli::client::{Client, Request};
-use crate::server::config::Address;
+use crate::client::probe;
 
-/// How long to wait for the status.
-const WAIT: Duration = Duration::from_secs(3);
 /// The most voters that the metadata group has.
 const VOTERS_MAX: u64 = 5;
 
-/// Asks the node at `HOST:PORT` for its status; `None` if there is no valid answer.
-pub(super) fn fetch(address: &str) -> Option<NodeStatus> {
-    let at = Address::parse(address).ok()?.into();
-    Client::session(&at, |client| client.fetch(&Request::get("/v1/status").wait(WAIT))).ok()
+/// The status of the node at `HOST:PORT`, if it counts this many members and no data is moving.
+pub fn settled(address: &str, members: usize) -> Result<NodeStatus, String> {
+    let status = probe::status(address)?;
+    match &status.cluster {
+        Some(it)
+            if it.members == members as u64 && it.moving.is_none() && it.moving_shards == 0 =>
+        {
+            Ok(status)
+        }
+        other => Err(format!("{other:?}")),
+    }
 }
 
 /// Whether each Raft group has the voters it should have in a cluster of at least `members` members.
-pub(super) fn settled(status: &NodeStatus, members: u64) -> bool {
+pub fn has_all_voters(status: &NodeStatus, members: u64) -> bool {
     let Some(cluster) = status.cluster.as_ref().filter(|it| members <= it.members) else {
         return false;
     };
@@ -56,18 +58,18 @@ mod tests {
         for (members, voters) in
             [(1, [1, 1]), (2, [1, 2]), (3, [3, 3]), (4, [3, 3]), (5, [5, 3]), (99, [5, 3])]
         {
-            assert!(settled(&status(members, &voters, 0), members));
+            assert!(has_all_voters(&status(members, &voters, 0), members));
             assert!(
-                !settled(&status(members, &voters, 1), members),
+                !has_all_voters(&status(members, &voters, 1), members),
                 "a voter is still being removed"
             );
             assert!(
-                !settled(&status(members, &voters, 0), members + 1),
+                !has_all_voters(&status(members, &voters, 0), members + 1),
                 "a member is still missing"
             );
-            assert!(!settled(&status(members, &[voters[0], voters[1] - 1], 0), members));
+            assert!(!has_all_voters(&status(members, &[voters[0], voters[1] - 1], 0), members));
         }
-        assert!(settled(&status(4, &[3], 0), 4), "this node has no shard");
+        assert!(has_all_voters(&status(4, &[3], 0), 4), "this node has no shard");
     }
 
     #[test]

@@ -19,30 +19,26 @@ use tokio_rustls::client::TlsStream;
 use ureq::http;
 use ureq::http::header::HOST;
 
-use super::args::NodeAddress;
 use super::node::CONNECT_WAIT;
-use super::{Request, Response};
-use crate::cli::serve::runtime;
-use crate::cli::{Exit, Kind};
+use super::{NodeAddress, Request, Response};
+use crate::exit::{Exit, Kind};
 use crate::server::secure::tls_error;
 
 /// The largest response in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Sends a request once. An error in the response is a failure.
-pub(super) fn call(
+pub(crate) async fn call(
     address: &NodeAddress,
     secret: &Arc<ClientConfig>,
     request: &Request,
 ) -> Result<(), Exit> {
-    let response = runtime()?.block_on(async {
-        let stream = timeout(CONNECT_WAIT, connect(address, secret)).await;
-        let stream = stream.unwrap_or_else(|late| Err(late.into()));
-        let stream = stream.map_err(|error| not_sent(address, &error))?;
-        let response = timeout(request.wait, exchange(stream, request)).await;
-        response.unwrap_or_else(|late| Err(late.into())).map_err(|error| {
-            request.lost(&format!("{address} did not respond to the request ({error})"))
-        })
+    let stream = timeout(CONNECT_WAIT, connect(address, secret)).await;
+    let stream = stream.unwrap_or_else(|late| Err(late.into()));
+    let stream = stream.map_err(|error| not_sent(address, &error))?;
+    let response = timeout(request.wait, exchange(stream, request)).await;
+    let response = response.unwrap_or_else(|late| Err(late.into())).map_err(|error| {
+        request.lost(&format!("{address} did not respond to the request ({error})"))
     })?;
     response.check(request).map(drop)
 }

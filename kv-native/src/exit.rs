@@ -8,8 +8,6 @@ use std::process::ExitCode;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::output::note;
-
 /// Why a command did not succeed.
 #[derive(Debug)]
 pub(crate) struct Exit {
@@ -62,7 +60,7 @@ const KINDS: [(Kind, &str); 13] = [
 const BROKEN_PIPE: i32 = 13;
 
 /// The list of exit codes for `--help`.
-pub(super) fn help() -> String {
+pub(crate) fn help() -> String {
     let rows = KINDS.map(|(kind, meaning)| format!("  {:<6} {meaning}\n", kind as u8)).concat();
     format!(
         "Exit codes:\n  0      done\n{rows}  128+N  ended by signal N: 130 for Ctrl-C, 141 if the output pipe was closed"
@@ -169,8 +167,8 @@ impl Exit {
         Self { message: format!("while {what}: {}", self.message), ..self }
     }
 
-    /// Prints the failure to standard error, and returns its exit code.
-    pub(super) fn report(self) -> ExitCode {
+    /// The exit code, and the failure as `--json` prints it.
+    pub(crate) fn into_parts(self) -> (ExitCode, Value) {
         let outcome = match self.kind {
             Kind::Unknown => "unknown",
             Kind::Partial => "partial",
@@ -180,9 +178,6 @@ impl Exit {
         let mut exit =
             self.with("error", &message).with("outcome", outcome).with("exit_code", status);
         exit.details.entry("code").or_insert_with(|| json!(exit.kind));
-        if !message.is_empty() {
-            note(&exit.details.into(), &format!("kv: {message}"));
-        }
-        ExitCode::from(status)
+        (ExitCode::from(status), exit.details.into())
     }
 }

@@ -15,11 +15,10 @@ use ureq::http::{self, Uri};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, NextTimeout};
-use ureq::{Agent, AsSendBody, Body, Error};
+use ureq::{Agent, AsSendBody, Body, Error, Proxy};
 
-use super::args::{AtArgs, NodeAddress};
-use super::{Request, Response};
-use crate::cli::{Exit, Kind, warn};
+use super::{NodeAddress, Request, Response};
+use crate::exit::{Exit, Kind};
 use crate::server::secure::tls_error;
 
 /// The most requests that a command sends at the same time. As many connections stay open for the next ones.
@@ -35,27 +34,24 @@ const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 
 /// A node, and the connections to it.
-pub(super) struct Node {
-    pub(super) address: NodeAddress,
+pub(crate) struct Node {
+    pub(crate) address: NodeAddress,
     agent: Agent,
     token: Option<String>,
 }
 
 impl Node {
-    /// The nodes that the options name.
-    pub(super) fn all(args: &AtArgs) -> Result<Vec<Self>, Exit> {
-        let token = args.token_file.as_deref().map(read).transpose()?;
+    pub(super) fn all(
+        addresses: &[NodeAddress],
+        token_file: Option<&Path>,
+        ca_file: Option<&Path>,
+    ) -> Result<Vec<Self>, Exit> {
+        let token = token_file.map(read).transpose()?;
         let token = token.map(|token| token.trim().to_owned());
-        let tls = args.ca_file.as_deref().map(trusted).transpose()?;
-        for address in args.addr.iter().filter(|address| tls.is_some() && !address.is_tls) {
-            warn(&format!(
-                "--ca-file has no effect on {address}, which is used without TLS; write https://{address}"
-            ));
-        }
+        let tls = ca_file.map(trusted).transpose()?;
         let node = |address: &NodeAddress| {
-            let config = Agent::config_builder()
-                .http_status_as_error(false)
-                .max_redirects(0)
+            let config = super::config()
+                .proxy(Proxy::try_from_env())
                 .max_idle_connections(CONNECTIONS_MAX)
                 .max_idle_connections_per_host(CONNECTIONS_MAX)
                 .timeout_connect(Some(CONNECT_WAIT))
@@ -66,7 +62,7 @@ impl Node {
                 Agent::with_parts(config, connector, BeforeSending(DefaultResolver::default()));
             Self { address: address.clone(), agent, token: token.clone() }
         };
-        Ok(args.addr.iter().map(node).collect())
+        Ok(addresses.iter().map(node).collect())
     }
 
     /// Sends a request once. Fails only if no complete response arrives.
@@ -79,7 +75,7 @@ impl Node {
     }
 
     /// Like [`Self::send`], but an error in the response is a failure, too.
-    pub(super) fn call(&self, request: &Request) -> Result<Response, Exit> {
+    pub(crate) fn call(&self, request: &Request) -> Result<Response, Exit> {
         let response = self.send(request)?;
         response.check(request)?;
         Ok(response)

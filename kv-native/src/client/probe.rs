@@ -1,0 +1,54 @@
+//! Asks particular nodes about themselves, without a token and without failover.
+
+use std::thread;
+use std::time::Duration;
+
+use kv_core::model::status::NodeStatus;
+use serde_json::Value;
+use ureq::http::Response;
+
+use crate::api::http::names::{LAYOUT, METADATA_LEADER};
+
+/// How long a node may take to answer.
+const WAIT: Duration = Duration::from_secs(3);
+
+/// A node that belongs to a cluster.
+pub(crate) struct Running {
+    pub(crate) name: String,
+    /// Whether it knows a leader of the metadata group.
+    pub(crate) has_leader: bool,
+    /// The id of its cluster and its epoch, unless its release does not tell them.
+    pub(crate) layout: Option<(String, u64)>,
+}
+
+/// The members that answer at these addresses. A node that waits to be admitted fails the health check.
+pub(crate) fn members_at<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<Running> {
+    thread::scope(|scope| {
+        let probes: Vec<_> = addresses.map(|address| scope.spawn(|| member_at(address))).collect();
+        probes.into_iter().filter_map(|probe| probe.join().ok().flatten()).collect()
+    })
+}
+
+/// The member that answers at this address, if any does.
+pub(crate) fn member_at(address: &str) -> Option<Running> {
+    let answer = get(address, "/health").ok()?;
+    let health: Value = serde_json::from_str(answer.body()).ok()?;
+    let has_leader = answer.headers().contains_key(METADATA_LEADER);
+    let layout = answer.headers().get(LAYOUT).and_then(|layout| {
+        let (cluster, epoch) = layout.to_str().ok()?.split_once(':')?;
+        Some((cluster.into(), epoch.parse().ok()?))
+    });
+    Some(Running { name: health["node"].as_str()?.into(), has_leader, layout })
+}
+
+/// The status of the node at `HOST:PORT`, or why there is none.
+pub fn status(address: &str) -> Result<NodeStatus, String> {
+    serde_json::from_str(get(address, "/v1/status")?.body()).map_err(|error| error.to_string())
+}
+
+fn get(address: &str, path: &str) -> Result<Response<String>, String> {
+    let answer = super::direct(WAIT).get(format!("http://{address}{path}")).call();
+    let (head, mut body) = answer.map_err(|error| error.to_string())?.into_parts();
+    let body = body.read_to_string().map_err(|error| error.to_string())?;
+    if head.status.is_success() { Ok(Response::from_parts(head, body)) } else { Err(body) }
+}

@@ -1,0 +1,42 @@
+//! The one way to run a cluster on this machine: start its nodes, signal them, and wait until they have settled.
+//!
+//! `kv play`, `kv sandbox` and `kv mgmt` use it, and so do the tests and the benchmarks.
+
+mod log;
+mod process;
+mod settled;
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+pub use rustix::process::Signal;
+
+pub use self::log::Log;
+pub use self::process::{Process, processes_using};
+pub use self::settled::{has_all_voters, settled};
+
+/// The longest pause between two attempts.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+/// The name of the node at this position: n1, n2, …
+pub fn name_at(position: usize) -> String {
+    format!("n{}", position + 1)
+}
+
+/// The value of `--cluster` for nodes that reach each other at these addresses.
+pub fn cluster_list(addresses: &[String]) -> String {
+    let entry = |(position, address)| format!("{}@{address}", name_at(position));
+    addresses.iter().enumerate().map(entry).collect::<Vec<_>>().join(",")
+}
+
+/// Repeats an attempt until it succeeds, with growing pauses. After the timeout, returns its last error.
+pub fn retry<T, E>(timeout: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let (deadline, mut pause) = (Instant::now() + timeout, Duration::from_millis(2));
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => sleep(pause),
+            result => return result,
+        }
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+}

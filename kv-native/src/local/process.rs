@@ -1,0 +1,59 @@
+//! Processes that end with their owner, and the search for those that have none.
+
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus};
+use std::{fs, io};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// A child process. Dropping it kills it, and waits for its end.
+#[derive(Debug)]
+pub struct Process(Child);
+
+impl Process {
+    /// Starts a command.
+    pub fn start(command: &mut Command) -> io::Result<Self> {
+        command.spawn().map(Self)
+    }
+
+    /// The id of the process. Once [`Self::ended`] has reported its end, the system may reuse it.
+    pub fn id(&self) -> u32 {
+        self.0.id()
+    }
+
+    /// How the process has ended, unless it is still running.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.0.try_wait().ok().flatten()
+    }
+
+    /// Sends a signal, unless the process has ended.
+    pub fn signal(&mut self, signal: Signal) {
+        if self.ended().is_none() {
+            // It may be ending right now.
+            let _ = kill_process(Pid::from_child(&self.0), signal);
+        }
+    }
+
+    /// Closes the pipe to its standard input, which stops a node that has `--with-parent`.
+    pub(crate) fn close_input(&mut self) {
+        self.0.stdin = None;
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+        let _ = self.0.wait();
+    }
+}
+
+/// The ids of all processes whose command lines name this folder. Only Linux can tell.
+pub fn processes_using(folder: &Path) -> io::Result<Vec<u32>> {
+    let folder = folder.as_os_str().as_encoded_bytes();
+    let uses_it = |id: &u32| {
+        let line = fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
+        line.windows(folder.len()).any(|part| part == folder)
+    };
+    let all = fs::read_dir("/proc")?.flatten();
+    Ok(all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(uses_it).collect())
+}
