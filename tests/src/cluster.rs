@@ -1,10 +1,9 @@
 //! A cluster of nodes on this machine, in a temporary folder.
 
-use std::path::Path;
-
+use kv_native::local::{cluster_list, name_at};
 use tempfile::TempDir;
 
-use crate::process::{NodeProcess, eventually, free_port, kv};
+use crate::{NodeProcess, eventually, free_address, wait_for};
 
 /// Several nodes and their folder.
 pub struct Cluster {
@@ -16,67 +15,71 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts nodes n1, n2, … that list each other in `--cluster`, and waits until they form a cluster.
-    /// `order` contains their indices in the order of their start.
-    pub fn start(order: &[usize]) -> Self {
-        Self::start_with(order, &[])
+    pub fn start(count: usize) -> Self {
+        Self::start_with(count, &[])
     }
 
     /// Like [`Self::start`], with more arguments for every node.
-    pub fn start_with(order: &[usize], arguments: &[&str]) -> Self {
-        let all = |_| arguments.iter().map(|&argument| argument.to_owned()).collect();
-        Self::start_in(order, kv(), all)
+    pub fn start_with(count: usize, arguments: &[&str]) -> Self {
+        Self::start_each(count, |_, node| node.add_arguments(arguments))
     }
 
-    /// Starts `count` nodes that list each other, each with its own arguments.
-    pub fn start_each(count: usize, arguments: impl Fn(usize) -> Vec<String>) -> Self {
-        Self::start_in(&(0..count).collect::<Vec<_>>(), kv(), arguments)
-    }
-
-    /// Starts `count` nodes that list each other, and run another build of `kv`.
-    pub fn start_program(count: usize, program: &Path) -> Self {
-        Self::start_in(&(0..count).collect::<Vec<_>>(), program, |_| Vec::new())
-    }
-
-    fn start_in(order: &[usize], program: &Path, arguments: impl Fn(usize) -> Vec<String>) -> Self {
-        let folder = folder();
-        let names: Vec<(String, String)> = (1..=order.len())
-            .map(|number| (format!("n{number}"), format!("127.0.0.1:{}", free_port())))
-            .collect();
-        let list: Vec<String> =
-            names.iter().map(|(name, address)| format!("{name}@{address}")).collect();
-        let list = list.join(",");
-        let node = |(index, (name, address)): (usize, &(String, String))| {
-            let own = arguments(index);
-            let arguments = ["--cluster", &list].into_iter().chain(own.iter().map(String::as_str));
-            NodeProcess::at(folder.path(), name, address, &arguments.collect::<Vec<_>>())
-        };
-        let nodes = names.iter().enumerate().map(node).collect();
-        let mut cluster = Self { nodes, folder };
-        for &index in order {
-            cluster.nodes[index].use_program(program).start();
+    /// Like [`Self::start`], after preparing each node, which comes with its position.
+    pub fn start_each(
+        count: usize,
+        prepare: impl Fn(usize, &mut NodeProcess) -> &mut NodeProcess,
+    ) -> Self {
+        let mut cluster = Self::listed(count, str::to_owned);
+        for (position, node) in cluster.nodes.iter_mut().enumerate() {
+            prepare(position, node).start();
         }
-        cluster.wait_settled(order.len());
+        cluster.wait_settled(count);
         cluster
+    }
+
+    /// Nodes that list each other, and are not started yet. `dialled` says where the others reach an address.
+    pub fn listed(count: usize, dialled: impl Fn(&str) -> String) -> Self {
+        let (folder, addresses) = (folder(), Vec::from_iter((0..count).map(|_| free_address())));
+        let list = cluster_list(&Vec::from_iter(addresses.iter().map(|it| dialled(it))));
+        let node = |at| {
+            NodeProcess::at(folder.path(), &name_at(at), &addresses[at], &["--cluster", &list])
+        };
+        Self { nodes: (0..count).map(node).collect(), folder }
     }
 
     /// Starts nodes that each found their own cluster.
     pub fn start_separately(count: usize) -> Self {
         let folder = folder();
-        let mut nodes: Vec<NodeProcess> = (1..=count)
-            .map(|number| NodeProcess::new(folder.path(), &format!("n{number}"), &[]))
-            .collect();
-        for node in &mut nodes {
-            node.start();
+        let node = |at| NodeProcess::new(folder.path(), &name_at(at), &[]);
+        let mut cluster = Self { nodes: (0..count).map(node).collect(), folder };
+        cluster.start_all();
+        cluster.nodes.iter().for_each(|node| _ = node.wait_healthy());
+        cluster
+    }
+
+    /// Starts all nodes, without waiting for them.
+    pub fn start_all(&mut self) {
+        self.nodes.iter_mut().for_each(|node| _ = node.start());
+    }
+
+    /// Kills all nodes.
+    pub fn kill_all(&mut self) {
+        self.nodes.iter_mut().for_each(NodeProcess::kill);
+    }
+
+    /// Changes live settings, and waits until all nodes have them.
+    pub fn configure(&self, settings: &serde_json::Value) {
+        self.nodes[0].configure(settings);
+        for node in &self.nodes {
+            wait_for("the settings arrive", self.nodes[0].status().settings, || {
+                node.status().settings
+            });
         }
-        for node in &nodes {
-            node.wait_healthy();
-        }
-        Self { nodes, folder }
     }
 
     /// Adds a node that joins through the first one, and waits until it is healthy.
     pub fn join(&mut self) {
-        let name = format!("n{}", self.nodes.len() + 1);
+        let name = name_at(self.nodes.len());
         let through = self.nodes[0].address.clone();
         let mut node = NodeProcess::new(self.folder.path(), &name, &["--join", &through]);
         node.start().wait_healthy();
@@ -105,4 +108,9 @@ impl Cluster {
 
 fn folder() -> TempDir {
     tempfile::Builder::new().prefix("kv-test-").tempdir().expect("a temporary folder")
+}
+
+/// The addresses of these nodes.
+pub fn addresses_of(nodes: &[NodeProcess]) -> Vec<String> {
+    nodes.iter().map(|node| node.address.clone()).collect()
 }

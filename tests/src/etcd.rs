@@ -2,13 +2,11 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 
-use crate::http::call;
-use crate::process::{NodeProcess, TIMEOUT, python};
+use crate::{Execute, NodeProcess, TIMEOUT, call, python};
 
 /// The fields that hold bytes.
 const BYTES: [&str; 4] = ["key", "range_end", "value", "keys"];
@@ -89,8 +87,7 @@ impl<'a> Etcd<'a> {
 /// If it fails.
 pub fn run_library(arguments: &[&str]) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/python/etcd_client.py");
-    let output = Command::new(python()).arg(script).args(arguments).output().expect("Python runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    python().arg(script).args(arguments).run().ok();
 }
 
 fn encoded(mut message: Value) -> String {

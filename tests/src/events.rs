@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::process::{NodeProcess, TIMEOUT};
+use crate::{NodeProcess, TIMEOUT};
 
 /// An open stream. Dropping it closes the connection.
 pub struct Events {

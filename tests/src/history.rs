@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::process::command;
+use crate::{Execute, command};
 
 /// A history to which many clients can add operations at once.
 #[derive(Debug)]
@@ -87,11 +87,10 @@ impl History {
     pub fn check(&self, model: &str, file: &Path) -> String {
         let lines = self.lines.lock().expect("no client has panicked").join("\n");
         fs::write(file, lines).expect("the history can be written");
-        let path = file.display().to_string();
-        let output = command(&["check", "--model", model, &path]).output().expect("kv starts");
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "kv check --model {model} {path}\n{text}{errors}");
-        text
+        command(&["check", "--model", model])
+            .arg(file)
+            .run()
+            .result()
+            .unwrap_or_else(|printed| panic!("{}: {printed}", file.display()))
     }
 }

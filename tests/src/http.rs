@@ -10,6 +10,8 @@ use serde_json::Value;
 use ureq::http::{HeaderMap, Request, Response};
 use ureq::{Agent, Error, Timeout};
 
+use crate::assert_contains;
+
 /// The response to a request.
 #[derive(Debug)]
 pub struct Answer {
@@ -39,6 +41,19 @@ impl Answer {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
+    /// Requires this status.
+    #[track_caller]
+    pub fn expect(self, status: u16) -> Self {
+        self.is(status).unwrap()
+    }
+
+    /// Requires this status, and a body that contains this text.
+    #[track_caller]
+    pub fn says(self, status: u16, text: &str) -> Self {
+        assert_contains(&self.text(), text);
+        self.expect(status)
+    }
+
     /// Returns the response if it has this status, and otherwise an error that describes it.
     pub fn is(self, status: u16) -> Result<Self, String> {
         if self.status == status {
@@ -61,27 +76,23 @@ pub fn call_within(
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
 ) -> Answer {
-    Client::new(limit).call(method, url, headers, body)
+    HttpClient::new(limit).call(method, url, headers, body)
 }
 
 /// A client that keeps its connections open between requests.
 #[derive(Debug)]
-pub struct Client(Agent);
+pub struct HttpClient(Agent);
 
-impl Client {
+impl HttpClient {
     /// A client that waits up to `limit` for each step: connecting, sending and receiving.
     pub fn new(limit: Duration) -> Self {
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            // Here, status 300 lists siblings and is not a redirect.
-            .max_redirects(0)
+        let config = kv_native::client::config()
             // A limit for the whole request would start a thread each time, to resolve the address.
             .timeout_connect(Some(limit))
             .timeout_send_request(Some(limit))
             .timeout_send_body(Some(limit))
             .timeout_recv_response(Some(limit))
             .timeout_recv_body(Some(limit))
-            .proxy(None)
             .build();
         Self(config.into())
     }

@@ -2,13 +2,30 @@
 //! load on `eventual` and `strong`, and derives batches for stores.
 
 pub mod batches;
-pub mod cluster;
+mod cluster;
 pub mod etcd;
-pub mod events;
+mod events;
 pub mod eventual_load;
 pub mod history;
-pub mod http;
+mod http;
 pub mod load;
 pub mod mgmt;
-pub mod process;
+mod process;
+mod programs;
+mod requests;
 pub mod strong_load;
+mod wait;
+
+pub use cluster::{Cluster, addresses_of};
+pub use events::{Event, Events};
+pub use http::{Answer, HttpClient, call, call_within};
+pub use load::{StopOnDrop, noise};
+pub use process::{NodeProcess, free_address, free_port, free_ports, send_signal};
+pub use programs::{Execute, Ran, cargo, command, command_of, kv, kv_path, new_secret, python};
+pub use wait::{TIMEOUT, eventually, wait_for, wait_for_text, wait_until, while_progressing};
+
+/// Requires that a text contains a part.
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in: {text}");
+}

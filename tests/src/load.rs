@@ -12,8 +12,7 @@ use kv_core::rng::Rng;
 use serde_json::json;
 
 use crate::history::{History, Outcome};
-use crate::http::{self, Answer};
-use crate::process::eventually;
+use crate::{Answer, HttpClient, wait_until};
 
 /// The number of clients. A multiple of 6 gives each kind the same number.
 pub(crate) const CLIENTS: usize = 6;
@@ -95,12 +94,8 @@ impl<W> Load<W> {
     /// messages.
     pub fn wait_for_writes(&self, what: &str, more: u64) {
         let goal = self.acknowledged() + more;
-        eventually(&format!("{more} writes are acknowledged {what}"), || {
-            match self.acknowledged() {
-                count if count >= goal => Ok(()),
-                count => Err(format!("{} are missing", goal - count)),
-            }
-        });
+        let what = format!("{more} writes are acknowledged {what}");
+        wait_until(&what, || self.acknowledged(), |count| *count >= goal);
     }
 
     /// The history of all clients.
@@ -138,7 +133,7 @@ pub(crate) struct Client<W> {
     pub(crate) number: usize,
     pub(crate) rng: Rng,
     shared: Arc<Shared<W>>,
-    http: http::Client,
+    http: HttpClient,
     values: u64,
 }
 
@@ -154,7 +149,7 @@ impl<W> Client<W> {
             number,
             rng: Rng::new(seed * 1_000 + number as u64),
             shared: Arc::clone(shared),
-            http: http::Client::new(Duration::from_secs(3)),
+            http: HttpClient::new(Duration::from_secs(3)),
             values: 0,
         }
     }
@@ -240,4 +235,19 @@ impl<W> Client<W> {
         thread::sleep(PAUSE);
         outcome
     }
+}
+
+/// Stops the clients even if the test fails.
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Bytes that cannot be compressed.
+pub fn noise(bytes: usize) -> Vec<u8> {
+    let mut rng = Rng::new(1);
+    (0..bytes).map(|_| rng.any() as u8).collect()
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
+use kv_native::local::{Log, Signal, processes_using};
+use rustix::process::{Pid, kill_process};
 use tempfile::TempDir;
 
-use crate::process::{command, eventually, kv};
+use crate::{Execute, Ran, command, eventually, kv_path};
 
 /// A folder for `kv mgmt`, with the nodes started in it.
 pub struct Mgmt {
@@ -44,22 +46,22 @@ impl Mgmt {
     }
 
     /// Runs `kv mgmt` with arguments that are separated by spaces.
-    pub fn run(&self, arguments: &str) -> Output {
+    pub fn run(&self, arguments: &str) -> Ran {
         let all: Vec<&str> = ["mgmt"].into_iter().chain(arguments.split_whitespace()).collect();
-        command(&all).env("KV_HOME", self.home()).output().expect("kv starts")
+        command(&all).env("KV_HOME", self.home()).run()
     }
 
     /// Runs a script that uses `kv mgmt`.
-    pub fn script(&self, path: &str, arguments: &str) -> Output {
+    pub fn script(&self, path: &str, arguments: &str) -> Ran {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
         let mut command = Command::new(script);
-        command.args(arguments.split_whitespace()).env("KV", kv()).env("KV_HOME", self.home());
-        command.output().expect("the script starts")
+        command.args(arguments.split_whitespace()).env("KV", kv_path()).env("KV_HOME", self.home());
+        command.run()
     }
 
     /// Like [`Self::run`], but the command must succeed. Returns its output.
     pub fn ok(&self, arguments: &str) -> String {
-        output_of(arguments, &self.run(arguments))
+        self.run(arguments).ok()
     }
 
     /// Runs a command that must fail with exit code 1 and print nothing to standard output. Returns its error
@@ -69,11 +71,7 @@ impl Mgmt {
     ///
     /// If the command ends in any other way.
     pub fn fails(&self, arguments: &str) -> String {
-        let output = self.run(arguments);
-        let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{arguments}: {error}");
-        assert_eq!(String::from_utf8_lossy(&output.stdout), "", "{arguments}");
-        error
+        self.run(arguments).message(1)
     }
 
     /// Runs a `server` command, which must succeed.
@@ -115,39 +113,20 @@ impl Mgmt {
 
     /// The ids of all node processes that use this folder, even if the registry does not list them.
     pub fn processes(&self) -> Vec<u32> {
-        let home = self.home().as_os_str().as_encoded_bytes();
-        let all = fs::read_dir("/proc").expect("the processes are listed").flatten();
-        let ids = all.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        ids.filter(|id| {
-            let line = fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
-            line.windows(home.len()).any(|part| part == home)
-        })
-        .collect()
+        processes_using(self.home()).expect("the processes are listed")
     }
 
     /// Kills all processes that [`Self::processes`] returns.
     pub fn kill_all(&self) {
         eventually("all nodes are gone", || {
             let processes = self.processes();
-            for process in &processes {
+            for process in processes.iter().filter_map(|id| Pid::from_raw(id.cast_signed())) {
                 // The process may have ended already.
-                let kill = format!("kill -9 {process} 2>/dev/null");
-                let _ = Command::new("sh").arg("-c").arg(kill).status();
+                let _ = kill_process(process, Signal::KILL);
             }
             if processes.is_empty() { Ok(()) } else { Err(format!("{processes:?}")) }
         });
     }
-}
-
-/// Checks that a command has succeeded, and returns its output.
-///
-/// # Panics
-///
-/// If the command has failed.
-pub fn output_of(what: &str, output: &Output) -> String {
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{what}: {error}");
-    String::from_utf8(output.stdout.clone()).expect("the output is UTF-8")
 }
 
 impl Drop for Mgmt {
@@ -158,10 +137,7 @@ impl Drop for Mgmt {
             return;
         }
         for log in fs::read_dir(self.home().join("logs")).into_iter().flatten().flatten() {
-            let text = fs::read_to_string(log.path()).unwrap_or_default();
-            let lines: Vec<&str> = text.lines().collect();
-            let end = lines[lines.len().saturating_sub(15)..].join("\n");
-            eprintln!("--- log {}\n{end}", log.path().display());
+            eprintln!("--- log {}{}", log.path().display(), Log(log.path()).tail(15));
         }
     }
 }

@@ -1,113 +1,19 @@
-//! Runs the built program `kv`: nodes that tests start, stop, kill and inspect.
+//! Nodes that tests start, stop, kill and inspect.
 
-use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicU16, Ordering};
 
-use crate::http::{Answer, call, call_within};
+use kv_native::local::{Log, Process, Signal};
+use rustix::process::{Pid, kill_process};
+use tempfile::TempDir;
 
-/// How long a test waits for a condition before it fails.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause between two attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+use crate::{Execute, Ran, command_of, eventually, kv_path, wait_for_text};
 
-/// The path of `kv`. If `KV_BIN` is not set, the program is built once, with the same profile as the tests.
-///
-/// # Panics
-///
-/// If the program cannot be built.
-pub fn kv() -> &'static Path {
-    static KV: OnceLock<PathBuf> = OnceLock::new();
-    KV.get_or_init(|| match std::env::var_os("KV_BIN") {
-        Some(path) => path.into(),
-        None => build(),
-    })
-}
-
-fn build() -> PathBuf {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    command.args([
-        "build",
-        "--package",
-        "kv-native",
-        "--bin",
-        "kv",
-        "--message-format",
-        "json-render-diagnostics",
-    ]);
-    if !cfg!(debug_assertions) {
-        command.arg("--release");
-    }
-    let output = command.stderr(Stdio::inherit()).output().expect("cargo runs");
-    assert!(output.status.success(), "kv cannot be built");
-    let messages = String::from_utf8_lossy(&output.stdout).into_owned();
-    let path = messages
-        .lines()
-        .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok())
-        .find_map(|message| message["executable"].as_str().map(PathBuf::from));
-    path.expect("cargo returns the path of the program")
-}
-
-/// The path of a Python interpreter with the packages that `tests/python` needs. If `KV_PYTHON` is not set,
-/// the packages are installed once.
-///
-/// # Panics
-///
-/// If the packages cannot be installed.
-pub fn python() -> PathBuf {
-    if let Some(path) = std::env::var_os("KV_PYTHON") {
-        return path.into();
-    }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    command.args(["run", "--quiet", "--package", "xtask", "--", "python"]);
-    let output = command.stderr(Stdio::inherit()).output().expect("cargo runs");
-    assert!(output.status.success(), "the Python packages cannot be installed");
-    let output = String::from_utf8_lossy(&output.stdout).into_owned();
-    output.lines().last().expect("xtask prints the path of the interpreter").into()
-}
-
-/// Repeats an attempt until it succeeds. If it never does, the test fails with the last error.
-///
-/// # Panics
-///
-/// If no attempt succeeds within [`TIMEOUT`].
-pub fn eventually<T>(what: &str, attempt: impl FnMut() -> Result<T, String>) -> T {
-    while_progressing(what, &AtomicU64::new(0), attempt)
-}
-
-/// Like [`eventually`], for an attempt that waits for much work, which takes longer on a slower machine. `progress`
-/// counts the parts of that work that are done.
-///
-/// # Panics
-///
-/// If no attempt succeeds within [`TIMEOUT`] of the last progress.
-pub fn while_progressing<T>(
-    what: &str,
-    progress: &AtomicU64,
-    mut attempt: impl FnMut() -> Result<T, String>,
-) -> T {
-    let (mut done, mut since) = (progress.load(Ordering::Relaxed), Instant::now());
-    loop {
-        let error = match attempt() {
-            Ok(result) => return result,
-            Err(error) => error,
-        };
-        let now_done = progress.load(Ordering::Relaxed);
-        if now_done != done {
-            (done, since) = (now_done, Instant::now());
-        }
-        assert!(since.elapsed() <= TIMEOUT, "{what}: not within {TIMEOUT:?}: {error}");
-        sleep(RETRY_PAUSE);
-    }
+/// An address of this machine that no program listens on.
+pub fn free_address() -> String {
+    format!("127.0.0.1:{}", free_ports(1))
 }
 
 /// A port that no program listens on.
@@ -140,14 +46,30 @@ pub struct NodeProcess {
     program: PathBuf,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
-    log: PathBuf,
-    child: Option<Child>,
+    log: Log,
+    process: Option<Process>,
+    /// The folder of its data and log, unless it shares one.
+    own_folder: Option<TempDir>,
 }
 
 impl NodeProcess {
+    /// Starts n1 as a cluster of one in a temporary folder, and waits until it is healthy.
+    pub fn single(arguments: &[&str]) -> Self {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let mut node = Self::new(folder.path(), "n1", arguments);
+        node.own_folder = Some(folder);
+        node.start().wait_healthy();
+        node
+    }
+
+    /// The folder that contains the data folder and the log.
+    pub fn folder(&self) -> &Path {
+        self.data.parent().expect("the data is in a folder")
+    }
+
     /// A node that is not started yet, with its data folder and log in `folder`.
     pub fn new(folder: &Path, name: &str, arguments: &[&str]) -> Self {
-        let address = format!("127.0.0.1:{}", free_port());
+        let address = free_address();
         let mut node = Self::at(folder, name, &address, arguments);
         node.arguments.extend(["--listen".into(), address]);
         node
@@ -163,11 +85,12 @@ impl NodeProcess {
             name: name.into(),
             address: address.into(),
             data,
-            program: kv().into(),
+            program: kv_path().into(),
             arguments: all,
             variables: Vec::new(),
-            log: folder.join(format!("{name}.log")),
-            child: None,
+            log: Log(folder.join(format!("{name}.log"))),
+            process: None,
+            own_folder: None,
         }
     }
 
@@ -233,7 +156,7 @@ impl NodeProcess {
     ///
     /// If the node is not running.
     pub fn id(&self) -> u32 {
-        self.child.as_ref().expect("the node is running").id()
+        self.process.as_ref().expect("the node is running").id()
     }
 
     /// Starts the node, for the first time or again.
@@ -242,63 +165,41 @@ impl NodeProcess {
     ///
     /// If the node is already running.
     pub fn start(&mut self) -> &mut Self {
-        assert!(self.child.is_none(), "{} is already running", self.name);
-        let log = File::options().create(true).append(true).open(&self.log).expect("a log");
-        let child = command_of(&self.program, &self.arguments)
-            .envs(self.variables.iter().map(|(name, value)| (name, value)))
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn();
-        self.child = Some(child.expect("kv starts"));
+        assert!(self.process.is_none(), "{} is already running", self.name);
+        let process = self.log.capture(&mut self.start_command()).and_then(Process::start);
+        self.process = Some(process.expect("kv starts"));
         self
     }
 
-    /// Starts a node that must exit by itself. Returns its exit code and its error output.
-    pub fn fails_to_start(&mut self) -> (Option<i32>, String) {
-        let output = command_of(&self.program, &self.arguments)
-            .envs(self.variables.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .output()
-            .expect("kv starts");
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    /// Starts a node that must exit by itself.
+    pub fn fails_to_start(&self) -> Ran {
+        self.start_command().run()
     }
 
-    /// Waits until the node is a member of a cluster, or until the proxy knows where keys are.
-    pub fn wait_healthy(&self) -> &Self {
-        eventually(&format!("{} is healthy\n{}", self.name, self.log_tail()), || {
-            match self.get("/health").status {
-                200 => Ok(()),
-                status => Err(format!("status {status}; its log: {}", self.log_tail())),
-            }
-        });
-        self
+    fn start_command(&self) -> Command {
+        let mut command = command_of(&self.program, &self.arguments);
+        command.envs(self.variables.clone());
+        command
     }
 
     /// Kills the node with SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().expect("the node can be killed");
-            child.wait().expect("the node ends");
-        }
+        self.process = None;
     }
 
     /// Pauses the process with SIGSTOP. Its connections stay open.
     pub fn pause(&self) {
-        send_signal(self.child.as_ref().expect("the node is running").id(), "STOP");
+        send_signal(self.id(), Signal::STOP);
     }
 
     /// Lets a paused process continue.
     pub fn resume(&self) {
-        send_signal(self.child.as_ref().expect("the node is running").id(), "CONT");
+        send_signal(self.id(), Signal::CONT);
     }
 
-    /// Sends a signal to the node, waits until it ends, and returns its exit status.
-    ///
-    /// # Panics
-    ///
-    /// If the node is not running, or does not end.
-    pub fn stop(&mut self, signal: &str) -> ExitStatus {
-        send_signal(self.id(), signal);
+    /// Stops the node with SIGTERM, and returns its exit status.
+    pub fn stop(&mut self) -> ExitStatus {
+        send_signal(self.id(), Signal::TERM);
         self.wait_exit()
     }
 
@@ -308,30 +209,13 @@ impl NodeProcess {
     ///
     /// If the node was not started, or does not end.
     pub fn wait_exit(&mut self) -> ExitStatus {
-        let status = eventually(&format!("{} stops", self.name), || {
-            match self.child.as_mut().expect("the node was started").try_wait() {
-                Ok(Some(status)) => Ok(status),
-                other => Err(format!("{other:?}; its log: {}", self.log_tail())),
-            }
-        });
-        self.child = None;
-        status
+        let mut process = self.process.take().expect("the node was started");
+        eventually(&format!("{} stops", self.name), || process.ended().ok_or_else(String::new))
     }
 
     /// Whether the node's process is running.
     pub fn is_running(&mut self) -> bool {
-        self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
-    }
-
-    /// Waits until the node reports this many members, and that nothing is moving.
-    pub fn wait_settled(&self, members: usize) {
-        eventually(&format!("{} reports {members} members", self.name), || {
-            let cluster = self.get("/v1/status").is(200)?.json()["cluster"].clone();
-            let settled = cluster["members"] == members
-                && cluster["moving"].is_null()
-                && cluster["moving_shards"] == 0;
-            if settled { Ok(()) } else { Err(cluster.to_string()) }
-        });
+        self.process.as_mut().is_some_and(|process| process.ended().is_none())
     }
 
     /// The process's resident memory in bytes.
@@ -340,96 +224,40 @@ impl NodeProcess {
     ///
     /// If the node is not running.
     pub fn memory(&self) -> u64 {
-        let ps = Command::new("ps").args(["-o", "rss=", "-p", &self.id().to_string()]).output();
-        let kib = String::from_utf8_lossy(&ps.expect("ps runs").stdout).trim().parse::<u64>();
+        let ps = Command::new("ps").args(["-o", "rss=", "-p", &self.id().to_string()]).run();
+        let kib = ps.ok().trim().parse::<u64>();
         kib.expect("the node is running") << 10
     }
 
     /// The last lines of the node's log.
     pub fn log_tail(&self) -> String {
-        let log = self.log();
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(15)..].join("\n")
+        self.log.tail(15)
+    }
+
+    /// Waits until the log contains a text.
+    #[track_caller]
+    pub fn wait_for_log(&self, text: &str) {
+        wait_for_text(text, || self.log());
     }
 
     /// The whole log of the node.
     pub fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
-    }
-
-    /// The URL of a path on this node.
-    pub fn url(&self, path: &str) -> String {
-        format!("http://{}{path}", self.address)
-    }
-
-    /// Sends a GET request.
-    pub fn get(&self, path: &str) -> Answer {
-        call("GET", &self.url(path), &[], None)
-    }
-
-    /// Sends a PUT request with a body.
-    pub fn put(&self, path: &str, body: &[u8]) -> Answer {
-        call("PUT", &self.url(path), &[], Some(body))
-    }
-
-    /// Writes a key of `/v1`, with time enough for a large value or a slow machine. With the default time limit, such a
-    /// write can fail after all its work is done, and each repetition then slows down the next.
-    pub fn put_patiently(&self, path: &str, value: &[u8]) -> Answer {
-        let url = self.url(&format!("{path}?timeout_ms={}", (TIMEOUT / 3 * 2).as_millis()));
-        call_within(TIMEOUT, "PUT", &url, &[], Some(value))
-    }
-
-    /// Sends a POST request with a body.
-    pub fn post(&self, path: &str, body: &[u8]) -> Answer {
-        call("POST", &self.url(path), &[], Some(body))
-    }
-
-    /// Sends a DELETE request.
-    pub fn delete(&self, path: &str) -> Answer {
-        call("DELETE", &self.url(path), &[], None)
+        self.log.text()
     }
 }
 
 impl Drop for NodeProcess {
     #[expect(clippy::print_stderr, reason = "the logs help to explain why a test has failed")]
     fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process = None;
         if std::thread::panicking() {
-            eprintln!("--- log of {}\n{}", self.name, self.log_tail());
+            eprintln!("--- log of {}{}", self.name, self.log_tail());
         }
     }
 }
 
-/// A command that runs `kv` with these arguments, without the environment variables that would configure it.
-pub fn command<S: AsRef<str>>(arguments: &[S]) -> Command {
-    command_of(kv(), arguments)
-}
-
-/// Like [`command`], for another build of `kv`.
-pub fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars() {
-        let aliases = ["PORT", "SOCKET_ADDRESS", "VIEW", "SHARD_COUNT", "SHARD_FORMAT"];
-        if name.starts_with("KV_") || name.starts_with("DKV_") || aliases.contains(&name.as_str()) {
-            command.env_remove(name);
-        }
-    }
-    command.args(arguments.iter().map(AsRef::as_ref));
-    command
-}
-
-/// Sends a signal such as `TERM` to a process.
-///
-/// # Panics
-///
-/// If there is no such process.
-pub fn send_signal(process: u32, signal: &str) {
-    let sent = Command::new("sh").arg("-c").arg(format!("kill -{signal} {process}")).status();
-    assert!(
-        sent.expect("sh can be started").success(),
-        "cannot send {signal} to process {process}"
-    );
+/// Sends a signal to a process, which must exist.
+pub fn send_signal(process: u32, signal: Signal) {
+    let process = Pid::from_raw(process.cast_signed()).expect("an id is not zero");
+    kill_process(process, signal).expect("the process exists");
 }

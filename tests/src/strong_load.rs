@@ -12,9 +12,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::history::Outcome;
-use crate::http::Answer;
 use crate::load::{self, CLIENTS, Found};
-use crate::process::eventually;
+use crate::{Answer, eventually};
 
 /// The number of contended keys at a time.
 const KEYS: u64 = 6;

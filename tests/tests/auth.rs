@@ -11,11 +11,8 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, TIMEOUT, command};
+use kv_tests::{Answer, Cluster, Execute, NodeProcess, Ran, TIMEOUT, command, new_secret};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -39,11 +36,9 @@ impl SecuredCluster {
     /// Like [`Self::new`], with more arguments for each node.
     fn with(nodes: usize, more: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let secret = folder.path().join("secret").display().to_string();
-        assert!(command(&["secret", &secret]).output().unwrap().status.success());
-        let arguments =
-            |_| ["--secret-file", &secret].iter().chain(more).map(ToString::to_string).collect();
-        let secured = Self { cluster: Cluster::start_each(nodes, arguments), folder };
+        let secret = new_secret(folder.path(), "secret");
+        let arguments = [&["--secret-file", &secret], more].concat();
+        let secured = Self { cluster: Cluster::start_with(nodes, &arguments), folder };
         let (app, also) = ("strong/app/", "eventual/app/");
         for auth_arguments in [
             &["role", "reader", "--read", app, "--read", also, "--read", "causal/app/"][..],
@@ -54,26 +49,26 @@ impl SecuredCluster {
             &["user", "view", "--role", "view"],
             &["user", "nothing"],
         ] {
-            succeeds(&secured.auth(auth_arguments, PASSWORD));
+            secured.auth(auth_arguments, PASSWORD).ok();
         }
         let file = |user: &str| secured.folder.path().join(user).display().to_string();
-        succeeds(&secured.auth(&["login", "ann", &file("ann")], PASSWORD));
+        secured.auth(&["login", "ann", &file("ann")], PASSWORD).ok();
         for user in ["reader", "writer", "view", "nothing"] {
-            succeeds(&secured.auth(&["token", user, &file(user)], ""));
+            secured.auth(&["token", user, &file(user)], "").ok();
         }
-        succeeds(&secured.auth(&["enable"], ""));
+        secured.auth(&["enable"], "").ok();
         secured
     }
 
     /// Runs `kv auth` as the administrator, with `input` on standard input.
-    fn auth(&self, arguments: &[&str], input: &str) -> Output {
+    fn auth(&self, arguments: &[&str], input: &str) -> Ran {
         let mut command = command(&[&["auth"], arguments].concat());
         command.args(["--addr", &self.cluster.nodes[0].address]);
         let token = self.folder.path().join("ann");
         if token.exists() {
             command.arg("--token-file").arg(token);
         }
-        run_with_input(&mut command, input)
+        command.run_with(input)
     }
 
     fn token(&self, user: &str) -> String {
@@ -86,24 +81,9 @@ impl SecuredCluster {
     }
 }
 
-/// Runs a command with `input` on its standard input.
-fn run_with_input(command: &mut Command, input: &str) -> Output {
-    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = piped.spawn().unwrap();
-    // This fails if the command ends without reading its input.
-    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-    child.wait_with_output().unwrap()
-}
-
-fn succeeds(output: &Output) -> String {
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
 fn ask(node: &NodeProcess, token: &str, method: &str, path: &str, body: &str) -> Answer {
     let bearer = format!("Bearer {token}");
-    let body = Some(body).filter(|body| !body.is_empty()).map(str::as_bytes);
-    call(method, &node.url(path), &[("authorization", &bearer)], body)
+    node.call(method, path, &[("authorization", &bearer)], body.as_bytes())
 }
 
 /// Sends a request and returns the status, without waiting for the end of the response. Some have no end.
@@ -139,7 +119,7 @@ fn status_of(stream: TcpStream) -> u16 {
 fn each_operation_is_allowed_only_for_the_listed_users() {
     let secured = SecuredCluster::new(1);
     let node = &secured.cluster.nodes[0];
-    let document = call("GET", &node.url("/openapi.json"), &[], None).json();
+    let document = node.get("/openapi.json").json();
     let mut table = String::new();
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {

@@ -14,56 +14,44 @@ use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_native::local::Signal;
+use kv_tests::{
+    Cluster, NodeProcess, assert_contains, eventually, send_signal, wait_for_text, wait_until,
+};
 use tungstenite::Message as Frame;
 
-fn put(node: &NodeProcess, key: &str) {
-    let body = format!("{{\"value\":\"of {key}\"}}");
-    node.put(&format!("/items/{key}"), body.as_bytes()).is(200).unwrap();
-}
-
-fn serves(node: &NodeProcess, key: &str) {
-    eventually(&format!("{} serves {key}", node.name), || {
-        let value = node.get(&format!("/items/{key}")).is(200)?.json()["value"].clone();
-        if value == format!("of {key}") { Ok(()) } else { Err(value.to_string()) }
-    });
-}
+use crate::items;
 
 #[test]
 fn invalid_keyspaces_keys_and_values_are_refused() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     for path in ["/v1/nowhere/keys/k", "/v1/nowhere/keys?limit=5"] {
-        let error = node.get(path).is(404).unwrap().json()["error"].to_string();
+        let error = node.get(path).expect(404).json()["error"].to_string();
         assert!(error.contains("nowhere") && error.contains("eventual"), "{error}");
     }
     let long = "k".repeat(1_025);
     for path in [format!("/v1/eventual/keys/{long}"), format!("/items/{long}")] {
-        let error = node.put(&path, b"{\"value\":1}").is(400).unwrap().text();
+        let error = node.put(&path, b"{\"value\":1}").expect(400).text();
         assert!(error.contains("1024") || error.contains("1,024"), "{error}");
-        node.get(&path).is(400).unwrap();
+        node.get(&path).expect(400);
     }
-    node.put(&format!("/items/{}", &long[1..]), b"{\"value\":1}").is(200).unwrap();
-    node.put("/v1/eventual/keys/", b"v").is(400).unwrap();
-    node.get("/v1/eventual/keys/").is(400).unwrap();
+    node.put(&format!("/items/{}", &long[1..]), b"{\"value\":1}").expect(200);
+    node.put("/v1/eventual/keys/", b"v").expect(400);
+    node.get("/v1/eventual/keys/").expect(400);
 
     // The client gets the response even though it has sent the whole body.
     let large = vec![b'x'; (8 << 20) + 1];
-    let error = node.put("/v1/eventual/keys/large", &large).is(413).unwrap().text();
-    assert!(error.contains("value_bytes_max (8388608 bytes)"), "{error}");
-    node.put_patiently("/v1/eventual/keys/large", &large[1..]).is(200).unwrap();
+    node.put("/v1/eventual/keys/large", &large).says(413, "value_bytes_max (8388608 bytes)");
+    node.put_large("/v1/eventual/keys/large", &large[1..]).expect(200);
     assert_eq!(node.get("/v1/eventual/keys/large").body.len(), 8 << 20);
 
-    node.put("/config", b"{\"value_bytes_max\": 10}").is(200).unwrap();
-    node.put("/v1/eventual/keys/k", b"0123456789").is(200).unwrap();
-    node.put("/v1/eventual/keys/k", b"0123456789a").is(413).unwrap();
-    node.put("/items/k", b"{\"value\":\"01234567\"}").is(200).unwrap();
-    let error = node.put("/items/k", b"{\"value\":\"012345678\"}").is(413).unwrap().text();
-    assert!(error.contains("value_bytes_max (10 bytes)"), "{error}");
-    let wrong = call("POST", &node.url("/v1/eventual/keys/k"), &[], Some(b"v")).is(405).unwrap();
-    assert!(wrong.header("allow").contains("PUT"), "{}", wrong.header("allow"));
+    node.put("/config", b"{\"value_bytes_max\": 10}").expect(200);
+    node.put("/v1/eventual/keys/k", b"0123456789").expect(200);
+    node.put("/v1/eventual/keys/k", b"0123456789a").expect(413);
+    node.put("/items/k", b"{\"value\":\"01234567\"}").expect(200);
+    node.put("/items/k", b"{\"value\":\"012345678\"}").says(413, "value_bytes_max (10 bytes)");
+    let wrong = node.call("POST", "/v1/eventual/keys/k", &[], b"v").expect(405);
+    assert_contains(wrong.header("allow"), "PUT");
 }
 
 #[test]
@@ -71,11 +59,10 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
     let mut cluster = Cluster::start_separately(1);
     let folder = cluster.folder.path().to_owned();
     let fails = |node: &mut NodeProcess, code: i32, expected: &[&str]| {
-        let (exit, error) = node.fails_to_start();
-        assert_eq!(exit, Some(code), "{error}");
+        let error = node.fails_to_start().message(code);
         assert!(!error.contains("panicked") && !error.contains("backtrace"), "{error}");
         for text in expected {
-            assert!(error.contains(text), "{text:?} is not in: {error}");
+            assert_contains(&error, text);
         }
     };
     let taken = cluster.nodes[0].address.clone();
@@ -91,7 +78,7 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
     let mut unwritable = NodeProcess::new(&folder.join("file"), "n2", &[]);
     fails(&mut unwritable, 1, &["cannot be used", "choose another with --data"]);
 
-    assert!(cluster.nodes[0].stop("TERM").success());
+    assert!(cluster.nodes[0].stop().success());
     let data = cluster.nodes[0].data.display().to_string();
     fs::rename(&data, folder.join("n9")).unwrap();
     fails(
@@ -105,6 +92,14 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
     fails(&mut at("n2", &["--join", "a:1", "--cluster", "n2@a:1"]), 2, &["cannot be used with"]);
     fails(&mut at("n2", &["--log", "=="]), 2, &["error, warn, info, debug or trace"]);
     fails(&mut at("-n2", &[]), 2, &[]);
+}
+
+fn put(node: &NodeProcess, key: &str) {
+    items::put(node, key, format!("of {key}")).expect(200);
+}
+
+fn serves(node: &NodeProcess, key: &str) {
+    items::serves(node, key, &format!("of {key}"));
 }
 
 /// The contents of all files in a data folder, except for the lock file.
@@ -127,11 +122,11 @@ fn last_log(folder: &Path) -> (std::path::PathBuf, Vec<u8>) {
 
 #[test]
 fn a_node_with_a_damaged_log_keeps_its_files_and_copies_the_data() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     for number in 0..40 {
         put(&cluster.nodes[number % 3], &format!("k{number}"));
     }
-    assert!(cluster.nodes[2].stop("TERM").success());
+    assert!(cluster.nodes[2].stop().success());
     let data = cluster.nodes[2].data.clone();
     let (path, mut bytes) = last_log(&data);
     let middle = bytes.len() / 2;
@@ -163,7 +158,7 @@ fn a_node_with_a_damaged_log_keeps_its_files_and_copies_the_data() {
 
 #[test]
 fn an_incomplete_record_at_the_end_of_the_log_is_removed() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     for number in 0..10 {
         put(&cluster.nodes[0], &format!("k{number}"));
     }
@@ -173,8 +168,7 @@ fn an_incomplete_record_at_the_end_of_the_log_is_removed() {
     bytes.extend([[0; 77], [0x5a; 77]].concat());
     fs::write(&path, &bytes).unwrap();
     cluster.nodes[1].start().wait_healthy();
-    let log = cluster.nodes[1].log();
-    assert!(log.contains("a crash left incomplete"), "{log}");
+    assert_contains(&cluster.nodes[1].log(), "a crash left incomplete");
     serves(&cluster.nodes[1], "k9");
 
     cluster.nodes[1].kill();
@@ -228,7 +222,7 @@ fn is_closed_after(node: &NodeProcess, frames: Vec<Frame>) {
 
 #[test]
 fn invalid_messages_from_a_peer_only_close_its_connection() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     put(&cluster.nodes[0], "foo");
     let node = &cluster.nodes[0];
     let binary = |bytes: Vec<u8>| Frame::Binary(bytes.into());
@@ -262,15 +256,12 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
         serves(node, "foo");
     }
     let line = format!("kv_nonsense_total {count}");
-    eventually("all invalid messages are counted", || {
-        let metrics = node.get("/metrics").is(200)?.text();
-        if metrics.contains(&line) { Ok(()) } else { Err(metrics) }
-    });
+    wait_for_text(&line, || node.fetch("/metrics").text());
     let log = node.log();
     for text in
         ["protocol version 99", "give each node a --name", "it sent a text frame", "another node"]
     {
-        assert!(log.contains(text), "{text:?} is not in: {log}");
+        assert_contains(&log, text);
     }
     assert!(!log.contains("panicked"), "{log}");
 
@@ -285,8 +276,9 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
     let _silent = TcpStream::connect(&node.address).unwrap();
     put(node, "bar");
     serves(&cluster.nodes[1], "bar");
-    assert!(cluster.nodes[0].stop("TERM").success());
-    assert!(cluster.nodes[1].stop("INT").success());
+    assert!(cluster.nodes[0].stop().success());
+    send_signal(cluster.nodes[1].id(), Signal::INT);
+    assert!(cluster.nodes[1].wait_exit().success());
 }
 
 #[test]
@@ -297,8 +289,7 @@ fn ten_thousand_connections_do_not_stop_a_node() {
     const COUNT: usize = 10_000;
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     put(node, "before");
     let open_files = || fs::read_dir(format!("/proc/{}/fd", node.id())).unwrap().count();
     let (bytes, files) = (node.memory(), open_files());
@@ -310,10 +301,7 @@ fn ten_thousand_connections_do_not_stop_a_node() {
         connection.write_all(b"GET /health HTTP/1.1\r\nHost: localhos").unwrap();
     }
     // The connection of the last request above may have been closed, so allow for one less.
-    eventually("all connections are accepted", || match open_files() + 1 {
-        now if files + COUNT <= now => Ok(()),
-        now => Err(format!("{now} files")),
-    });
+    wait_until("all connections are accepted", || open_files() + 1, |&now| files + COUNT <= now);
     put(node, "meanwhile");
     serves(node, "before");
     let grown = node.memory().saturating_sub(bytes);
@@ -325,9 +313,6 @@ fn ten_thousand_connections_do_not_stop_a_node() {
     last.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     drop(open);
-    eventually("all connections are closed", || match open_files() {
-        now if now < files + 100 => Ok(()),
-        now => Err(format!("{now} files")),
-    });
+    wait_until("all connections are closed", open_files, |&now| now < files + 100);
     serves(node, "meanwhile");
 }

@@ -5,11 +5,9 @@ mod containers;
 mod keys;
 mod shards;
 
-use std::io::Write;
 use std::process::Command;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually, free_port, kv};
+use kv_tests::{Cluster, Execute, NodeProcess, free_address, kv_path, wait_until};
 use serde_json::{Value, json};
 
 const VIEW: &str = "/key-value-store-view";
@@ -24,7 +22,7 @@ fn start(nodes: usize, variables: &[(&str, &str)]) -> Cluster {
 /// Starts more nodes, and waits until all see each other.
 fn grow(cluster: &mut Cluster, more: usize, variables: &[(&str, &str)]) {
     let mut view: Vec<String> = cluster.nodes.iter().map(|node| node.address.clone()).collect();
-    view.extend((0..more).map(|_| format!("127.0.0.1:{}", free_port())));
+    view.extend((0..more).map(|_| free_address()));
     for address in &view[cluster.nodes.len()..] {
         let mut node = node(cluster, address, &view.join(","), variables);
         node.start();
@@ -34,7 +32,7 @@ fn grow(cluster: &mut Cluster, more: usize, variables: &[(&str, &str)]) {
 }
 
 fn node(cluster: &Cluster, address: &str, view: &str, variables: &[(&str, &str)]) -> NodeProcess {
-    let mut node = NodeProcess::with_program(kv(), cluster.folder.path(), address, address);
+    let mut node = NodeProcess::with_program(kv_path(), cluster.folder.path(), address, address);
     node.start_through("sh", &["-c", "exec \"$0\" node"]);
     let data = node.data.display().to_string();
     for (name, value) in
@@ -54,10 +52,8 @@ fn wait_for_view(cluster: &Cluster, nodes: &[usize]) {
     let view = addresses(cluster, nodes);
     let answers = [json!(view.join(",")), json!(view)].map(|view| retrieved("View", "view", view));
     for node in nodes {
-        eventually("the view is complete", || {
-            let answer = ask(&cluster.nodes[*node], "GET", VIEW, "");
-            if answers.contains(&answer) { Ok(()) } else { Err(answer.1.to_string()) }
-        });
+        let find = || ask(&cluster.nodes[*node], "GET", VIEW, "");
+        wait_until("the view is complete", find, |answer| answers.contains(answer));
     }
 }
 
@@ -70,14 +66,12 @@ fn curl(method: &str, requests: impl IntoIterator<Item = (String, String)>) -> V
         )
     };
     let config = requests.into_iter().map(options).collect::<Vec<_>>().join("next\n");
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(config.as_bytes()).unwrap();
-    let output = Command::new("curl").arg("--config").arg(file.path()).output().expect("curl runs");
+    let output = Command::new("curl").args(["--config", "-"]).run_with(&config);
     let answer = |line: &str| {
         let (body, status) = line.rsplit_once('\t').unwrap();
         (status.parse().unwrap(), serde_json::from_str(body).unwrap_or_default())
     };
-    String::from_utf8_lossy(&output.stdout).lines().map(answer).collect()
+    output.out.lines().map(answer).collect()
 }
 
 fn ask(node: &NodeProcess, method: &str, path: &str, body: impl ToString) -> (u16, Value) {

@@ -1,23 +1,12 @@
 //! Tests `kv check`: its verdicts, exit codes, and the errors for unusable histories.
 
 use std::fs;
-use std::io::Write;
-use std::process::Stdio;
 
-use kv_tests::process::command;
+use kv_tests::{Execute, Ran, command, kv};
 
-/// Runs `kv check` with a history on standard input. Returns the exit code, the output and the errors.
-fn check(arguments: &[&str], history: &str) -> (Option<i32>, String, String) {
-    let mut all = vec!["check", "-"];
-    all.extend(arguments);
-    let mut kv = command(&all);
-    kv.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut kv = kv.spawn().unwrap();
-    // The command may refuse a history before it has read all of it.
-    let _ = kv.stdin.take().unwrap().write_all(history.as_bytes());
-    let output = kv.wait_with_output().unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+/// Runs `kv check` with a history on standard input.
+fn check(arguments: &[&str], history: &str) -> Ran {
+    command(&["check", "-"]).args(arguments).run_with(history)
 }
 
 /// A line of a history, for the key `k`. `value` is JSON, and `times` are the call and the return.
@@ -43,13 +32,11 @@ fn a_linearizable_history_returns_exit_code_0() {
     ]
     .concat();
     let expected = "7 operations\nlinearizable: holds\n".to_owned();
-    assert_eq!(check(&[], &history), (Some(0), expected.clone(), String::new()));
+    assert_eq!(check(&[], &history).quiet(), expected);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("history.jsonl");
     fs::write(&file, &history).unwrap();
-    let output = command(&["check", file.to_str().unwrap()]).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
-    assert!(output.status.success());
+    assert_eq!(kv(&["check", file.to_str().unwrap()]).ok(), expected);
 }
 
 #[test]
@@ -62,8 +49,7 @@ fn a_wrong_history_returns_exit_code_1_and_a_counterexample() {
         line(2, "write", "\"c\"", (21, 25), "ok"),
     ]
     .concat();
-    let (code, output, errors) = check(&[], &history);
-    assert_eq!(code, Some(11), "{output}{errors}");
+    let Ran { out: output, err: errors, .. } = check(&[], &history).exits(11);
     let lines: Vec<&str> = output.lines().collect();
     assert_eq!(lines[..2], ["5 operations", "linearizable: WRONG at 20 µs"]);
     let named = lines[3..].iter().map(|line| line.split_whitespace().next().unwrap());
@@ -71,21 +57,19 @@ fn a_wrong_history_returns_exit_code_1_and_a_counterexample() {
     assert!(errors.starts_with("kv: linearizability at 20 µs: "), "{errors}");
     assert!(errors.contains("#4 client 2 read \"a\" (16 to 20 µs)"), "{errors}");
     // Client 2 had not seen the newer value, so its session guarantees hold.
-    let (code, output, _) = check(&["--model", "session"], &history);
-    assert_eq!((code, output.as_str()), (Some(0), "5 operations\nsession guarantees: holds\n"));
-    let (code, output, _) = check(&["--model", "all"], &history);
-    assert_eq!(code, Some(11));
-    assert!(output.contains("linearizable: WRONG") && output.contains("session guarantees: holds"));
+    let output = check(&["--model", "session"], &history).ok();
+    assert_eq!(output, "5 operations\nsession guarantees: holds\n");
+    check(&["--model", "all"], &history)
+        .prints(11, "linearizable: WRONG")
+        .prints(11, "session guarantees: holds");
 
     let with_old_value = history + &line(1, "read", "\"a\"", (30, 35), "ok");
-    let (code, _, errors) = check(&["--model", "session"], &with_old_value);
-    assert_eq!(code, Some(11));
+    let errors = check(&["--model", "session"], &with_old_value).exits(11).err;
     let moment = "kv: read your writes at 35 µs: on key \"k\", #3 client 1 wrote";
     assert!(errors.starts_with(moment), "{errors}");
     // A linearizable key never has several values.
-    let (code, _, errors) = check(&[], &line(1, "read", "[\"a\",\"b\"]", (0, 1), "ok"));
-    assert_eq!(code, Some(11));
-    assert!(errors.contains("but a key has only one value"), "{errors}");
+    check(&[], &line(1, "read", "[\"a\",\"b\"]", (0, 1), "ok"))
+        .says(11, "but a key has only one value");
 }
 
 #[test]
@@ -96,11 +80,10 @@ fn an_undecided_history_returns_exit_code_3() {
         line(1, "read", "\"a\"", (6, 9), "ok"),
     ]
     .concat();
-    let (code, output, errors) = check(&["--model", "session"], &twice);
-    assert_eq!(code, Some(3), "{errors}");
+    let Ran { out: output, err: errors, .. } = check(&["--model", "session"], &twice).exits(3);
     assert_eq!(output, "3 operations\nsession guarantees: undecided\n");
     assert!(errors.contains("#3") && errors.contains("write every value once"), "{errors}");
-    assert_eq!(check(&["--model", "linearizable"], &twice).0, Some(0));
+    check(&["--model", "linearizable"], &twice).ok();
 }
 
 #[test]
@@ -131,18 +114,15 @@ fn an_unusable_history_returns_exit_code_2_and_its_line() {
         (r#"{"kind":"read"}"#.to_owned(), "`client` is missing"),
         ("x".repeat((1 << 20) + 1), "longer than 1048576 bytes"),
     ] {
-        let (code, output, errors) = check(&[], &format!("{good}\n{bad}\n"));
-        assert_eq!((code, output.as_str()), (Some(2), ""), "{errors}");
+        let errors = check(&[], &format!("{good}\n{bad}\n")).message(2);
         assert!(errors.starts_with("kv: line 3: ") && errors.contains(named), "{errors}");
     }
-    assert!(check(&[], "\n\n").2.contains("no operation"));
-    let nowhere = command(&["check", "no/such/file"]).output().unwrap();
-    assert_eq!(nowhere.status.code(), Some(2));
+    assert!(check(&[], "\n\n").err.contains("no operation"));
+    kv(&["check", "no/such/file"]).exits(2);
     // Overlapping operations of one client can be linearizable, but have no session guarantees.
     let both = good + &line(1, "read", "\"a\"", (12, 16), "ok");
-    assert_eq!(check(&[], &both).0, Some(0));
-    let (code, _, errors) = check(&["--model", "all"], &both);
-    assert_eq!(code, Some(2));
+    check(&[], &both).ok();
+    let errors = check(&["--model", "all"], &both).exits(2).err;
     assert!(errors.starts_with("kv: line 2: client 1 starts an operation at 12 µs"), "{errors}");
 }
 
@@ -174,8 +154,7 @@ fn errors_about_malicious_histories_are_short_and_escaped() {
         (line(1, "read", "null", (0, 1), "\\u001b[2J"), "not \\u{1b}[2J"),
         (line(1, "read", &format!("{{\"\u{9b}\":[{}1]}}", "1,".repeat(9_999)), (0, 1), "ok"), "…"),
     ] {
-        let (code, output, errors) = check(&[], &bad);
-        assert_eq!((code, output.as_str()), (Some(2), ""), "{errors}");
+        let errors = check(&[], &bad).message(2);
         assert!(errors.starts_with("kv: line 1: ") && errors.contains(named), "{errors}");
         let plain = errors.trim_end().chars().all(|letter| !letter.is_control());
         assert!(plain && errors.len() < 300, "{errors:?}");
@@ -184,14 +163,11 @@ fn errors_about_malicious_histories_are_short_and_escaped() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("history.jsonl");
     fs::write(&file, bytes).unwrap();
-    let output = command(&["check", file.to_str().unwrap()]).output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("invalid JSON: invalid unicode"));
+    kv(&["check", file.to_str().unwrap()]).says(2, "invalid JSON: invalid unicode");
     // Control characters in valid histories are escaped, too.
     let key = line(1, "read", "\"\\u001b[2J\\u009b\"", (0, u64::MAX), "ok")
         .replace("\"k\"", "\"\\u0000\\u001b]0;title\\u0007\"");
-    let (code, output, errors) = check(&["--model", "all"], &key);
-    assert_eq!(code, Some(11), "{errors}");
+    let Ran { out: output, err: errors, .. } = check(&["--model", "all"], &key).exits(11);
     let plain = |text: &str| !text.replace('\n', "").chars().any(char::is_control);
     assert!(plain(&output) && plain(&errors), "{output:?} {errors:?}");
     assert!(errors.contains("\\x00\\x1b]0;title\\x07"), "{errors}");
@@ -200,9 +176,8 @@ fn errors_about_malicious_histories_are_short_and_escaped() {
 #[test]
 fn a_byte_order_mark_at_the_beginning_is_skipped() {
     let good = line(1, "write", "\"a\"", (10, 15), "ok");
-    assert_eq!(check(&[], &format!("\u{feff}{good}")).0, Some(0));
-    let (code, _, errors) = check(&[], &format!("{good}\u{feff}{good}"));
-    assert_eq!(code, Some(2));
+    check(&[], &format!("\u{feff}{good}")).ok();
+    let errors = check(&[], &format!("{good}\u{feff}{good}")).exits(2).err;
     assert!(errors.starts_with("kv: line 2: invalid JSON"), "{errors}");
 }
 
@@ -213,8 +188,7 @@ fn an_operation_without_duration_precedes_longer_ones() {
     let long = line(1, "read", "\"a\"", (5, 10), "ok");
     let short = line(1, "write", "\"a\"", (5, 5), "ok");
     for history in [format!("{long}{short}"), format!("{short}{long}")] {
-        let (code, _, errors) = check(&["--model", "all"], &history);
-        assert_eq!(code, Some(0), "{errors}");
+        check(&["--model", "all"], &history).ok();
     }
 }
 
@@ -225,15 +199,14 @@ fn simultaneous_operations_are_ordered_by_their_lines() {
     let reads = line(2, "read", "\"a\"", (6, 7), "ok") + &line(2, "read", "\"b\"", (8, 9), "ok");
     for (order, code) in [([0, 1], 0), ([1, 0], 11)] {
         let history = order.map(|place| writes[place].clone()).concat() + &reads;
-        assert_eq!(check(&["--model", "session"], &history).0, Some(code));
+        check(&["--model", "session"], &history).exits(code);
     }
 }
 
 #[test]
 fn too_long_histories_are_refused() {
     let lines = line(1, "write", "\"a\"", (0, 5), "failed").repeat(1_000_001);
-    let (code, _, errors) = check(&[], &lines);
-    assert_eq!(code, Some(2));
+    let errors = check(&[], &lines).exits(2).err;
     assert!(errors.starts_with("kv: line 1000001: a history can have at most 1000000"), "{errors}");
 }
 
@@ -272,7 +245,7 @@ fn the_causal_model_follows_dependencies_across_keys_and_clients() {
         ("1f:x=a 2r:x=a", 11, "failed writes have no effect"),
         ("1w:x=a 2w:x=a", 3, "twice"),
     ] {
-        let (found, _, message) = check(&["--model", "causal"], &steps(history));
+        let Ran { code: found, err: message, .. } = check(&["--model", "causal"], &steps(history));
         assert!(found == Some(code) && message.contains(words), "{history}: {found:?} {message}");
     }
 }

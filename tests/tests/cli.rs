@@ -7,7 +7,7 @@ mod relay;
 
 use std::process::Command;
 
-use kv_tests::process::command;
+use kv_tests::{Execute, command};
 use serde_json::Value;
 
 /// An address at which nothing listens.
@@ -15,15 +15,15 @@ const NOBODY: &str = "127.0.0.1:1";
 
 /// What a command printed with `--json`.
 #[derive(Debug)]
-struct Ran {
+struct JsonRun {
     code: Option<i32>,
     results: Vec<Value>,
     messages: Vec<Value>,
 }
 
 /// Runs `kv --json` with these addresses, and with the words of `line` as its arguments.
-fn kv(addresses: &str, line: &str) -> Ran {
-    Ran::of(&mut json_command(addresses, line))
+fn kv(addresses: &str, line: &str) -> JsonRun {
+    JsonRun::of(&mut json_command(addresses, line))
 }
 
 fn json_command(addresses: &str, line: &str) -> Command {
@@ -32,19 +32,15 @@ fn json_command(addresses: &str, line: &str) -> Command {
     command
 }
 
-impl Ran {
+impl JsonRun {
     /// Runs a command, and checks that it prints nothing but JSON objects, one per line.
     fn of(command: &mut Command) -> Self {
-        let output = command.output().unwrap();
-        let objects = |bytes: Vec<u8>| {
+        let output = command.run();
+        let objects = |text: String| {
             let object = |line: &str| Value::Object(serde_json::from_str(line).expect(line));
-            String::from_utf8(bytes).unwrap().lines().map(object).collect()
+            text.lines().map(object).collect()
         };
-        Self {
-            code: output.status.code(),
-            results: objects(output.stdout),
-            messages: objects(output.stderr),
-        }
+        Self { code: output.code, results: objects(output.out), messages: objects(output.err) }
     }
 
     /// The only result of a command that must succeed.

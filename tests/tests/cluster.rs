@@ -1,30 +1,21 @@
 //! Clusters of real nodes: how they start, grow, and survive the failure of a node.
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_native::local::cluster_list;
+use kv_tests::{Cluster, NodeProcess, addresses_of, eventually};
 use serde_json::json;
 
-fn put(node: &NodeProcess, key: &str, value: &str) -> Result<(), String> {
-    let body = json!({ "value": value }).to_string();
-    node.put(&format!("/items/{key}"), body.as_bytes()).is(200).map(drop)
-}
+use crate::items::{put, serves};
 
 fn get(node: &NodeProcess, key: &str) -> Result<String, String> {
     let answer = node.get(&format!("/items/{key}")).is(200)?;
     Ok(answer.json()["value"].as_str().unwrap_or_default().to_owned())
 }
 
-/// Waits until a node serves the value.
-fn serves(node: &NodeProcess, key: &str, value: &str) {
-    eventually(&format!("{} serves {key}={value}", node.name), || match get(node, key)? {
-        found if found == value => Ok(()),
-        other => Err(format!("it serves {other:?}")),
-    });
-}
-
 fn check_failure_of_each_node(order: [usize; 3]) {
-    let mut cluster = Cluster::start(&order);
-    put(&cluster.nodes[order[0]], "foo", "bar").unwrap();
+    let mut cluster = Cluster::listed(3, str::to_owned);
+    order.iter().for_each(|&index| _ = cluster.nodes[index].start());
+    cluster.wait_settled(3);
+    put(&cluster.nodes[order[0]], "foo", "bar").expect(200);
     for node in &cluster.nodes {
         assert_eq!(get(node, "foo").as_deref(), Ok("bar"), "{}", node.name);
     }
@@ -35,7 +26,9 @@ fn check_failure_of_each_node(order: [usize; 3]) {
         for &index in &alive {
             let node = &cluster.nodes[index];
             serves(node, "foo", "bar");
-            eventually(&format!("{} accepts writes", node.name), || put(node, "now", &value));
+            eventually(&format!("{} accepts writes", node.name), || {
+                put(node, "now", &*value).is(200)
+            });
         }
         for &index in &alive {
             serves(&cluster.nodes[index], "now", &value);
@@ -64,12 +57,12 @@ fn a_cluster_started_in_reverse_order_survives_each_failure() {
 fn nodes_that_join_get_the_existing_data() {
     let mut cluster = Cluster::start_separately(1);
     for number in 0..50 {
-        put(&cluster.nodes[0], &format!("k{number}"), "before").unwrap();
+        put(&cluster.nodes[0], &format!("k{number}"), "before").expect(200);
     }
     for members in 2..=3 {
         cluster.join();
         cluster.wait_settled(members);
-        put(&cluster.nodes[members - 1], "last", &members.to_string()).unwrap();
+        put(&cluster.nodes[members - 1], "last", members.to_string()).expect(200);
     }
     for node in &cluster.nodes {
         for number in 0..50 {
@@ -86,10 +79,10 @@ fn nodes_that_join_get_the_existing_data() {
 #[test]
 fn joining_two_single_nodes_keeps_the_data_of_both() {
     let mut cluster = Cluster::start_separately(2);
-    put(&cluster.nodes[0], "left", "from n1").unwrap();
-    put(&cluster.nodes[1], "right", "from n2").unwrap();
-    let body = json!({ "peer_url": cluster.nodes[1].url("") }).to_string();
-    cluster.nodes[0].post("/peers", body.as_bytes()).is(200).unwrap();
+    put(&cluster.nodes[0], "left", "from n1").expect(200);
+    put(&cluster.nodes[1], "right", "from n2").expect(200);
+    let body = json!({ "peer_url": cluster.nodes[1].url("") });
+    cluster.nodes[0].post_json("/peers", &body).expect(200);
     cluster.wait_settled(2);
     for node in &cluster.nodes {
         serves(node, "left", "from n1");
@@ -100,53 +93,33 @@ fn joining_two_single_nodes_keeps_the_data_of_both() {
 #[test]
 fn listed_nodes_of_another_cluster_are_reported() {
     let mut cluster = Cluster::start_separately(2);
-    let listed: Vec<String> =
-        cluster.nodes.iter().map(|node| format!("{}@{}", node.name, node.address)).collect();
+    let listed = cluster_list(&addresses_of(&cluster.nodes));
     for node in &mut cluster.nodes {
-        put(node, &node.name, "its own").unwrap();
-        node.stop("TERM");
+        put(node, &node.name, "its own").expect(200);
+        node.stop();
+        node.add_arguments(&["--cluster", &listed]);
     }
-    let (folder, listed) = (cluster.folder.path(), listed.join(","));
-    let again = |node: &NodeProcess| {
-        NodeProcess::at(folder, &node.name, &node.address, &["--cluster", &listed])
-    };
-    let mut nodes: Vec<NodeProcess> = cluster.nodes.iter().map(again).collect();
-    for node in &mut nodes {
-        node.start();
-    }
+    cluster.start_all();
     for (node, other) in [(0, 1), (1, 0)] {
-        let (node, other) = (&nodes[node], &nodes[other]);
-        let message = format!("the node at {} belongs to another cluster", other.address);
-        eventually(&format!("{} reports {}", node.name, other.name), || {
-            let log = node.log();
-            let reported = log.contains(&message) && log.contains("with an empty data folder");
-            if reported { Ok(()) } else { Err(node.log_tail()) }
-        });
+        let (node, other) = (&cluster.nodes[node], &cluster.nodes[other]);
+        node.wait_for_log(&format!("the node at {} belongs to another cluster", other.address));
+        node.wait_for_log("with an empty data folder");
         serves(node, &node.name, "its own");
-        assert_eq!(node.get("/v1/status").is(200).unwrap().json()["cluster"]["members"], 1);
+        assert_eq!(node.get("/v1/status").expect(200).json()["cluster"]["members"], 1);
     }
 }
 
 #[test]
 fn a_dead_member_can_be_removed_by_force() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    put(&cluster.nodes[0], "foo", "bar").unwrap();
+    let mut cluster = Cluster::start(3);
+    put(&cluster.nodes[0], "foo", "bar").expect(200);
     cluster.nodes[2].kill();
-    cluster.nodes[0].delete("/v1/members/n3?force=1").is(200).unwrap();
+    cluster.nodes[0].delete("/v1/members/n3?force=1").expect(200);
     cluster.wait_settled(2);
     serves(&cluster.nodes[1], "foo", "bar");
     let ring = cluster.nodes[1].get("/v1/ring").json().to_string();
     assert!(ring.contains("n1") && !ring.contains("n3"), "{ring}");
-    let message = cluster.nodes[0].delete("/v1/members/n3").is(404).unwrap().text();
-    assert!(message.contains("no member"), "{message}");
-}
-
-/// Runs `kv members` with these arguments, and returns what it prints.
-fn members(node: &NodeProcess, arguments: &[&str]) -> String {
-    let asked = ["members", "--addr", node.address.as_str()];
-    let output = command(&[&asked[..], arguments].concat()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    cluster.nodes[0].delete("/v1/members/n3").says(404, "no member");
 }
 
 /// The words in the row of a table that begins with this name.
@@ -157,36 +130,38 @@ fn row(table: &str, name: &str) -> String {
 
 #[test]
 fn a_dry_run_shows_what_would_be_copied_and_changes_nothing() {
-    let cluster = Cluster::start_with(&[0, 1], &["--zone", "rack-1", "--weight", "2"]);
+    let cluster = Cluster::start_with(2, &["--zone", "rack-1", "--weight", "2"]);
     let node = &cluster.nodes[0];
     for number in 0..100 {
-        put(node, &format!("k{number}"), "v").unwrap();
+        put(node, &format!("k{number}"), "v").expect(200);
     }
-    let epoch = || node.get("/v1/status").is(200).unwrap().json()["cluster"]["epoch"].clone();
+    let epoch = || node.status().cluster.unwrap().epoch;
     let before = epoch();
 
     // The node counts its keys in the background.
+    node.configure(&json!({ "anti_entropy_interval_ms": 200 }));
     eventually("the preview includes all keys", || {
-        let preview = members(node, &["add", "127.0.0.1:1", "--dry-run", "--zone", "rack-2"]);
+        let preview =
+            node.kv(&["members", "add", "127.0.0.1:1", "--dry-run", "--zone", "rack-2"]).ok();
         match row(&preview, "(new node)").as_str() {
             "(new node) 0 of 64 64 of 64 64 partitions, about 100 keys" => Ok(()),
             _ => Err(preview),
         }
     });
-    let preview = members(node, &["remove", "n2", "--dry-run"]);
+    let preview = node.kv(&["members", "remove", "n2", "--dry-run"]).ok();
     assert_eq!(row(&preview, "n1"), "n1 64 of 64 64 of 64 nothing");
     assert_eq!(row(&preview, "n2"), "n2 64 of 64 0 of 64 nothing");
 
     assert_eq!(epoch(), before);
-    let list = members(node, &[]);
+    let list = node.kv(&["members"]).ok();
     assert!(row(&list, "n2").ends_with("2 rack-1"), "{list}");
     assert!(list.contains("there are fewer zones than replicas"), "{list}");
 }
 
 #[test]
 fn a_cluster_can_replace_the_node_that_founded_it() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    put(&cluster.nodes[0], "foo", "bar").unwrap();
+    let mut cluster = Cluster::start(3);
+    put(&cluster.nodes[0], "foo", "bar").expect(200);
     cluster.nodes[0].kill();
     let survivor = &cluster.nodes[1];
     eventually("the others elect a leader and remove the dead node", || {
@@ -199,7 +174,7 @@ fn a_cluster_can_replace_the_node_that_founded_it() {
     cluster.nodes.push(fourth);
     cluster.wait_settled(3);
     serves(&cluster.nodes[3], "foo", "bar");
-    let status = cluster.nodes[3].get("/v1/status").is(200).unwrap().json();
+    let status = cluster.nodes[3].get("/v1/status").expect(200).json();
     let group = &status["groups"][0];
     assert!(["n2", "n3", "n4"].iter().any(|name| group["leader"] == *name), "{group}");
 }

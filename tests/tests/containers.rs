@@ -6,8 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, eventually, free_port};
+use kv_tests::{Execute, NodeProcess, call, cargo, command, eventually, free_port, kv};
 use saphyr::{LoadableYamlNode, Yaml};
 
 use crate::play::{Play, with_embedded_page};
@@ -85,8 +84,7 @@ fn copied(stage: &Stage) -> Vec<&str> {
 }
 
 fn help(subcommand: &str) -> String {
-    let output = command(&[subcommand, "--help"]).output().unwrap();
-    String::from_utf8(output.stdout).unwrap()
+    kv(&[subcommand, "--help"]).ok()
 }
 
 /// A service of compose.yaml.
@@ -183,16 +181,11 @@ fn the_image_is_built_from_existing_files() {
     // Cargo accepts the workspace as it is copied into the image.
     let folder = tempfile::tempdir().unwrap();
     for source in copied.iter().filter(|source| **source != "web") {
-        let mut copy = Command::new("cp");
-        copy.arg("-R").arg(root().join(source)).arg(folder.path().join(source));
-        assert!(copy.status().unwrap().success(), "{source}");
+        let (from, to) = (root().join(source), folder.path().join(source));
+        Command::new("cp").arg("-R").args([from, to]).run().ok();
     }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut metadata = Command::new(cargo);
-    metadata.current_dir(folder.path());
-    metadata.args(["metadata", "--no-deps", "--locked", "--offline", "--format-version", "1"]);
-    let output = metadata.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let mut metadata = cargo("metadata --no-deps --locked --offline --format-version 1");
+    metadata.current_dir(&folder).run().ok();
     let version = workspace.lines().find_map(|line| line.strip_prefix("rust-version = ")).unwrap();
     let image = format!("rust:{}-", version.trim_matches('"'));
     assert!(all(build, "FROM")[0].starts_with(&image), "the image must use Rust {version}");
@@ -232,11 +225,7 @@ fn the_image_runs_a_node_as_an_unprivileged_user() {
     // By default, a client uses port 7101 of the same machine.
     let check = exec_form(all(run, "HEALTHCHECK")[0]);
     assert_eq!((check[0].as_str(), port), ("kv", "7101"));
-    let help_of_check = command(&[&check[1..], &["--help".to_owned()]].concat()).output().unwrap();
-    assert!(
-        help_of_check.status.success()
-            && String::from_utf8_lossy(&help_of_check.stdout).contains(port)
-    );
+    command(&check[1..]).arg("--help").run().prints(0, port);
 }
 
 #[test]
@@ -249,11 +238,10 @@ fn play_is_reachable_from_outside_with_the_variables_of_the_image() {
     let play = Play::spawn(with_embedded_page().envs(image)).running();
     // A published port does not lead to 127.0.0.1. Only Linux has further loopback addresses.
     let host = if cfg!(target_os = "linux") { "127.0.0.2" } else { "127.0.0.1" };
-    call("GET", &format!("http://{host}:{}/", play.page), &[], None).is(200).unwrap();
+    call("GET", &format!("http://{host}:{}/", play.page), &[], None).expect(200);
     for port in play.nodes..play.nodes + 3 {
         call("PUT", &format!("http://{host}:{port}/items/a"), &[], Some(br#"{"value":1}"#))
-            .is(200)
-            .unwrap();
+            .expect(200);
     }
 }
 
@@ -308,7 +296,7 @@ fn the_commands_of_the_services_start_one_cluster() {
     let secret_file = folder.path().join("secret").display().to_string();
     // Compose runs this command before every start.
     for _ in 0..2 {
-        assert!(command(&[&secret[1], &secret_file]).status().unwrap().success());
+        kv(&[&secret[1], &secret_file]).ok();
     }
     // Replace the addresses of containers with addresses of this machine.
     let ports: Vec<u16> = services.iter().map(|_| free_port()).collect();

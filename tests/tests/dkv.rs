@@ -5,11 +5,11 @@ mod client;
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use client::{Client, framed};
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, eventually, free_ports, kv, python};
+use kv_tests::{
+    Answer, Execute, NodeProcess, call, eventually, free_ports, kv_path, python, wait_for,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tonic::Code;
@@ -33,7 +33,7 @@ struct Node {
 /// Creates a link to `kv` with the name `dkv`.
 fn link_program(folder: &Path) -> PathBuf {
     let program = folder.join("dkv");
-    symlink(kv(), &program).unwrap();
+    symlink(kv_path(), &program).unwrap();
     program
 }
 
@@ -116,9 +116,7 @@ fn the_maximum_size_of_values_is_a_setting() {
     let dkv = Dkv::start();
     let node = &dkv.nodes[0];
     for limit in [10_usize, 32 << 20] {
-        let change = json!({ "value_bytes_max": limit, "request_timeout_ms": 60_000 }).to_string();
-        let settings = node.process.url("/v1/settings");
-        call("PATCH", &settings, &[], Some(change.as_bytes())).is(200).unwrap();
+        node.process.configure(&json!({ "value_bytes_max": limit, "request_timeout_ms": 60_000 }));
         node.grpc.put(b"k", &vec![b'x'; limit]).unwrap();
         let refusal = node.grpc.put(b"k", &vec![b'x'; limit + 1]).unwrap_err();
         assert!(refusal.message().contains("value_bytes_max"), "{refusal}");
@@ -140,14 +138,14 @@ fn all_nodes_read_each_value_over_grpc_and_rest() {
                 base64.replace('/', "%2F"),
                 base64.replace('+', "-").replace('/', "_"),
             ] {
-                let answer = reader.rest("GET", &format!("/v0/kv/key/{path}")).is(200).unwrap();
+                let answer = reader.rest("GET", &format!("/v0/kv/key/{path}")).expect(200);
                 assert_eq!(answer.text(), body, "{path}");
                 assert_eq!(answer.header("content-type"), "application/json");
             }
         }
     }
     for writer in &dkv.nodes {
-        let written = writer.post(r#"{"key":"Zm9v","value":"YmFy"}"#).is(200).unwrap();
+        let written = writer.post(r#"{"key":"Zm9v","value":"YmFy"}"#).expect(200);
         assert_eq!(written.text(), r#"{"message":"success"}"#);
         assert_eq!(dkv.nodes[0].grpc.get(b"foo").unwrap(), b"bar");
         // Every node sees the new value immediately.
@@ -177,8 +175,8 @@ fn large_values_are_stored() {
     for node in &dkv.nodes {
         assert!(node.grpc.get(b"large").unwrap() == value, "the value differs");
     }
-    let read = dkv.nodes[1].rest("GET", "/v0/kv/key/bGFyZ2U").is(200).unwrap();
-    dkv.nodes[2].post(&read.text()).is(200).unwrap();
+    let read = dkv.nodes[1].rest("GET", "/v0/kv/key/bGFyZ2U").expect(200);
+    dkv.nodes[2].post(&read.text()).expect(200);
     assert!(dkv.nodes[1].grpc.get(b"large").unwrap() == value, "the value differs");
 }
 
@@ -186,12 +184,10 @@ fn large_values_are_stored() {
 fn errors_have_the_same_code_over_grpc_and_rest() {
     let dkv = Dkv::start();
     let change = br#"{"value_bytes_max": 1000}"#;
-    dkv.nodes[0].process.put("/config", change).is(200).unwrap();
+    dkv.nodes[0].process.put("/config", change).expect(200);
     for node in &dkv.nodes {
-        eventually("the setting reaches every node", || {
-            let config = node.process.get("/config").json();
-            if config["value_bytes_max"] == 1_000 { Ok(()) } else { Err(config.to_string()) }
-        });
+        let limit = || node.process.get("/config").json()["value_bytes_max"].take();
+        wait_for("the setting reaches every node", 1_000, limit);
         assert_eq!(code(node.grpc.get(b"absent")), Code::NotFound);
         check_error(&node.rest("GET", "/v0/kv/key/YWJzZW50"), 404, 5);
         assert_eq!(code(node.grpc.get(b"")), Code::InvalidArgument);
@@ -328,7 +324,7 @@ fn the_status_contains_the_leader_and_the_followers() {
             shown(leader),
             followers.join(",")
         );
-        assert_eq!(node.rest("GET", "/v0/cluster/status").is(200).unwrap().text(), expected);
+        assert_eq!(node.rest("GET", "/v0/cluster/status").expect(200).text(), expected);
         let status = node.grpc.status().unwrap();
         let cluster = status.cluster.unwrap();
         assert_eq!(status.node_id, NAMES[at]);
@@ -388,7 +384,7 @@ fn requests_succeed_with_two_of_three_nodes_but_not_with_one() {
     check_error(&alone.rest("GET", "/v0/kv/key/YmVmb3Jl"), 503, 14);
     // The node itself is healthy.
     assert_eq!(alone.grpc.health("").unwrap(), ServingStatus::Serving);
-    alone.rest("GET", "/v0/cluster/status").is(200).unwrap();
+    alone.rest("GET", "/v0/cluster/status").expect(200);
 
     dkv.nodes[other].process.start();
     dkv.nodes[leader].process.start();
@@ -426,9 +422,7 @@ fn invalid_variables_stop_the_start() {
         node.set("DKV_CLUSTER", &cluster);
         node.set("DKV_DB_PATH", &data.display().to_string());
         node.set(variable, &value);
-        let (code, error) = node.fails_to_start();
-        assert_eq!(code, Some(2), "{variable}={value}: {error}");
-        assert!(error.contains(expected), "{variable}={value}: {error}");
+        node.fails_to_start().says(2, expected);
     }
     assert!(!data.exists());
 }
@@ -440,16 +434,10 @@ fn an_independent_grpc_client_works() {
     let workspace = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     let stubs = dkv.folder.path().join("stubs");
     std::fs::create_dir(&stubs).unwrap();
-    let mut client = Command::new(python());
+    let mut client = python();
     client.arg(workspace.join("tests/python/grpc_client.py"));
     client.arg(workspace.join("kv-native/proto")).arg(&stubs);
     client.args(dkv.nodes.iter().map(|node| &node.process.address));
-    let output = client.output().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{error}");
-    assert_eq!(
-        String::from_utf8_lossy(&output.stdout),
-        "put get status health reflection\n".repeat(3)
-    );
+    assert_eq!(client.run().ok(), "put get status health reflection\n".repeat(3));
     assert_eq!(dkv.nodes[2].grpc.get(b"from Python at b").unwrap(), b"\x00b\xff");
 }

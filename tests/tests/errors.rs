@@ -1,8 +1,6 @@
 //! The codes of errors, wherever in a node they arise, and the format of each dialect.
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Answer, Cluster, NodeProcess, eventually};
 use serde_json::json;
 
 /// Method and path, a header, a body, and the code of the error.
@@ -39,8 +37,7 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
 
 #[test]
 fn no_change_goes_ahead_with_an_unknown_option() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     let mut refused = 0;
     for (path, operations) in node.get("/openapi.json").json()["paths"].as_object().unwrap() {
         let is_change = |method: &&String| path.starts_with("/v1/") && *method != "get";
@@ -56,8 +53,7 @@ fn no_change_goes_ahead_with_an_unknown_option() {
 
 #[test]
 fn refusals_have_codes_and_data() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     eventually("the node serves", || node.put("/v1/strong/keys/k", b"v").is(200));
     for (request, header, body, code) in REFUSED {
         let answer = send(node, request, header, body);
@@ -70,8 +66,8 @@ fn refusals_have_codes_and_data() {
     for request in ["POST /v1/strong/batch", "POST /v1/eventual/batch"] {
         assert_eq!(send(node, request, "", &batch.to_string()).json()["operation"], 2, "{request}");
     }
-    send(node, "PATCH /v1/settings", "", r#"{"value_bytes_max":2048}"#).is(200).unwrap();
-    let error = node.put("/v1/strong/keys/k", &[0; 2_049]).is(413).unwrap().json();
+    send(node, "PATCH /v1/settings", "", r#"{"value_bytes_max":2048}"#).expect(200);
+    let error = node.put("/v1/strong/keys/k", &[0; 2_049]).expect(413).json();
     assert_eq!((&error["code"], &error["limit"]), (&json!("value_too_large"), &json!(2_048)));
 }
 
@@ -85,8 +81,7 @@ fn a_refusal_before_the_handler_has_the_format_of_its_dialect() {
         ("PUT /key-value-store/k", &["error", "message"]),
         ("POST /v0/kv", &["code", "details", "message"]),
     ] {
-        let answer =
-            send(&cluster.nodes[0], request, "content-encoding: gzip", "{}").is(415).unwrap();
+        let answer = send(&cluster.nodes[0], request, "content-encoding: gzip", "{}").expect(415);
         assert_eq!(answer.header("accept-encoding"), "identity", "{request}");
         let mut found: Vec<String> = answer.json().as_object().unwrap().keys().cloned().collect();
         found.sort();
@@ -96,6 +91,5 @@ fn a_refusal_before_the_handler_has_the_format_of_its_dialect() {
 
 fn send(node: &NodeProcess, request: &str, header: &str, body: &str) -> Answer {
     let (method, path) = request.split_once(' ').unwrap();
-    let body = (!body.is_empty()).then_some(body.as_bytes());
-    call(method, &node.url(path), header.split_once(": ").as_slice(), body)
+    node.call(method, path, header.split_once(": ").as_slice(), body.as_bytes())
 }

@@ -6,14 +6,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::thread;
 
-use kv_tests::cluster::Cluster;
 use kv_tests::etcd::{Etcd, run_library};
-use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
+use kv_tests::{Cluster, NodeProcess, TIMEOUT, eventually, wait_for};
 use serde_json::{Value, json};
 
 /// Starts a cluster, and waits until every node answers a read.
 fn cluster(nodes: usize, arguments: &[&str]) -> Cluster {
-    let cluster = Cluster::start_with(&Vec::from_iter(0..nodes), arguments);
+    let cluster = Cluster::start_with(nodes, arguments);
     cluster.nodes.iter().for_each(serves);
     cluster
 }
@@ -72,10 +71,8 @@ fn pages_show_one_revision_and_count_all_keys_that_follow() {
 fn a_watch_continues_from_the_history_after_all_nodes_were_killed() {
     let mut cluster = cluster(3, &[]);
     let [first, second] = ["1", "2"].map(|value| put(Etcd::at(&cluster.nodes[0]), "a", value));
-    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
-    for node in &mut cluster.nodes {
-        node.start();
-    }
+    cluster.kill_all();
+    cluster.start_all();
     serves(&cluster.nodes[1]);
     let etcd = Etcd::at(&cluster.nodes[1]);
     let watch = |since| {
@@ -202,7 +199,5 @@ fn the_leader_can_be_moved_and_all_members_have_the_same_hash() {
     let target =
         members.as_array().unwrap().iter().map(|it| &it["ID"]).find(|id| **id != leader()).unwrap();
     all[1].call("maintenance/transfer-leadership", json!({ "targetID": target })).unwrap();
-    eventually("the target leads", || {
-        if leader() == *target { Ok(()) } else { Err(leader().to_string()) }
-    });
+    wait_for("the target leads", target.clone(), leader);
 }

@@ -19,14 +19,13 @@ use std::path::Path;
 use std::thread;
 use std::time::Instant;
 
+use kv_core::model::status::PeerStatus;
 use kv_core::rng::Rng;
-use kv_tests::cluster::Cluster;
 use kv_tests::eventual_load::Load;
 use kv_tests::history::Outcome;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, kv};
+use kv_tests::{Cluster, addresses_of, kv, kv_path};
 use network::{Network, wait_for_peers};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The number of writes that clients must get acknowledged during each fault, and after it.
 const ENOUGH_WRITES: u64 = 20;
@@ -40,7 +39,7 @@ fn all_copies_are_repaired_after_every_kind_of_fault() {
     let number = |name: &str| std::env::var(name).map(|value| value.parse::<u64>().unwrap()).ok();
     let (first, count) = (number("SEED").unwrap_or(1), number("SEEDS").unwrap_or(1));
     // This may have to build the program, which is impossible in a namespace without a network.
-    kv();
+    kv_path();
     let mut report = String::from(
         "In each cluster, a node was killed, one was paused, one lost its data folder, one was cut off from others, and one was replaced, in random order.\n\n",
     );
@@ -58,11 +57,11 @@ fn all_copies_are_repaired_after_every_kind_of_fault() {
 fn links_can_be_cut_without_namespaces() {
     let network = Network::with_proxies(3);
     let cluster = network.start_cluster(3);
-    let has_all_links = |_: &str, peer: &Value| peer["linked"] == true;
+    let has_all_links = |_: &str, peer: &PeerStatus| peer.linked;
     wait_for_peers(&cluster.nodes, "has all links", has_all_links);
     network.cut("n1", "n2");
     wait_for_peers(&cluster.nodes, "has lost only the link that is cut", |node, peer| {
-        peer["linked"] == (node == "n3" || peer["name"] == "n3")
+        peer.linked == (node == "n3" || peer.name == "n3")
     });
     network.reconnect("n1", "n2");
     wait_for_peers(&cluster.nodes, "has all links again", has_all_links);
@@ -104,10 +103,6 @@ fn note(text: &str) {
     println!("{text}");
 }
 
-fn addresses(nodes: &[NodeProcess]) -> Vec<String> {
-    nodes.iter().map(|node| node.address.clone()).collect()
-}
-
 /// A cluster under load, and the random choices of what happens to it.
 struct Attack {
     rng: Rng,
@@ -123,15 +118,13 @@ impl Attack {
         // One machine is spare until it replaces another one.
         let network = Network::new(count + 1);
         let cluster = network.start_cluster(count);
-        let settings = json!({
+        cluster.configure(&json!({
             "anti_entropy_interval_ms": copies::COMPARISON_INTERVAL_MS,
             "gossip_interval_ms": 100,
             "gossip_allowed_ms": 1_500,
             "request_timeout_ms": 1_000,
-        });
-        let url = cluster.nodes[0].url("/v1/settings");
-        call("PATCH", &url, &[], Some(settings.to_string().as_bytes())).is(200).unwrap();
-        let load = Load::start(addresses(&cluster.nodes), seed);
+        }));
+        let load = Load::start(addresses_of(&cluster.nodes), seed);
         let attack = Self { rng, load, cluster, network };
         attack.write("at first");
         attack
@@ -152,7 +145,7 @@ impl Attack {
         self.cluster.nodes[at].pause();
         let others = self.cluster.nodes.iter().filter(|node| node.name != name);
         wait_for_peers(others, &format!("suspects {name}"), |_, peer| {
-            peer["name"] != name || peer["alive"] == false
+            peer.name != name || !peer.alive
         });
         self.write("without the paused node");
         self.cluster.nodes[at].resume();
@@ -180,9 +173,9 @@ impl Attack {
         others.iter().for_each(|other| self.network.cut(&name, other));
         wait_for_peers(&self.cluster.nodes, "has given up the links that are cut", |node, peer| {
             let is_cut = others.iter().any(|other| {
-                (node == name && peer["name"] == *other) || (node == other && peer["name"] == name)
+                (node == name && peer.name == *other) || (node == other && peer.name == name)
             });
-            !is_cut || peer["linked"] == false
+            !is_cut || !peer.linked
         });
         self.write("while links are cut");
         others.iter().for_each(|other| self.network.reconnect(&name, other));
@@ -199,12 +192,11 @@ impl Attack {
         let mut node = new.node(self.cluster.folder.path(), &join);
         node.start().wait_healthy();
         self.cluster.nodes.push(node);
-        self.load.use_addresses(addresses(&self.cluster.nodes));
+        self.load.use_addresses(addresses_of(&self.cluster.nodes));
         let address = &self.cluster.nodes[member].address;
-        let remove = command(&["members", "remove", &name, "--addr", address]).output().unwrap();
-        assert!(remove.status.success(), "{}", String::from_utf8_lossy(&remove.stderr));
+        kv(&["members", "remove", &name, "--addr", address]).ok();
         let mut removed = self.cluster.nodes.remove(old);
-        self.load.use_addresses(addresses(&self.cluster.nodes));
+        self.load.use_addresses(addresses_of(&self.cluster.nodes));
         removed.kill();
     }
 
@@ -213,7 +205,7 @@ impl Attack {
     fn recover(&mut self) {
         self.cluster.wait_settled(self.cluster.nodes.len());
         wait_for_peers(&self.cluster.nodes, "hears from all others", |_, peer| {
-            peer["linked"] == true && peer["alive"] == true
+            peer.linked && peer.alive
         });
         self.write("after the fault");
         self.load.replace_keys();

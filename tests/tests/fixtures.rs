@@ -5,9 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::{Answer, Cluster, NodeProcess, call, eventually, new_secret};
 use serde_json::json;
 
 /// Fifty years.
@@ -34,26 +32,22 @@ fn the_folders_and_backups_of_all_stable_releases_open() {
         copy(&release.join("data"), &opened.data);
         check(opened.start().wait_healthy());
         let backup = release.join("backup");
-        check(
-            with_secret(folder.path(), "restored")
-                .add_arguments(&["--restore", backup.to_str().unwrap()])
-                .start()
-                .wait_healthy(),
-        );
+        let mut restored = with_secret(folder.path(), "restored");
+        restored.add_arguments(&["--restore", backup.to_str().unwrap()]);
+        check(restored.start().wait_healthy());
     }
 }
 
 #[test]
 fn a_folder_from_before_the_stable_formats_is_refused_and_its_backup_imported() {
-    let (cluster, release) = (Cluster::start(&[0]), fixtures().join(UNSTABLE));
+    let (cluster, release) = (Cluster::start(1), fixtures().join(UNSTABLE));
     let folder = tempfile::tempdir().unwrap();
-    let mut old = NodeProcess::new(folder.path(), "n1", &[]);
+    let old = NodeProcess::new(folder.path(), "n1", &[]);
     copy(&release.join("data"), &old.data);
-    let (code, message) = old.fails_to_start();
-    assert!(code == Some(1) && message.contains("kv backup and kv restore"), "{message}");
+    old.fails_to_start().says(1, "kv backup and kv restore");
 
     let node = &cluster.nodes[0];
-    run(node, &["restore", release.join("backup").to_str().unwrap()]);
+    node.kv(&["restore", release.join("backup").to_str().unwrap()]).ok();
     for keyspace in ["eventual", "causal", "strong"] {
         assert_eq!(node.get(&format!("/v1/{keyspace}/keys/city")).text(), "Lisbon");
     }
@@ -66,52 +60,38 @@ fn write_fixture(fixture: &Path) {
     node.start().wait_healthy();
     for keyspace in ["eventual", "causal", "strong"] {
         for (key, value) in [("city", "Porto"), ("city", "Lisbon"), ("gone", "v")] {
-            eventually("a write succeeds", || {
-                node.put(&format!("/v1/{keyspace}/keys/{key}"), value.as_bytes()).is(200)
-            });
+            node.store(&format!("/v1/{keyspace}/keys/{key}"), value.as_bytes());
         }
-        node.delete(&format!("/v1/{keyspace}/keys/gone")).is(200).unwrap();
+        node.delete(&format!("/v1/{keyspace}/keys/gone")).expect(200);
     }
-    node.post("/v1/strong/sessions", b"").is(200).unwrap();
-    run(&node, &["compact"]);
+    node.post("/v1/strong/sessions", b"").expect(200);
+    node.kv(&["compact"]).ok();
     let empty = node.get("/v1/eventual/keys/cart").header("kv-context").to_owned();
     for value in ["milk", "salt"] {
         let url = node.url(&format!("/v1/eventual/keys/cart?ttl_ms={TTL_MS}"));
-        call("PUT", &url, &[("KV-Context", &empty)], Some(value.as_bytes())).is(200).unwrap();
+        call("PUT", &url, &[("KV-Context", &empty)], Some(value.as_bytes())).expect(200);
     }
-    let lease = node.post("/v1/strong/leases", br#"{"ttl_ms":3600000}"#).is(200).unwrap().json();
+    let lease = node.post("/v1/strong/leases", br#"{"ttl_ms":3600000}"#).expect(200).json();
     node.put(&format!("/v1/strong/keys/lock?lease={}", lease["id"].as_str().unwrap()), b"v")
-        .is(200)
-        .unwrap();
-    run(&node, &["settings", "siblings_max", "7"]);
+        .expect(200);
+    node.kv(&["settings", "siblings_max", "7"]).ok();
     node.put("/v1/auth/users/root", br#"{"password": "fixture only", "roles": ["root"]}"#)
-        .is(200)
-        .unwrap();
-    let token = folder.path().join("token");
+        .expect(200);
+    let token = folder.path().join("token").display().to_string();
     fs::write(&token, log_in(&node)).unwrap();
-    run(&node, &["auth", "enable", "--token-file", token.to_str().unwrap()]);
+    node.kv(&["auth", "enable", "--token-file", &token]).ok();
 
     let _ = fs::remove_dir_all(fixture);
-    run(
-        &node,
-        &[
-            "backup",
-            fixture.join("backup").to_str().unwrap(),
-            "--token-file",
-            token.to_str().unwrap(),
-        ],
-    );
-    assert!(node.stop("TERM").success());
+    node.kv(&["backup", fixture.join("backup").to_str().unwrap(), "--token-file", &token]).ok();
+    assert!(node.stop().success());
     copy(&node.data, &fixture.join("data"));
 }
 
 fn check(node: &NodeProcess) {
-    node.get("/v1/strong/keys/city").is(401).unwrap();
+    node.get("/v1/strong/keys/city").expect(401);
     let token = format!("Bearer {}", log_in(node));
     let get = |path: &str, status| -> Answer {
-        eventually(path, || {
-            call("GET", &node.url(path), &[("Authorization", &token)], None).is(status)
-        })
+        eventually(path, || node.call("GET", path, &[("Authorization", &token)], b"").is(status))
     };
     for keyspace in ["eventual", "causal", "strong"] {
         assert_eq!(get(&format!("/v1/{keyspace}/keys/city"), 200).text(), "Lisbon");
@@ -129,22 +109,13 @@ fn check(node: &NodeProcess) {
 
 /// A node that may have users.
 fn with_secret(folder: &Path, name: &str) -> NodeProcess {
-    let secret = folder.join(format!("{name}.secret")).display().to_string();
-    assert!(command(&["secret", &secret]).output().unwrap().status.success());
+    let secret = new_secret(folder, &format!("{name}.secret"));
     NodeProcess::new(folder, name, &["--secret-file", &secret])
 }
 
 fn log_in(node: &NodeProcess) -> String {
-    let body = json!({ "user": "root", "password": "fixture only" }).to_string();
-    node.post("/v1/auth/login", body.as_bytes()).is(200).unwrap().json()["token"]
-        .as_str()
-        .unwrap()
-        .into()
-}
-
-fn run(node: &NodeProcess, arguments: &[&str]) {
-    let output = command(arguments).env("KV_ADDR", &node.address).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let body = json!({ "user": "root", "password": "fixture only" });
+    node.post_json("/v1/auth/login", &body).expect(200).json()["token"].as_str().unwrap().into()
 }
 
 /// Copies a data folder without the space that it has only reserved.

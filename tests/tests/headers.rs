@@ -1,8 +1,6 @@
 //! Headers that browsers, proxies and HTTP libraries add to requests, for every HTTP API.
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{NodeProcess, eventually};
 
 /// One read for each API. All of these resources exist.
 const READS: [&str; 10] = [
@@ -36,11 +34,10 @@ const WRITES: [(&str, &str, &str); 7] = [
     ("PATCH", "/v1/settings", "{\"read_quorum\":1}"),
 ];
 
-fn node() -> Cluster {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
-    store(node);
-    cluster
+fn node() -> NodeProcess {
+    let node = NodeProcess::single(&[]);
+    store(&node);
+    node
 }
 
 fn store(node: &NodeProcess) {
@@ -48,44 +45,35 @@ fn store(node: &NodeProcess) {
         let context = node.get(key).header("kv-context").to_owned();
         let context = [("kv-context", &*context)];
         let headers = if context[0].1.is_empty() { &[][..] } else { &context };
-        eventually("the node accepts writes", || {
-            call("PUT", &node.url(key), headers, Some(b"value")).is(200)
-        });
+        eventually("the node accepts writes", || node.call("PUT", key, headers, b"value").is(200));
     }
-}
-
-fn ask(node: &NodeProcess, method: &str, path: &str, headers: &[(&str, &str)]) -> Answer {
-    call(method, &node.url(path), headers, None)
 }
 
 #[test]
 fn conditional_reads_compare_the_entity_tag() {
-    let cluster = node();
-    let node = &cluster.nodes[0];
+    let node = &node();
     let path = "/v1/strong/keys/k";
-    let tag = node.get(path).is(200).unwrap().header("etag").to_owned();
-    let known = |tags: &str| ask(node, "GET", path, &[("if-none-match", tags)]);
+    let tag = node.get(path).expect(200).header("etag").to_owned();
+    let known = |tags: &str| node.call("GET", path, &[("if-none-match", tags)], b"");
     let several = format!("\"0\", W/{tag}");
     for tags in [&tag, &format!("W/{tag}"), &several, "*"] {
-        let answer = known(tags).is(304).unwrap();
+        let answer = known(tags).expect(304);
         assert_eq!((answer.header("etag"), answer.body.len()), (&*tag, 0), "{tags}");
-        ask(node, "HEAD", path, &[("if-none-match", tags)]).is(304).unwrap();
+        node.call("HEAD", path, &[("if-none-match", tags)], b"").expect(304);
     }
-    assert_eq!(known("\"0\"").is(200).unwrap().text(), "value");
-    node.put(path, b"new").is(200).unwrap();
-    assert_eq!(known(&tag).is(200).unwrap().text(), "new");
-    ask(node, "GET", "/v1/strong/keys/absent", &[("if-none-match", "*")]).is(404).unwrap();
+    assert_eq!(known("\"0\"").expect(200).text(), "value");
+    node.put(path, b"new").expect(200);
+    assert_eq!(known(&tag).expect(200).text(), "new");
+    node.call("GET", "/v1/strong/keys/absent", &[("if-none-match", "*")], b"").expect(404);
 
-    let if_match = |tags: &str| ask(node, "GET", path, &[("if-match", tags)]);
-    let error = if_match(&tag).is(412).unwrap().text();
-    assert!(error.contains("If-Match"), "{error}");
-    assert_eq!(if_match("*").is(200).unwrap().text(), "new");
+    let if_match = |tags: &str| node.call("GET", path, &[("if-match", tags)], b"");
+    if_match(&tag).says(412, "If-Match");
+    assert_eq!(if_match("*").expect(200).text(), "new");
 }
 
 #[test]
 fn reads_ignore_the_usual_headers_of_clients() {
-    let cluster = node();
-    let node = &cluster.nodes[0];
+    let node = &node();
     let usual = [
         ("accept", "text/html,application/xhtml+xml;q=0.9"),
         ("accept-encoding", "gzip, deflate, br, zstd"),
@@ -103,42 +91,40 @@ fn reads_ignore_the_usual_headers_of_clients() {
         ("x-forwarded-for", "10.0.0.1"),
     ];
     for path in READS {
-        let plain = node.get(path).is(200).unwrap();
+        let plain = node.get(path).expect(200);
         assert_eq!(plain.header("cache-control"), "no-cache", "{path}");
-        let answer = ask(node, "GET", path, &usual).is(200).unwrap();
+        let answer = node.call("GET", path, &usual, b"").expect(200);
         if !path.ends_with("status") {
             assert_eq!(answer.text(), plain.text(), "{path}");
         }
-        let head = ask(node, "HEAD", path, &usual).is(200).unwrap();
+        let head = node.call("HEAD", path, &usual, b"").expect(200);
         assert!(head.body.is_empty(), "{path}");
         assert_eq!(head.header("content-type"), plain.header("content-type"), "{path}");
-        let options = ask(node, "OPTIONS", path, &[]).is(204).unwrap();
+        let options = node.call("OPTIONS", path, &[], b"").expect(204);
         assert!(options.header("allow").contains("GET"), "{path}: {:?}", options.headers);
     }
 }
 
 #[test]
 fn encoded_and_partial_bodies_are_refused() {
-    let cluster = node();
-    let node = &cluster.nodes[0];
+    let node = &node();
     for (method, path, body) in WRITES {
-        let write = |name: &str, value: &str| {
-            call(method, &node.url(path), &[(name, value)], Some(body.as_bytes()))
-        };
-        let answer = write("content-encoding", "gzip").is(415).unwrap();
+        let write =
+            |name: &str, value: &str| node.call(method, path, &[(name, value)], body.as_bytes());
+        let answer = write("content-encoding", "gzip").expect(415);
         assert_eq!(answer.header("accept-encoding"), "identity", "{path}");
         assert!(answer.text().contains("nothing was changed"), "{path}");
-        let error = write("content-range", "bytes 0-4/10").is(400).unwrap().text();
+        let error = write("content-range", "bytes 0-4/10").expect(400).text();
         assert!(error.contains("nothing was changed"), "{path}: {error}");
         if path != "/v1/strong/keys/k" {
-            let error = write("if-match", "\"1\"").is(400).unwrap().text();
+            let error = write("if-match", "\"1\"").expect(400).text();
             assert!(error.contains("nothing was changed"), "{path}: {error}");
         }
         for key in KEYS {
-            assert_eq!(node.get(key).is(200).unwrap().text(), "value", "{path}");
+            assert_eq!(node.get(key).expect(200).text(), "value", "{path}");
         }
-        write("content-encoding", "identity").is(200).unwrap();
-        write("expect", "100-continue").is(200).unwrap();
+        write("content-encoding", "identity").expect(200);
+        write("expect", "100-continue").expect(200);
         store(node);
     }
 }

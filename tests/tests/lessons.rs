@@ -5,10 +5,10 @@ use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kv_tests::process::{free_ports, kv};
+use kv_native::local::retry;
+use kv_tests::{free_ports, kv_path};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::test_or_soak;
@@ -35,17 +35,15 @@ fn commands(lesson: &str) -> Vec<(&str, Vec<&str>)> {
 /// Returns what [`SCRIPT`] prints in an empty folder until the deadline.
 fn run<'a>(commands: impl Iterator<Item = &'a str>) -> String {
     let folder = tempfile::tempdir().unwrap();
-    symlink(kv(), folder.path().join("kv")).unwrap();
+    symlink(kv_path(), folder.path().join("kv")).unwrap();
     let output = folder.path().join("output");
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
     let mut shell = Command::new("sh");
     shell.args(["-c", SCRIPT, "sh"]).args(commands).current_dir(&folder).process_group(0);
     shell.env_clear().env("PATH", path).env("KV_SANDBOX_PORT", free_ports(10).to_string());
     shell.stdin(Stdio::null()).stdout(File::create(&output).unwrap());
-    let (mut shell, began) = (shell.spawn().unwrap(), Instant::now());
-    while shell.try_wait().unwrap().is_none() && began.elapsed() < DEADLINE {
-        sleep(Duration::from_millis(50));
-    }
+    let mut shell = shell.spawn().unwrap();
+    let _ = retry(DEADLINE, || shell.try_wait().unwrap().ok_or(()));
     // The sandbox is in this group if it still runs, and its nodes end with it.
     let _ = kill_process_group(Pid::from_child(&shell), Signal::KILL);
     shell.wait().unwrap();

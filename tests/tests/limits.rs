@@ -16,25 +16,14 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call_within;
-use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
-use tempfile::TempDir;
+use kv_tests::{
+    Cluster, HttpClient, NodeProcess, TIMEOUT, assert_contains, call_within, eventually, wait_for,
+    wait_until,
+};
 
 const MIB: usize = 1 << 20;
 /// The maximum size of a value.
 const LARGE: usize = 8 * MIB;
-
-/// Starts a node with these environment variables.
-fn node(variables: &[(&str, &str)]) -> (TempDir, NodeProcess) {
-    let folder = tempfile::tempdir().unwrap();
-    let mut node = NodeProcess::new(folder.path(), "n1", &[]);
-    for (name, value) in variables {
-        node.set(name, value);
-    }
-    node.start().wait_healthy();
-    (folder, node)
-}
 
 fn connect(node: &NodeProcess) -> TcpStream {
     let stream = TcpStream::connect(&node.address).unwrap();
@@ -76,8 +65,7 @@ fn read_head(stream: &mut TcpStream) -> String {
 /// The value of a metric.
 fn metric(node: &NodeProcess, name: &str) -> usize {
     // A test build on a busy machine can take many seconds to work off an attack.
-    let text =
-        call_within(TIMEOUT, "GET", &node.url("/metrics"), &[], None).is(200).unwrap().text();
+    let text = call_within(TIMEOUT, "GET", &node.url("/metrics"), &[], None).expect(200).text();
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("{name} in {text}"))
 }
@@ -88,23 +76,17 @@ fn refusals(node: &NodeProcess, cause: &str) -> usize {
 }
 
 fn wait_for_refusals(node: &NodeProcess, cause: &str, least: usize) {
-    eventually(&format!("{least} refusals are counted as {cause}"), || {
-        match refusals(node, cause) {
-            count if count >= least => Ok(()),
-            count => Err(format!("only {count}")),
-        }
-    });
+    wait_until(cause, || refusals(node, cause), |&count| count >= least);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
 fn without_free_file_descriptors_writes_are_refused() {
-    use kv_tests::http::Client;
     use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-    let (_folder, mut node) = node(&[]);
+    let mut node = NodeProcess::single(&[]);
     // Connect before the limit is lowered, because the node cannot accept connections afterwards.
-    let (client, address) = (Client::new(Duration::from_secs(10)), node.address.clone());
+    let (client, address) = (HttpClient::new(Duration::from_secs(10)), node.address.clone());
     let value = "x".repeat(MIB);
     let put = |path: &str| {
         client.call("PUT", &format!("http://{address}{path}"), &[], Some(value.as_bytes()))
@@ -125,18 +107,15 @@ fn without_free_file_descriptors_writes_are_refused() {
         assert!(stored < 100, "a log segment cannot contain so many values");
     };
     assert_eq!(refused.status, 503, "{}", refused.text());
-    assert!(refused.text().contains("nothing was changed"), "{}", refused.text());
+    assert_contains(&refused.text(), "nothing was changed");
     assert!(node.is_running());
 
     prlimit(id, Resource::Nofile, limit).unwrap();
-    eventually("the node accepts writes again", || match put(&path(stored)).status {
-        200 => Ok(()),
-        status => Err(format!("status {status}")),
-    });
+    wait_for("the node accepts writes again", 200, || put(&path(stored)).status);
     for number in 0..=stored {
-        assert_eq!(node.get(&path(number)).is(200).unwrap().body.len(), MIB, "{number}");
+        assert_eq!(node.get(&path(number)).expect(200).body.len(), MIB, "{number}");
     }
-    assert!(node.stop("TERM").success());
+    assert!(node.stop().success());
 }
 
 #[test]
@@ -149,7 +128,7 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
     let silent: Vec<TcpStream> = (0..100).map(|_| connect(&first)).collect();
     let busy: Vec<TcpStream> = (0..100).map(|_| unfinished(&first, "k", 10)).collect();
     eventually("the node refuses requests", || first.get("/items/k").is(503));
-    first.get("/health").is(200).unwrap();
+    first.get("/health").expect(200);
 
     let second = NodeProcess::new(folder, "n2", &["--join", &first.address]);
     cluster.nodes = vec![first, second];
@@ -167,7 +146,7 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
 
 #[test]
 fn a_body_that_is_too_large_gets_its_answer_while_it_is_sent() {
-    let (_folder, node) = node(&[]);
+    let node = NodeProcess::single(&[]);
     let mut stream = connect(&node);
     let head = "PUT /v1/eventual/keys/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue\r\nConnection: close\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
@@ -184,7 +163,7 @@ fn a_body_that_is_too_large_gets_its_answer_while_it_is_sent() {
 
 #[test]
 fn headers_are_small() {
-    let (_folder, node) = node(&[]);
+    let node = NodeProcess::single(&[]);
     let mut stream = connect(&node);
     // The node closes the connection before all of it is sent.
     let _ = write!(stream, "GET /health HTTP/1.1\r\nHost: localhost\r\nX: {}", "x".repeat(400_000));
@@ -193,7 +172,7 @@ fn headers_are_small() {
 
 #[test]
 fn a_body_that_trickles_in_is_given_up() {
-    let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
+    let node = NodeProcess::single(&["--idle-timeout=1"]);
     let mut stream = connect(&node);
     write!(stream, "PUT /items/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n")
         .unwrap();
@@ -202,18 +181,18 @@ fn a_body_that_trickles_in_is_given_up() {
         let _ = stream.write_all(b" ");
         (refusals(&node, "slow_upload") == 1).then_some(()).ok_or_else(String::new)
     });
-    assert!(node.log().contains("arrives too slowly"), "{}", node.log());
+    assert_contains(&node.log(), "arrives too slowly");
 }
 
 #[test]
 fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
-    let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
+    let node = NodeProcess::single(&["--idle-timeout=1"]);
     let mut watcher = connect(&node);
     write!(watcher, "GET /v1/strong/watch HTTP/1.0\r\n\r\n").unwrap();
     watcher.peek(&mut [0]).unwrap();
     let value = vec![b'x'; MIB];
     for number in 0..12 {
-        node.put(&format!("/v1/strong/keys/k{number}"), &value).is(200).unwrap();
+        node.put(&format!("/v1/strong/keys/k{number}"), &value).expect(200);
     }
     wait_for_refusals(&node, "slow_download", 1);
     assert_eq!(metric(&node, "kv_body_bytes"), 0);
@@ -229,8 +208,8 @@ fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
 
 #[test]
 fn idle_connections_are_closed() {
-    let (_folder, node) = node(&[("KV_IDLE_TIMEOUT", "1")]);
-    node.put_patiently("/v1/eventual/keys/large", &vec![b'x'; LARGE]).is(200).unwrap();
+    let node = NodeProcess::single(&["--idle-timeout=1"]);
+    node.put_large("/v1/eventual/keys/large", &vec![b'x'; LARGE]).expect(200);
     let silent = connect(&node);
     let mut half = connect(&node);
     half.write_all(b"GET /health HTTP/1.1\r\nHost: localhost").unwrap();
@@ -252,9 +231,6 @@ fn idle_connections_are_closed() {
         response.starts_with("HTTP/1.1 408") && response.contains("nothing was changed"),
         "{response}"
     );
-    eventually("all idle connections are closed", || match metric(&node, "kv_connections_open") {
-        1 => Ok(()),
-        open => Err(format!("{open} connections")),
-    });
+    wait_for("all idle connections are closed", 1, || metric(&node, "kv_connections_open"));
     assert!(read_until_closed(download).len() < 4 * LARGE);
 }

@@ -6,15 +6,17 @@ use std::fs;
 use std::net::TcpListener;
 use std::thread;
 
-use kv_tests::http::call;
-use kv_tests::mgmt::{Mgmt, output_of};
-use kv_tests::process::{NodeProcess, eventually, free_port, free_ports, send_signal};
+use kv_native::local::Signal;
+use kv_tests::mgmt::Mgmt;
+use kv_tests::{
+    NodeProcess, assert_contains, call, eventually, free_port, free_ports, send_signal, wait_for,
+};
 
 /// Stores a value in `eventual`, which does not need a majority of the nodes.
 fn put_item(address: &str, value: &str) {
     let body = format!("{{\"value\":\"{value}\"}}");
     let url = format!("http://{address}/items/foo");
-    call("PUT", &url, &[], Some(body.as_bytes())).is(200).unwrap();
+    call("PUT", &url, &[], Some(body.as_bytes())).expect(200);
 }
 
 fn serves_item(address: &str, value: &str) {
@@ -58,8 +60,7 @@ fn stopped_and_killed_nodes_restart_with_their_data() {
     assert_eq!(list[&nodes[1]].role, "-");
 
     for node in &nodes {
-        let message = mgmt.server(&format!("restart -h {node}"));
-        assert!(message.contains("in a cluster of 3 nodes"), "{message}");
+        assert_contains(&mgmt.server(&format!("restart -h {node}")), "in a cluster of 3 nodes");
     }
     assert_eq!(mgmt.processes().len(), 3);
     mgmt.leader(3);
@@ -113,20 +114,21 @@ fn any_node_serves_keys_while_a_majority_is_running() {
     assert!(alive.contains(&&second_leader));
     for node in &alive {
         eventually(&format!("{node} accepts writes again"), || {
-            let output = mgmt.run(&format!("-r client -c write -k alone -v 2 -h {node}"));
-            let message = String::from_utf8_lossy(&output.stderr).into_owned();
-            if output.status.success() { Ok(()) } else { Err(message) }
+            mgmt.run(&format!("-r client -c write -k alone -v 2 -h {node}")).result()
         });
     }
     assert_eq!(client("read -k alone", alive[0]), "2\n");
 
     mgmt.server(&format!("stop -h {}", alive[0]));
-    for command in ["write -k alone -v 3", "delete -k alone", "read -k alone", "read"] {
-        let error = refused(command, alive[1]);
-        assert!(error.contains("A majority of the nodes must be running"), "{command}: {error}");
-    }
-    let error = refused("read -k alone", alive[0]);
-    assert!(error.contains("is not responding"), "{error}");
+    // Each of these waits for its time limit.
+    thread::scope(|scope| {
+        for command in ["write -k alone -v 3", "delete -k alone", "read -k alone", "read"] {
+            let advice = "A majority of the nodes must be running";
+            let node = alive[1];
+            scope.spawn(move || assert_contains(&refused(command, node), advice));
+        }
+    });
+    assert_contains(&refused("read -k alone", alive[0]), "is not responding");
 
     mgmt.server(&format!("restart -h {}", alive[0]));
     mgmt.server(&format!("restart -h {first_leader}"));
@@ -145,12 +147,12 @@ fn without_arguments_the_commands_are_listed() {
     for word in
         ["server", "client", "start", "join", "restart", "update", "-h HOST -k KEY -v VALUE"]
     {
-        assert!(usage.contains(word), "{usage}");
+        assert_contains(&usage, word);
     }
     assert!(mgmt.ok("--help").contains("-h, --host <HOST:PORT>"));
     assert!(mgmt.list().is_empty());
-    assert_eq!(mgmt.run("--nonsense").status.code(), Some(2));
-    assert_eq!(mgmt.run("-r server -c stop -h").status.code(), Some(2));
+    assert_eq!(mgmt.run("--nonsense").code, Some(2));
+    assert_eq!(mgmt.run("-r server -c stop -h").code, Some(2));
 }
 
 #[test]
@@ -190,17 +192,14 @@ fn errors_say_what_to_do() {
     let node = local(free_port());
     mgmt.server(&format!("start -h {node}"));
     for command in ["start", "stop", "restart"] {
-        let other = mgmt.fails(&format!("-r server -c {command} -h {nowhere}x"));
-        assert!(other.contains("HOST:PORT"), "{other}");
+        assert_contains(&mgmt.fails(&format!("-r server -c {command} -h {nowhere}x")), "HOST:PORT");
     }
-    let error = mgmt.fails(&format!("-r server -c start -h {node}"));
-    assert!(error.contains("is already running"), "{error}");
+    assert_contains(&mgmt.fails(&format!("-r server -c start -h {node}")), "is already running");
     let error = mgmt.fails(&format!("-r server -c stop -h {nowhere}"));
     assert!(error.contains(&format!("it has {node}")), "{error}");
     mgmt.server(&format!("stop -h {node}"));
     for command in ["stop", "kill"] {
-        let error = mgmt.fails(&format!("-r server -c {command} -h {node}"));
-        assert!(error.contains("-c restart"), "{error}");
+        assert_contains(&mgmt.fails(&format!("-r server -c {command} -h {node}")), "-c restart");
     }
     for command in ["start", "join"] {
         let error = mgmt.fails(&format!("-r server -c {command} -h {node}"));
@@ -226,8 +225,7 @@ fn a_join_is_refused_if_several_clusters_are_possible() {
     let [first, second, third] = [port, port + 1, port + 2].map(local);
     mgmt.server(&format!("start -h {first}"));
     mgmt.server(&format!("start -h {second}"));
-    let error = mgmt.fails(&format!("-r server -c join -h {third}"));
-    assert!(error.contains("2 clusters"), "{error}");
+    assert_contains(&mgmt.fails(&format!("-r server -c join -h {third}")), "2 clusters");
     assert_eq!(mgmt.list().len(), 2);
     assert!(mgmt.server(&format!("join -h {second}")).contains("2 nodes"));
     assert_eq!(mgmt.list().len(), 3);
@@ -251,15 +249,14 @@ fn a_foreign_node_can_be_joined_but_not_stopped() {
     }
     // Another node takes over the address.
     let [process] = mgmt.processes()[..] else { panic!("one process") };
-    send_signal(process, "KILL");
+    send_signal(process, Signal::KILL);
     // A process loses its command line before it closes its sockets, so only the port tells that it has ended.
     eventually("the node has ended", || TcpListener::bind(own).map_err(|error| error.to_string()));
     let mut other_node = NodeProcess::at(folder.path(), "usurper", own, &["--listen", own]);
     other_node.start().wait_healthy();
     assert_eq!(mgmt.list()[own].health, "down");
     for command in ["stop", "kill"] {
-        let error = mgmt.fails(&format!("-r server -c {command} -h {own}"));
-        assert!(error.contains("is not running"), "{error}");
+        assert_contains(&mgmt.fails(&format!("-r server -c {command} -h {own}")), "is not running");
     }
     let error = mgmt.fails(&format!("-r server -c restart -h {own}"));
     assert!(error.contains("stop the program using it"), "{error}");
@@ -276,7 +273,7 @@ fn concurrent_commands_do_not_interfere() {
     let at_once = |arguments: Vec<String>| -> Vec<bool> {
         thread::scope(|scope| {
             let runs: Vec<_> =
-                arguments.iter().map(|it| scope.spawn(|| mgmt.run(it).status.success())).collect();
+                arguments.iter().map(|it| scope.spawn(|| mgmt.run(it).code == Some(0))).collect();
             runs.into_iter().map(|run| run.join().unwrap()).collect()
         })
     };
@@ -295,14 +292,8 @@ fn concurrent_commands_do_not_interfere() {
 
     mgmt.server(&format!("kill -h {same}"));
     at_once([&same; 3].map(|at| format!("-r server -c restart -h {at}")).to_vec());
-    eventually("the node runs only once", || match mgmt.processes().len() {
-        4 => Ok(()),
-        count => Err(format!("{count} processes")),
-    });
-    eventually("the node is healthy", || match mgmt.list()[&same].health.as_str() {
-        "healthy" => Ok(()),
-        other => Err(other.into()),
-    });
+    wait_for("the node runs only once", 4, || mgmt.processes().len());
+    wait_for("the node is healthy", "healthy", || mgmt.list()[&same].health.clone());
 }
 
 #[test]
@@ -330,8 +321,7 @@ fn nodes_can_be_recovered_after_damage_to_the_registry() {
     mgmt.server(&format!("start -h {other}"));
     let error = mgmt.fails(&format!("-r server -c join -h {node}"));
     assert!(error.contains("contains the data of an earlier node"), "{error}");
-    let message = mgmt.server(&format!("start -h {node}"));
-    assert!(message.contains("with its existing data"), "{message}");
+    assert_contains(&mgmt.server(&format!("start -h {node}")), "with its existing data");
     serves_item(&node, "kept");
 }
 
@@ -340,25 +330,21 @@ fn the_scripts_start_and_stop_a_cluster() {
     let mgmt = Mgmt::default();
     let first = free_ports(3);
     for arguments in ["", "0", "101", "x", "3 x", "3 65534"] {
-        let output = mgmt.script("scripts/cluster-start.sh", arguments);
-        let message = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{arguments}: {message}");
+        let message = mgmt.script("scripts/cluster-start.sh", arguments).exits(1).err;
         assert!(message.starts_with("cluster-start: "), "{message}");
     }
     let healthy = |count: usize| {
         let list = mgmt.list();
         assert_eq!(list.values().filter(|it| it.health == "healthy").count(), count, "{list:?}");
     };
-    let start = |count: usize| {
-        let output = mgmt.script("scripts/cluster-start.sh", &format!("{count} {first}"));
-        output_of("cluster-start.sh", &output)
-    };
+    let start =
+        |count: usize| mgmt.script("scripts/cluster-start.sh", &format!("{count} {first}")).ok();
     start(1);
     healthy(1);
     put_item(&local(first), "kept");
     assert!(start(3).contains("is already running"));
     healthy(3);
-    output_of("cluster-stop.sh", &mgmt.script("scripts/cluster-stop.sh", ""));
+    mgmt.script("scripts/cluster-stop.sh", "").ok();
     healthy(0);
     assert!(mgmt.processes().is_empty());
     start(3);

@@ -8,18 +8,16 @@ mod recording;
 use std::collections::BTreeMap;
 
 use kv_core::model::status::{NodeStatus, RaftRole};
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually};
 
 /// Dashboards depend on these names, so the manual pins them.
 #[test]
 fn metrics_have_the_names_types_and_labels_that_the_manual_lists() {
     let cluster = Cluster::start_separately(1);
-    cluster.nodes[0].put("/v1/strong/keys/k", b"v").is(200).unwrap();
+    cluster.nodes[0].put("/v1/strong/keys/k", b"v").expect(200);
     assert!(cluster.nodes[0].get("/metrics").header("content-type").starts_with("text/plain"));
     let accept = [("accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")];
-    let answer = call("GET", &cluster.nodes[0].url("/metrics"), &accept, None).is(200).unwrap();
+    let answer = cluster.nodes[0].call("GET", "/metrics", &accept, b"").expect(200);
     assert!(answer.header("content-type").starts_with("application/openmetrics-text;"));
     let text = answer.text();
     let families = text.strip_suffix("# EOF\n").unwrap().split("# HELP ").skip(1);
@@ -34,10 +32,9 @@ fn metrics_have_the_names_types_and_labels_that_the_manual_lists() {
 
 #[test]
 fn the_status_of_a_server_is_that_of_the_core_plus_its_connections() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
-    node.put("/v1/strong/keys/k", b"v").is(200).unwrap();
-    let mut body = node.get("/v1/status").is(200).unwrap().json();
+    let node = &NodeProcess::single(&[]);
+    node.put("/v1/strong/keys/k", b"v").expect(200);
+    let mut body = node.get("/v1/status").expect(200).json();
     let status: NodeStatus = serde_json::from_value(body.clone()).unwrap();
     let server = body.as_object_mut().unwrap().remove("server").unwrap();
     assert_eq!(serde_json::to_value(&status).unwrap(), body);
@@ -51,7 +48,7 @@ fn the_status_of_a_server_is_that_of_the_core_plus_its_connections() {
 
 #[test]
 fn logs_can_be_json() {
-    let cluster = Cluster::start_with(&[0], &["--log-format", "json"]);
+    let cluster = Cluster::start_with(1, &["--log-format", "json"]);
     let log = cluster.nodes[0].log();
     let lines: Vec<serde_json::Value> =
         log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -72,12 +69,6 @@ pub(crate) fn report_with(node: &NodeProcess, text: &str) -> serde_json::Value {
         let diagnosis = report["diagnosis"].to_string();
         if diagnosis.contains(text) { Ok(report) } else { Err(diagnosis) }
     })
-}
-
-/// Runs a command against a node. Returns its exit code and all that it prints.
-fn kv(node: &NodeProcess, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = command(arguments).env("KV_ADDR", &node.address).output().unwrap();
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
 /// The row of a metric family in the manual, without its meaning.

@@ -4,9 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::scope;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, StopOnDrop, call, eventually, wait_until};
 
 const WRITERS: usize = 4;
 
@@ -22,10 +20,7 @@ fn load(address: &str, round: usize, end: impl FnOnce()) -> Vec<String> {
         for writer in 0..WRITERS {
             let (acknowledged, stopped) = (&acknowledged, &stopped);
             scope.spawn(move || {
-                for number in 0.. {
-                    if stopped.load(Ordering::Relaxed) {
-                        break;
-                    }
+                for number in (0..).take_while(|_| !stopped.load(Ordering::Relaxed)) {
                     let key = format!("{round}-{writer}-{number}");
                     let url = format!("http://{address}/v1/eventual/keys/{key}");
                     if call("PUT", &url, &[], Some(key.as_bytes())).status == 200 {
@@ -34,19 +29,10 @@ fn load(address: &str, round: usize, end: impl FnOnce()) -> Vec<String> {
                 }
             });
         }
-        let loaded = scope
-            .spawn(|| {
-                eventually("enough writes are acknowledged", || {
-                    match acknowledged.lock().unwrap().len() {
-                        WRITES.. => Ok(()),
-                        count => Err(format!("only {count} are")),
-                    }
-                });
-            })
-            .join();
+        let _stop = StopOnDrop(&stopped);
+        let count = || acknowledged.lock().unwrap().len();
+        wait_until("enough writes are acknowledged", count, |&count| count >= WRITES);
         end();
-        stopped.store(true, Ordering::Relaxed);
-        loaded.unwrap();
     });
     acknowledged.into_inner().unwrap()
 }
@@ -77,7 +63,7 @@ fn a_single_node_keeps_acknowledged_writes() {
 
 #[test]
 fn acknowledged_writes_survive_a_killed_coordinator() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     for round in 0..6 {
         let victim = round % 3;
         let address = cluster.nodes[victim].address.clone();
@@ -90,13 +76,11 @@ fn acknowledged_writes_survive_a_killed_coordinator() {
 
 #[test]
 fn acknowledged_writes_survive_if_all_nodes_are_killed() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     for round in 0..4 {
         let address = cluster.nodes[round % 3].address.clone();
-        let keys = load(&address, round, || cluster.nodes.iter_mut().for_each(NodeProcess::kill));
-        for node in &mut cluster.nodes {
-            node.start();
-        }
+        let keys = load(&address, round, || cluster.kill_all());
+        cluster.start_all();
         for node in &cluster.nodes {
             has_all(node.wait_healthy(), &keys);
         }

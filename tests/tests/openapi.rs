@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, python};
+use kv_tests::{Cluster, Execute, NodeProcess, call, new_secret, python};
 use serde_json::Value;
 
 #[test]
@@ -43,8 +40,7 @@ fn every_operation_has_an_id_a_tag_schemas_and_security() {
 
 #[test]
 fn operations_accept_exactly_the_query_parameters_that_they_list() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     let document = node.get("/openapi.json").json();
     for (method, path, operation) in operations(&document) {
         let listed = parameters(operation, "query");
@@ -52,7 +48,7 @@ fn operations_accept_exactly_the_query_parameters_that_they_list() {
             continue;
         }
         let url = node.url(&format!("{}?unknown=1", path.replace(['{', '}'], "")));
-        let refusal = call(&method.to_uppercase(), &url, &[], None).is(400).unwrap().json();
+        let refusal = call(&method.to_uppercase(), &url, &[], None).expect(400).json();
         let (_, accepted) = refusal["error"].as_str().unwrap().rsplit_once(": ").unwrap();
         assert_eq!(listed, accepted.split(", ").collect(), "{method} {path}");
     }
@@ -74,8 +70,7 @@ fn a_generated_client_puts_gets_scans_and_deletes_in_all_keyspaces() {
 /// Only nodes with a secret can require tokens.
 fn separate_nodes_with_a_secret(count: usize) -> Cluster {
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret").display().to_string();
-    assert!(command(&["secret", &secret]).output().unwrap().status.success());
+    let secret = new_secret(folder.path(), "secret");
     let start = |number| {
         let mut node =
             NodeProcess::new(folder.path(), &format!("n{number}"), &["--secret-file", &secret]);
@@ -87,9 +82,7 @@ fn separate_nodes_with_a_secret(count: usize) -> Cluster {
 
 fn run_python(script: &str, arguments: impl IntoIterator<Item = String>) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(script);
-    let output = Command::new(python()).arg(script).args(arguments).output().unwrap();
-    let printed = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&printed));
+    python().arg(script).args(arguments).run().ok();
 }
 
 fn assert_references_resolve(document: &Value, part: &Value) {

@@ -2,10 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{command, command_of, eventually, free_ports, send_signal};
+use kv_native::local::{Log, Process, Signal};
+use kv_tests::{
+    Answer, Execute, assert_contains, call, command, command_of, eventually, free_ports, kv,
+    wait_for, wait_for_text,
+};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -19,7 +22,7 @@ pub(crate) fn with_embedded_page() -> Command {
 
 /// A `kv play` process, with its working folder and the ports of its page and first node.
 pub(crate) struct Play {
-    child: Child,
+    process: Process,
     pub(crate) folder: TempDir,
     pub(crate) page: u16,
     pub(crate) nodes: u16,
@@ -33,10 +36,7 @@ impl Play {
 
     /// Waits until everything is running.
     pub(crate) fn running(self) -> Self {
-        eventually("it prints its greeting", || {
-            let output = self.output();
-            if output.contains("Ctrl-C stops everything") { Ok(()) } else { Err(output) }
-        });
+        wait_for_text("Ctrl-C stops everything", || self.output());
         self
     }
 
@@ -44,10 +44,9 @@ impl Play {
         let page = free_ports(4);
         let nodes = page + 1;
         command.args(["--port", &page.to_string(), "--nodes", &nodes.to_string()]);
-        let output = fs::File::create(folder.path().join("output")).unwrap();
-        let child =
-            command.current_dir(&folder).stdin(Stdio::null()).stderr(output).spawn().unwrap();
-        Self { child, folder, page, nodes }
+        Log(folder.path().join("output")).capture(command).unwrap();
+        let process = Process::start(command.current_dir(&folder).stdin(Stdio::null())).unwrap();
+        Self { process, folder, page, nodes }
     }
 
     fn output(&self) -> String {
@@ -70,26 +69,16 @@ impl Play {
     }
 
     fn make(&self, fault: &serde_json::Value) {
-        self.console("POST", "/play", &[], &fault.to_string()).is(200).unwrap();
+        self.console("POST", "/play", &[], &fault.to_string()).expect(200);
     }
 
-    /// Waits until no node responds any more.
-    fn wait_stopped(&self) {
-        eventually("all nodes have stopped", || {
-            let answers =
-                (0..3).map(|index| call("GET", &self.node(index, "/healthcheck"), &[], None));
-            match answers.map(|answer| answer.status).collect::<Vec<_>>()[..] {
-                [0, 0, 0] => Ok(()),
-                ref other => Err(format!("{other:?}")),
-            }
-        });
-    }
-}
-
-impl Drop for Play {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    /// Sends a signal, and waits until the process has ended and no node responds any more.
+    fn end(&mut self, signal: Signal) -> ExitStatus {
+        self.process.signal(signal);
+        let status = eventually("it ends", || self.process.ended().ok_or_else(String::new));
+        let ask = |index| call("GET", &self.node(index, "/healthcheck"), &[], None).status;
+        wait_for("all nodes have stopped", [0; 3], || [0, 1, 2].map(ask));
+        status
     }
 }
 
@@ -97,7 +86,7 @@ impl Drop for Play {
 fn play_serves_the_page_and_a_cluster_until_it_is_stopped() {
     let mut play = Play::spawn(&mut command(&["play", "--page", PAGE])).running();
     let put = json!({ "value": "bar" }).to_string();
-    call("PUT", &play.node(0, "/items/foo"), &[], Some(put.as_bytes())).is(200).unwrap();
+    call("PUT", &play.node(0, "/items/foo"), &[], Some(put.as_bytes())).expect(200);
     for index in 1..3 {
         let read = call("GET", &play.node(index, "/items/foo"), &[], None);
         assert_eq!(read.json(), json!({ "value": "bar" }));
@@ -107,27 +96,18 @@ fn play_serves_the_page_and_a_cluster_until_it_is_stopped() {
     // A second `kv play` does not affect the first.
     let ports = ["--port", &play.page.to_string(), "--nodes", &play.nodes.to_string()];
     let again = [&["play", "--page", PAGE], &ports[..]].concat();
-    let output = command(&again).output().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{error}");
-    assert!(error.contains("is kv play running already?"), "{error}");
+    command(&again).run().says(1, "is kv play running already?");
 
-    send_signal(play.child.id(), "TERM");
-    eventually("it ends", || match play.child.try_wait() {
-        Ok(Some(status)) if status.success() => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-    play.wait_stopped();
+    assert!(play.end(Signal::TERM).success());
 }
 
 #[test]
 fn the_nodes_stop_when_play_is_killed() {
     let mut play = Play::spawn(&mut command(&["play", "--page", PAGE])).running();
     let put = json!({ "value": "kept" }).to_string();
-    call("PUT", &play.node(1, "/items/foo"), &[], Some(put.as_bytes())).is(200).unwrap();
+    call("PUT", &play.node(1, "/items/foo"), &[], Some(put.as_bytes())).expect(200);
     play.make(&json!({ "pause": "n2" }));
-    play.child.kill().unwrap();
-    play.child.wait().unwrap();
+    play.end(Signal::KILL);
     // A node that stayed paused would still accept connections.
     eventually("the paused node has ended", || {
         match std::net::TcpStream::connect(("127.0.0.1", play.nodes + 1)) {
@@ -135,7 +115,6 @@ fn the_nodes_stop_when_play_is_killed() {
             other => Err(format!("{other:?}")),
         }
     });
-    play.wait_stopped();
 }
 
 #[test]
@@ -145,11 +124,11 @@ fn only_the_console_of_play_can_break_nodes() {
     for header in
         [("origin", lab.as_str()), ("sec-fetch-site", "same-site"), ("host", "rebound.example")]
     {
-        play.console("POST", "/play", &[header], kill).is(403).unwrap();
+        play.console("POST", "/play", &[header], kill).expect(403);
     }
-    call("POST", &play.node(0, "/play"), &[], Some(kill.as_bytes())).is(404).unwrap();
-    play.console("POST", "/play", &[], r#"{"kill": "n4"}"#).is(400).unwrap();
-    play.console("POST", "/play", &[], r#""stop""#).is(400).unwrap();
+    call("POST", &play.node(0, "/play"), &[], Some(kill.as_bytes())).expect(404);
+    play.console("POST", "/play", &[], r#"{"kill": "n4"}"#).expect(400);
+    play.console("POST", "/play", &[], r#""stop""#).expect(400);
     assert_eq!(play.console("GET", "/play", &[], "").json()["nodes"]["n1"], "running");
 }
 
@@ -157,7 +136,7 @@ fn only_the_console_of_play_can_break_nodes() {
 fn a_node_serves_the_embedded_console_and_nothing_else_of_the_page() {
     let play = Play::spawn(&mut with_embedded_page()).running();
     let get = |path| call("GET", &play.node(0, path), &[], None);
-    let console = get("/console/").is(200).unwrap();
+    let console = get("/console/").expect(200);
     assert_eq!(console.text(), include_str!("../page/console/index.html"));
     assert!(console.header("content-security-policy").contains("script-src 'self';"));
     for path in [
@@ -202,11 +181,8 @@ fn a_delayed_link_shows_in_its_hops_and_a_cut_one_in_the_findings() {
     }
     play.make(&json!({ "link": { "between": ["n1", "n2"], "cut": true } }));
     for node in ["n1", "n2", "n3"] {
-        eventually("each member names the link", || {
-            let report = play
-                .console("GET", "/v1/cluster?timeout_ms=5000", &[("kv-through", node)], "")
-                .text();
-            report.contains("The link between n1 and n2 is down.").then_some(()).ok_or(report)
+        wait_for_text("The link between n1 and n2 is down.", || {
+            play.console("GET", "/v1/cluster?timeout_ms=5000", &[("kv-through", node)], "").text()
         });
     }
 }
@@ -216,12 +192,7 @@ fn one_signal_is_enough_while_the_nodes_are_starting() {
     let mut play = Play::spawn(&mut with_embedded_page());
     // The page is served before the nodes have formed a cluster.
     eventually("the page is served", || play.page("/").is(200).map(|_| ()));
-    send_signal(play.child.id(), "INT");
-    eventually("it ends", || match play.child.try_wait() {
-        Ok(Some(status)) if status.success() => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-    play.wait_stopped();
+    assert!(play.end(Signal::INT).success());
 }
 
 #[test]
@@ -235,23 +206,23 @@ fn a_build_without_the_page_says_so_and_serves_no_leftover_page() {
     fs::create_dir_all(folder.path().join("web/dist")).unwrap();
     fs::write(folder.path().join("web/dist/index.html"), "outdated").unwrap();
     let play = Play::spawn_in(folder, &mut command(&["play"])).running();
-    assert!(play.output().contains("missing from this build"), "{}", play.output());
+    assert_contains(&play.output(), "missing from this build");
     assert_ne!(play.page("/").text(), "outdated");
-    call("GET", &play.node(0, "/health"), &[], None).is(200).unwrap();
+    call("GET", &play.node(0, "/health"), &[], None).expect(200);
 }
 
 #[test]
 fn ports_that_cannot_work_are_refused() {
     for option in ["--nodes=65535", "--nodes=0", "--port=0"] {
-        assert_eq!(command(&["play", option]).output().unwrap().status.code(), Some(2), "{option}");
+        assert_eq!(kv(&["play", option]).code, Some(2), "{option}");
     }
 }
 
 fn assert_serves_the_page(play: &Play) {
-    let page = play.page("/").is(200).unwrap();
+    let page = play.page("/").expect(200);
     assert!(page.header("content-type").starts_with("text/html"));
     assert_eq!(page.header("cache-control"), "no-cache");
-    let wasm = play.page("/assets/kv-1a2b.wasm").is(200).unwrap();
+    let wasm = play.page("/assets/kv-1a2b.wasm").expect(200);
     assert_eq!(wasm.header("content-type"), "application/wasm");
     assert!(wasm.header("cache-control").contains("immutable"));
     let url = format!("http://127.0.0.1:{}/assets/kv-1a2b.wasm", play.page);

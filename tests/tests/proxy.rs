@@ -8,14 +8,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call, call_within};
-use kv_tests::process::{NodeProcess, command, eventually, free_port};
+use kv_tests::{
+    Answer, Cluster, NodeProcess, call_within, eventually, free_port, kv, wait_for_text,
+};
 use serde_json::{Value, json};
 
 use crate::test_or_soak;
 
-fn string(data: &str) -> Value {
+pub(crate) fn string(data: &str) -> Value {
     json!({ "encoding": "string", "data": data })
 }
 
@@ -46,7 +46,7 @@ fn values(rows: &Value) -> BTreeMap<String, Value> {
 
 /// All pairs, each listed once.
 fn all(from: &NodeProcess) -> BTreeMap<String, Value> {
-    let rows = from.get("/fetch").is(200).unwrap().json();
+    let rows = from.get("/fetch").expect(200).json();
     let all = values(&rows);
     assert_eq!(rows.as_array().map(Vec::len), Some(all.len()), "a key is listed twice");
     all
@@ -71,7 +71,7 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
     let mut cluster = Cluster::start_separately(3);
     let (proxy, other) = (proxy(&cluster, &[0, 1, 2]), proxy(&cluster, &[2, 0, 1]));
     let keys = keys(6_000);
-    let added = set(&proxy, &keys, "old").is(200).unwrap().json();
+    let added = set(&proxy, &keys, "old").expect(200).json();
     assert_eq!(added, json!([{ "keys_added": 6_000, "keys_failed": [] }]));
     let shares: Vec<BTreeSet<String>> = cluster.nodes.iter().map(stored).collect();
     let sizes: Vec<usize> = shares.iter().map(BTreeSet::len).collect();
@@ -81,7 +81,7 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
         let home = shares.iter().position(|share| share.contains(key)).unwrap();
         let expected = json!({ "servers": [cluster.nodes[home].address] });
         for proxy in [&proxy, &other] {
-            assert_eq!(proxy.get(&format!("/locate?key={key}")).is(200).unwrap().json(), expected);
+            assert_eq!(proxy.get(&format!("/locate?key={key}")).expect(200).json(), expected);
         }
     }
 
@@ -95,7 +95,7 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
             assert_eq!((status, lost(values)), (206, shares[1].clone()), "{path}");
         }
     }
-    let partly = set(&other, &keys, "new").is(206).unwrap();
+    let partly = set(&other, &keys, "new").expect(206);
     assert!(partly.header("kv-error").contains(&cluster.nodes[1].address), "{partly:?}");
     let outcome = partly.json();
     let failed = outcome[0]["keys_failed"].as_array().unwrap().iter();
@@ -116,11 +116,11 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
 fn keys_move_to_a_new_server_when_they_are_read() {
     let cluster = Cluster::start_separately(3);
     let keys = keys(600);
-    set(&proxy(&cluster, &[0, 1]), &keys, "old").is(200).unwrap();
+    set(&proxy(&cluster, &[0, 1]), &keys, "old").expect(200);
     assert!(stored(&cluster.nodes[2]).is_empty());
 
     let proxy = proxy(&cluster, &[0, 1, 2]);
-    set(&proxy, &keys[..100], "new").is(200).unwrap();
+    set(&proxy, &keys[..100], "new").expect(200);
     let expected = |key: &str| if keys[..100].iter().any(|it| it == key) { "new" } else { "old" };
     let listed = all(&proxy);
     let (status, read) = ask(&proxy, "/fetch", &keys);
@@ -146,10 +146,10 @@ fn a_key_on_several_former_homes_is_listed_once_and_is_unknown_while_they_are_do
     let mut cluster = Cluster::start_separately(3);
     let keys = keys(100);
     for server in &cluster.nodes[..2] {
-        set(server, &keys, &server.name).is(200).unwrap();
+        set(server, &keys, &server.name).expect(200);
     }
     let proxy = proxy(&cluster, &[0, 1, 2]);
-    let listed = proxy.get("/fetch").is(200).unwrap().json();
+    let listed = proxy.get("/fetch").expect(200).json();
     assert_eq!(listed.as_array().map(Vec::len), Some(100));
 
     cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
@@ -173,7 +173,7 @@ fn a_write_survives_if_its_servers_share_their_keys_without_the_proxy_knowing() 
     proxy.start().wait_healthy();
     let keys = keys(20);
     for value in ["old", "new"] {
-        set(&proxy, &keys, value).is(200).unwrap();
+        set(&proxy, &keys, value).expect(200);
     }
     let (status, values) = ask(server, "/fetch", &keys);
     assert!(status == 200 && values.values().all(|value| value == "new"), "{values:?}");
@@ -181,13 +181,13 @@ fn a_write_survives_if_its_servers_share_their_keys_without_the_proxy_knowing() 
 
 #[test]
 fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let proxies = [proxy(&cluster, &[0]), proxy(&cluster, &[1, 2])];
     let keys = keys(1_000);
-    set(&proxies[0], &keys, "old").is(200).unwrap();
+    set(&proxies[0], &keys, "old").expect(200);
     for from in cluster.nodes.iter().chain(&proxies) {
         assert_eq!(all(from).len(), 1_000);
-        let owners = from.get("/locate?key=key1").is(200).unwrap().json();
+        let owners = from.get("/locate?key=key1").expect(200).json();
         assert_eq!(owners["servers"].as_array().map(Vec::len), Some(3), "{owners}");
     }
 
@@ -203,18 +203,18 @@ fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
 
 #[test]
 fn a_read_goes_to_another_owner_if_a_node_falls_silent() {
-    let cluster = Cluster::start(&[0, 1, 2]);
+    let cluster = Cluster::start(3);
     let proxy = proxy(&cluster, &[0, 1, 2]);
     // So many keys are spread over all servers.
     let keys = keys(1_000);
-    set(&proxy, &keys, "old").is(200).unwrap();
+    set(&proxy, &keys, "old").expect(200);
 
     cluster.nodes[1].pause();
     let list = Value::from_iter(keys.iter().map(|key| string(key))).to_string();
     let (limit, url) = (Duration::from_secs(30), proxy.url("/fetch"));
     let answer = call_within(limit, "POST", &url, &[], Some(list.as_bytes()));
     cluster.nodes[1].resume();
-    let found = values(&answer.is(200).unwrap().json());
+    let found = values(&answer.expect(200).json());
     assert_eq!(found.values().filter(|value| *value == "old").count(), 1_000);
 }
 
@@ -236,29 +236,28 @@ fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
         ]);
         // `curl -d` declares every body as a form.
         let form = [("content-type", "application/x-www-form-urlencoded")];
-        let answer = call("PUT", &to.url("/set"), &form, Some(pairs.to_string().as_bytes()));
-        let answer = answer.is(206).unwrap();
+        let answer = to.call("PUT", "/set", &form, pairs.to_string().as_bytes());
+        let answer = answer.expect(206);
         assert_eq!(answer.json(), json!([{ "keys_added": 3, "keys_failed": [unknown, wrong] }]));
         assert!(answer.header("kv-error").contains("base64"), "{answer:?}");
 
         let absent = string("absent");
         let list = json!([text, binary, absent, unknown]).to_string();
-        let rows = to.post("/fetch", list.as_bytes()).is(206).unwrap().json();
+        let rows = to.post("/fetch", list.as_bytes()).expect(206).json();
         let values: Vec<&Value> =
             rows.as_array().unwrap().iter().map(|row| &row["value"]).collect();
         assert_eq!(values, [&string("5"), &string("3"), &json!({}), &Value::Null]);
 
         for body in ["", "{}", "[", "[5]", "[{}]", "[{\"key\":\"a\",\"value\":\"b\"}]"] {
             for (method, path) in [("PUT", "/set"), ("POST", "/fetch"), ("POST", "/query")] {
-                let error =
-                    call(method, &to.url(path), &[], Some(body.as_bytes())).is(400).unwrap();
+                let error = to.call(method, path, &[], body.as_bytes()).expect(400);
                 assert!(error.text().contains("encoding"), "{method} {path} {body}: {error:?}");
             }
         }
-        assert_eq!(to.put("/set", b"[]").is(200).unwrap().json()[0]["keys_added"], 0);
-        assert!(to.delete("/set").is(405).unwrap().header("allow").contains("PUT"));
+        assert_eq!(to.put("/set", b"[]").expect(200).json()[0]["keys_added"], 0);
+        assert!(to.delete("/set").expect(405).header("allow").contains("PUT"));
     }
-    let unknown = proxy.get("/nowhere").is(501).unwrap().json();
+    let unknown = proxy.get("/nowhere").expect(501).json();
     assert_eq!(unknown, json!({ "errors": [{ "error": "invalid_api_key" }] }));
 }
 
@@ -271,7 +270,7 @@ fn a_long_list_of_keys_fits_into_one_request() {
         let limit = Duration::from_secs(120);
         let body = list.to_string();
         let answer = call_within(limit, method, &proxy.url(path), &[], Some(body.as_bytes()));
-        answer.is(200).unwrap().json()
+        answer.expect(200).json()
     };
     let pairs = keys.iter().map(|key| json!({ "key": string(key), "value": string(key) }));
     let added = send("PUT", "/set", pairs.collect());
@@ -288,10 +287,7 @@ fn servers_that_cannot_be_used_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port().to_string();
     let itself = format!("localhost:{port}");
-    let output = command(&["proxy", "-p", &port, &itself]).output().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(2), "{error}");
-    assert!(error.contains("the address of the proxy itself"), "{error}");
+    kv(&["proxy", "-p", &port, &itself]).says(2, "the address of the proxy itself");
 
     let nobody = format!("127.0.0.1:{port}");
     let mut proxy = NodeProcess::proxy(folder.path(), &[&nobody, &nobody]);
@@ -299,12 +295,10 @@ fn servers_that_cannot_be_used_are_named() {
     proxy.start();
     second.start();
     for (proxy, reason) in [(&proxy, nobody.as_str()), (&second, "a proxy, not a node")] {
-        eventually("the reason is known", || {
-            let error = proxy.get("/health").is(503)?.text();
-            if error.contains(reason) { Ok(()) } else { Err(error) }
-        });
+        wait_for_text(reason, || proxy.get("/health").text());
+        proxy.get("/health").expect(503);
         let keys = keys(2);
-        let answer = set(proxy, &keys, "v").is(206).unwrap();
+        let answer = set(proxy, &keys, "v").expect(206);
         assert_eq!(answer.json()[0]["keys_failed"], json!([string("key0"), string("key1")]));
         assert!(answer.header("kv-error").contains(reason), "{answer:?}");
     }
@@ -314,14 +308,14 @@ fn servers_that_cannot_be_used_are_named() {
 fn a_server_that_is_listed_twice_counts_once_and_all_keys_fail_without_it() {
     let mut cluster = Cluster::start_separately(1);
     let (proxy, keys) = (proxy(&cluster, &[0, 0]), keys(10));
-    set(&proxy, &keys, "old").is(200).unwrap();
+    set(&proxy, &keys, "old").expect(200);
     assert_eq!(all(&proxy).len(), 10);
     cluster.nodes[0].kill();
     for path in ["/fetch", "/query"] {
         let (status, values) = ask(&proxy, path, &keys);
         assert_eq!((status, values.values().filter(|value| value.is_null()).count()), (206, 10));
     }
-    assert_eq!(set(&proxy, &keys, "new").is(206).unwrap().json()[0]["keys_added"], 0);
+    assert_eq!(set(&proxy, &keys, "new").expect(206).json()[0]["keys_added"], 0);
 }
 
 #[test]
@@ -336,11 +330,9 @@ fn other_programs_are_not_taken_for_servers() {
         });
         let mut proxy = NodeProcess::proxy(folder.path(), &[&other]);
         proxy.start();
-        eventually("the program is named", || {
-            let error = proxy.get("/health").is(503)?.text();
-            if error.contains(&other) { Ok(()) } else { Err(error) }
-        });
-        assert_eq!(set(&proxy, &keys(1), "v").is(206).unwrap().json()[0]["keys_added"], 0);
+        wait_for_text(&other, || proxy.get("/health").text());
+        proxy.get("/health").expect(503);
+        assert_eq!(set(&proxy, &keys(1), "v").expect(206).json()[0]["keys_added"], 0);
     }
 }
 
@@ -369,14 +361,14 @@ fn a_move_does_not_hide_a_newer_value_if_its_proxy_dies() {
     let moves =
         |key: &String| proxy.get(&format!("/locate?key={key}")).json()["servers"][0] == *relay;
     let key = [keys(100).into_iter().find(moves).unwrap()];
-    set(old, &key, "old").is(200).unwrap();
+    set(old, &key, "old").expect(200);
 
     let (mut client, list) =
         (TcpStream::connect(&proxy.address).unwrap(), json!([string(&key[0])]).to_string());
     let head = "POST /fetch HTTP/1.1\r\nhost: localhost\r\ncontent-length";
     write!(client, "{head}: {}\r\n\r\n{list}", list.len()).unwrap();
     let write = held.recv_timeout(Duration::from_secs(60)).unwrap();
-    set(home, &key, "new").is(200).unwrap();
+    set(home, &key, "new").expect(200);
     proxy.kill();
 
     // The write of the move arrives after the newer one.

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use kv_tests::process::{command, kv};
+use kv_tests::{Execute, command, kv_path};
 
 use crate::play::Play;
 
@@ -30,7 +30,7 @@ fn the_commands_of_the_readme_print_what_it_shows() {
     let play = Play::spawn(&mut command(&["play"])).running();
     let built = play.folder.path().join("target/play");
     fs::create_dir_all(&built).unwrap();
-    symlink(kv(), built.join("kv")).unwrap();
+    symlink(kv_path(), built.join("kv")).unwrap();
     let tour = (0..3).fold(tour(), |tour, index| {
         tour.replace(&format!(":{}", 7101 + index), &format!(":{}", play.nodes + index))
     });
@@ -42,8 +42,7 @@ fn the_commands_of_the_readme_print_what_it_shows() {
     let mut shell = Command::new("sh");
     shell.args(["-ec", script, "sh"]).args(commands).current_dir(play.folder.path());
     shell.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
-    let output = shell.env("KV_ADDR", format!("127.0.0.1:{}", play.nodes)).output().unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout).replace("\n\n$ ", "\n$ ");
-    assert!(output.status.success(), "the last command failed:{printed}");
+    let output = shell.env("KV_ADDR", format!("127.0.0.1:{}", play.nodes)).run();
+    let printed = output.ok().replace("\n\n$ ", "\n$ ");
     assert_eq!(printed.trim(), tour.trim());
 }

@@ -7,9 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kv_core::model::id::NodeId;
-use kv_tests::cluster::Cluster;
-use kv_tests::http::Client;
-use kv_tests::process::{NodeProcess, command, eventually, while_progressing};
+use kv_tests::{
+    Cluster, Execute, HttpClient, NodeProcess, StopOnDrop, command, eventually, while_progressing,
+};
 use tungstenite::Message as Frame;
 
 use crate::test_or_soak;
@@ -32,11 +32,9 @@ fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
             let old = &mut cluster.nodes[index];
             balancer.remove(old);
             let replace = ["members", "replace", &old.name, &name, "--addr", &new.address];
-            let output = command(&replace).output().unwrap();
-            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            command(&replace).run().ok();
             old.kill();
-            let shards = &new.get("/v1/status").json()["causal"]["shards"];
-            assert_eq!(shards[0].as_array().map(Vec::len), Some(size), "{shards}");
+            assert_eq!(new.status().causal.unwrap().shards[0].len(), size);
             cluster.nodes[index] = new;
         });
     }
@@ -45,7 +43,7 @@ fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
 /// The test plays a member that has restarted. Its dial overtakes one that is on its way to it.
 #[test]
 fn a_late_dial_does_not_replace_a_working_link() {
-    let mut cluster = Cluster::start(&[0, 1]);
+    let mut cluster = Cluster::start(2);
     cluster.nodes.sort_by_key(|node| NodeId::of_name(&node.name));
     let dial = |node: &NodeProcess, hello: Frame| {
         let (mut socket, _) =
@@ -64,7 +62,7 @@ fn a_late_dial_does_not_replace_a_working_link() {
 
 /// Starts a cluster, and calls `change` for each of its nodes while clients write.
 fn for_each_node(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
-    under_load(&mut Cluster::start(&(0..size).collect::<Vec<_>>()), |cluster, balancer| {
+    under_load(&mut Cluster::start(size), |cluster, balancer| {
         for index in 0..size {
             change(cluster, balancer, index);
             balancer.wait_for_writes();
@@ -76,8 +74,8 @@ fn for_each_node(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
 pub(crate) fn under_load(cluster: &mut Cluster, change: impl FnOnce(&mut Cluster, &Balancer)) {
     let balancer = Balancer::default();
     // A busy machine must not cause elections or timeouts. A node that hands nothing over would still break links.
-    let patient = br#"{"election_timeout_ms": 5000, "request_timeout_ms": 20000, "gossip_allowed_ms": 20000}"#;
-    cluster.nodes[0].put("/config", patient).is(200).unwrap();
+    let timeouts = br#"{"election_timeout_ms": 5000, "request_timeout_ms": 20000, "gossip_allowed_ms": 20000}"#;
+    cluster.nodes[0].put("/config", timeouts).expect(200);
     eventually("causal has begun", || cluster.nodes[0].put("/v1/causal/keys/first", b"v").is(200));
     cluster.nodes.iter().for_each(|node| balancer.add(node));
     thread::scope(|scope| {
@@ -106,14 +104,13 @@ impl Balancer {
     /// Stops a node and starts it again, as an operator would.
     pub(crate) fn restart(&self, node: &mut NodeProcess) {
         self.remove(node);
-        assert!(node.stop("TERM").success());
+        assert!(node.stop().success());
         self.wait_for_writes();
         self.add(node.start());
     }
 
     fn add(&self, node: &NodeProcess) {
-        node.wait_healthy();
-        eventually(&format!("{} is ready", node.name), || node.get("/ready").is(200));
+        node.wait_healthy().wait_ready();
         self.urls.write().unwrap().push(node.url(""));
     }
 
@@ -131,7 +128,7 @@ impl Balancer {
     /// Writes, reads and scans until the test ends. Returns the failures.
     #[expect(clippy::print_stdout, reason = "the times are for people; the test asserts none")]
     fn write(&self, keyspace: &str) -> Vec<String> {
-        let client = Client::new(Duration::from_secs(30));
+        let client = HttpClient::new(Duration::from_secs(30));
         let (mut failures, mut slowest) = (Vec::new(), Duration::ZERO);
         while !self.stopped.load(Relaxed) {
             let (urls, number) =
@@ -158,14 +155,5 @@ impl Balancer {
         }
         println!("the slowest write to {keyspace} took {slowest:?}");
         failures
-    }
-}
-
-/// Stops the clients even if the test fails.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
     }
 }

@@ -13,11 +13,10 @@ mod upgrade;
 use std::collections::VecDeque;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::{fs, thread};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, command, command_of, eventually, kv, send_signal};
+use kv_native::local::Signal;
+use kv_tests::{Cluster, Execute, NodeProcess, Ran, command_of, kv_path, send_signal, wait_for};
 use tempfile::TempDir;
 
 const RUNBOOK: &str = include_str!("../../docs/runbook.md");
@@ -42,7 +41,7 @@ impl Section {
     /// Only the shell in which the commands run.
     fn empty() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        symlink(kv(), folder.path().join("kv")).unwrap();
+        symlink(kv_path(), folder.path().join("kv")).unwrap();
         Self { blocks: VecDeque::new(), folder }
     }
 
@@ -53,25 +52,22 @@ impl Section {
 
     /// Runs the next block on the machine of a node, and returns all that it prints.
     fn run(&mut self, node: &NodeProcess) -> String {
-        let (code, printed) = self.try_run(node);
-        assert_eq!(code, Some(0), "{printed}");
-        printed
+        self.try_run(node).ok()
     }
 
-    fn try_run(&mut self, node: &NodeProcess) -> (Option<i32>, String) {
+    fn try_run(&mut self, node: &NodeProcess) -> Ran {
         let block = self.blocks.pop_front().expect("the section has another block");
         self.shell(block, node)
     }
 
-    fn shell(&self, script: &str, node: &NodeProcess) -> (Option<i32>, String) {
+    fn shell(&self, script: &str, node: &NodeProcess) -> Ran {
         let mut shell = command_of(Path::new("sh"), &["-ec", &format!("exec 2>&1\n{script}")]);
         shell.env(
             "PATH",
             format!("{}:{}", self.folder.path().display(), std::env::var("PATH").unwrap()),
         );
         shell.env("KV_ADDR", &node.address).env("DATA", &node.data).env("BACKUP", self.backup());
-        let output = shell.stdin(Stdio::null()).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+        shell.run()
     }
 }
 
@@ -79,18 +75,6 @@ impl Drop for Section {
     fn drop(&mut self) {
         assert!(thread::panicking() || self.blocks.is_empty(), "never run: {:?}", self.blocks);
     }
-}
-
-/// Runs `kv` at a node, and requires that it fails with this code and a message that contains this text.
-fn refuses(node: &NodeProcess, arguments: &[&str], code: i32, text: &str) {
-    let output =
-        command(arguments).env("KV_ADDR", &node.address).stdin(Stdio::null()).output().unwrap();
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.code() == Some(code) && message.contains(text),
-        "{arguments:?}: {}: {message}",
-        output.status
-    );
 }
 
 fn paths() -> impl Iterator<Item = String> {
@@ -101,16 +85,12 @@ fn paths() -> impl Iterator<Item = String> {
 /// Writes keys in all keyspaces, and waits until every node can read its own copies.
 fn fill(cluster: &Cluster) {
     for path in paths() {
-        eventually("a write succeeds", || cluster.nodes[0].put(&path, path.as_bytes()).is(200));
+        cluster.nodes[0].store(&path, path.as_bytes());
     }
     for node in &cluster.nodes {
         for path in paths() {
-            let path = if path.contains("eventual") {
-                format!("{path}?r={}", cluster.nodes.len().min(3))
-            } else {
-                path
-            };
-            eventually("a node has the key", || node.get(&path).is(200));
+            let all = format!("{path}?r={}", cluster.nodes.len().min(3));
+            node.fetch(if path.contains("eventual") { &all } else { &path });
         }
     }
 }
@@ -118,8 +98,8 @@ fn fill(cluster: &Cluster) {
 /// Requires that a node serves the keys of [`fill`], and takes new ones.
 fn has_keys(node: &NodeProcess) {
     for path in paths() {
-        assert_eq!(eventually("a read succeeds", || node.get(&path).is(200)).text(), path);
-        eventually("a write succeeds", || node.put(&format!("{path}-new"), b"v").is(200));
+        assert_eq!(node.fetch(&path).text(), path);
+        node.store(&format!("{path}-new"), b"v");
     }
 }
 
@@ -155,16 +135,12 @@ fn every_section_with_commands_has_a_test() {
 
 #[test]
 fn a_node_survives_reload_signals_and_stops_cleanly() {
-    let mut cluster = Cluster::start(&[0]);
+    let mut cluster = Cluster::start(1);
     let node = &mut cluster.nodes[0];
-    for (count, signal) in (1..).zip(["HUP", "USR1", "USR2"]) {
+    for (count, signal) in (1..).zip([Signal::HUP, Signal::USR1, Signal::USR2]) {
         send_signal(node.id(), signal);
-        eventually("the signal is logged", || {
-            (node.log().matches("nothing to reload").count() == count)
-                .then_some(())
-                .ok_or_else(|| node.log_tail())
-        });
+        wait_for("the signal is logged", count, || node.log().matches("nothing to reload").count());
     }
-    node.put("/v1/eventual/keys/k", b"v").is(200).unwrap();
-    assert!(node.stop("TERM").success());
+    node.put("/v1/eventual/keys/k", b"v").expect(200);
+    assert!(node.stop().success());
 }

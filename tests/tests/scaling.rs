@@ -2,10 +2,11 @@
 //! it can be tested without Kubernetes.
 
 use std::fs;
-use std::process::Command;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, command, eventually, free_port, kv, python};
+use kv_tests::{
+    Cluster, Execute, NodeProcess, eventually, free_address, kv_path, new_secret, python,
+    wait_until,
+};
 use saphyr::{LoadableYamlNode, Yaml};
 
 const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernetes/kv.yaml");
@@ -13,27 +14,22 @@ const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernete
 /// The sum of a metric over all nodes.
 fn total(cluster: &Cluster, name: &str) -> u64 {
     let of = |node: &NodeProcess| -> u64 {
-        let text = node.get("/metrics").is(200).unwrap().text();
+        let text = node.get("/metrics").expect(200).text();
         text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
     };
     cluster.nodes.iter().map(of).sum()
 }
 
 fn wait_until_dormant(cluster: &Cluster) {
-    eventually("all links are up, and many are dormant", || {
-        let [linked, dormant] =
-            ["kv_peers_linked", "kv_links_dormant"].map(|name| total(cluster, name));
-        if linked == 14 * 13 && dormant >= 20 {
-            Ok(())
-        } else {
-            Err(format!("{dormant} of {linked}"))
-        }
+    let count = || ["kv_peers_linked", "kv_links_dormant"].map(|name| total(cluster, name));
+    wait_until("all links are up, and many are dormant", count, |&[linked, dormant]| {
+        linked == 14 * 13 && dormant >= 20
     });
 }
 
 #[test]
 fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
-    let mut cluster = Cluster::start_each(14, |_| Vec::new());
+    let mut cluster = Cluster::start(14);
     wait_until_dormant(&cluster);
     let opened = total(&cluster, "kv_links_total");
     for (number, node) in cluster.nodes.iter().cycle().take(140).enumerate() {
@@ -46,18 +42,15 @@ fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
     wait_until_dormant(&cluster);
     cluster.nodes[13].kill();
     for (number, node) in cluster.nodes[..13].iter().cycle().take(260).enumerate() {
-        node.put_patiently(&format!("/v1/eventual/keys/other{number}"), b"value").is(200).unwrap();
+        node.put_large(&format!("/v1/eventual/keys/other{number}"), b"value").expect(200);
     }
 }
 
 #[test]
 fn the_manifest_matches_the_schema_of_kubernetes() {
-    let mut validate = Command::new(python());
-    let output =
-        validate.args(["-m", "kubernetes_validate", "--strict", MANIFEST]).output().unwrap();
+    let output = python().args(["-m", "kubernetes_validate", "--strict", MANIFEST]).run().ok();
     // An unknown kind causes only a warning.
-    let valid = String::from_utf8_lossy(&output.stdout).matches("passed for").count();
-    assert!(output.status.success() && valid == 4, "{output:?}");
+    assert_eq!(output.matches("passed for").count(), 4, "{output}");
 }
 
 #[test]
@@ -65,9 +58,8 @@ fn the_command_of_the_pods_founds_a_cluster_that_a_fourth_pod_joins() {
     let documents = Yaml::load_from_str(&fs::read_to_string(MANIFEST).unwrap()).unwrap();
     let container = &documents.last().unwrap()["spec"]["template"]["spec"]["containers"][0];
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret").display().to_string();
-    assert!(command(&["secret", &secret]).status().unwrap().success());
-    let pods = [0, 1, 2, 3].map(|pod| (format!("kv-{pod}"), format!("127.0.0.1:{}", free_port())));
+    let secret = new_secret(folder.path(), "secret");
+    let pods = [0, 1, 2, 3].map(|pod| (format!("kv-{pod}"), free_address()));
     let start = |(name, address): &(String, String)| {
         // Replace the names and volumes of the pods with addresses and folders of this machine.
         let volumes = folder.path().join(name);
@@ -80,7 +72,7 @@ fn the_command_of_the_pods_founds_a_cluster_that_a_fourth_pod_joins() {
             .replace("/mnt/secret/cluster", "\"$SECRET\"")
             .replace("/mnt", "\"$VOLUMES\"")
             .replace("exec kv", "exec \"$0\"");
-        let mut node = NodeProcess::with_program(kv(), folder.path(), name, address);
+        let mut node = NodeProcess::with_program(kv_path(), folder.path(), name, address);
         node.start_through("sh", &["-ec", &script]);
         let volumes = volumes.display().to_string();
         for (variable, value) in
@@ -100,8 +92,8 @@ fn the_command_of_the_pods_founds_a_cluster_that_a_fourth_pod_joins() {
         node.get("/ws/peer").is(403).expect("a link needs the secret");
     }
     let administrator = br#"{"password":"correct horse","roles":["root"]}"#;
-    cluster.nodes[0].put("/v1/auth/users/ann", administrator).is(200).unwrap();
-    cluster.nodes[0].put("/v1/auth/enabled", b"true").is(200).unwrap();
+    cluster.nodes[0].put("/v1/auth/users/ann", administrator).expect(200);
+    cluster.nodes[0].put("/v1/auth/enabled", b"true").expect(200);
     for node in &cluster.nodes {
         eventually("a client needs a token", || node.get("/v1/strong/keys/k").is(401));
         eventually("the probe needs none", || node.get(probe).is(200));

@@ -5,43 +5,32 @@ mod recipes;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, eventually, kv, python};
+use kv_tests::{
+    Cluster, Execute, NodeProcess, assert_contains, call, command, command_of, eventually, kv_path,
+    new_secret, python, wait_for, wait_until,
+};
 use serde_json::Value;
 use tempfile::TempDir;
-
-/// Creates a secret file with `kv secret`.
-fn new_secret(folder: &Path, name: &str) -> PathBuf {
-    let path = folder.join(name);
-    let made = command(&["secret", &path.display().to_string()]).output().unwrap();
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-    path
-}
 
 /// Starts three nodes with the same secret, each with its own copy of the file.
 fn secured() -> (Cluster, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let secret = new_secret(folder.path(), "secret");
-    let copies: Vec<String> = (1..=3)
-        .map(|number| {
-            let copy = folder.path().join(format!("n{number}"));
-            fs::copy(&secret, &copy).unwrap();
-            copy.display().to_string()
-        })
-        .collect();
-    let cluster = Cluster::start_each(3, |at| vec!["--secret-file".into(), copies[at].clone()]);
+    let cluster = Cluster::start_each(3, |_, node| {
+        let copy = folder.path().join(&node.name);
+        fs::copy(&secret, &copy).unwrap();
+        node.add_arguments(&["--secret-file", copy.to_str().unwrap()])
+    });
     (cluster, folder)
 }
 
 /// The ids of the secrets that a node's links use, and of those that it accepts.
 fn keys(node: &NodeProcess) -> (Vec<Value>, Vec<Value>) {
-    let status = node.get("/v1/status").is(200).unwrap().json();
+    let status = node.get("/v1/status").expect(200).json();
     let key = |peer: &Value| status["server"]["link_keys"][peer["name"].as_str().unwrap()].clone();
     let links = status["peers"].as_array().unwrap().iter().map(key);
     (links.collect(), status["server"]["keys"].as_array().unwrap().clone())
@@ -50,14 +39,14 @@ fn keys(node: &NodeProcess) -> (Vec<Value>, Vec<Value>) {
 #[test]
 fn links_without_the_cluster_secret_are_refused() {
     let (cluster, folder) = secured();
-    cluster.nodes[0].put("/items/k", br#"{"value":"v"}"#).is(200).unwrap();
+    cluster.nodes[0].put("/items/k", br#"{"value":"v"}"#).expect(200);
     assert_eq!(cluster.nodes[2].get("/items/k").json()["value"], "v");
     let plain = cluster.nodes[0].get("/ws/peer");
     assert_eq!(plain.status, 403, "{}", plain.text());
-    assert!(plain.text().contains("--secret-file"), "{}", plain.text());
+    assert_contains(&plain.text(), "--secret-file");
 
     let through = cluster.nodes[0].address.clone();
-    let other = new_secret(folder.path(), "other.secret").display().to_string();
+    let other = new_secret(folder.path(), "other.secret");
     for (name, arguments, expected_error) in [
         ("none", vec!["--join", &through], "refuses links without the cluster secret"),
         (
@@ -68,20 +57,14 @@ fn links_without_the_cluster_secret_are_refused() {
     ] {
         let mut outsider = NodeProcess::new(folder.path(), name, &arguments);
         outsider.start();
-        eventually("the log says what to do", || {
-            let log = outsider.log();
-            if log.contains(expected_error) { Ok(()) } else { Err(log) }
-        });
+        outsider.wait_for_log(expected_error);
         assert_eq!(outsider.get("/health").status, 503);
     }
     // The other direction: a member of a cluster with a secret connects to a node without one.
     let unsecured = Cluster::start_separately(1);
     let body = format!("{{\"address\":\"{}\"}}", unsecured.nodes[0].address);
-    let answer = cluster.nodes[0].post("/v1/members", body.as_bytes());
-    assert_eq!(answer.status, 502);
-    assert!(answer.text().contains("--secret-file"), "{}", answer.text());
-    let log = unsecured.nodes[0].log();
-    assert!(log.contains("this one has none"), "{log}");
+    cluster.nodes[0].post("/v1/members", body.as_bytes()).says(502, "--secret-file");
+    assert_contains(&unsecured.nodes[0].log(), "this one has none");
     assert_eq!(cluster.nodes[0].get("/v1/status").json()["cluster"]["members"], 3);
 }
 
@@ -119,17 +102,14 @@ fn replacing_the_secret_under_load_loses_no_write() {
                 fs::write(file, &text).unwrap();
                 let first = if text.starts_with(&old) { &old_key } else { &new_key };
                 let count = text.lines().count();
-                eventually("the secrets are read", || match keys(node).1 {
-                    accepted if accepted.len() == count && accepted[0] == *first => Ok(()),
-                    accepted => Err(format!("{accepted:?}")),
+                let find = || keys(node).1;
+                wait_until("the secrets are read", find, |accepted| {
+                    accepted.len() == count && accepted[0] == *first
                 });
             }
         }
         for node in &cluster.nodes {
-            eventually("all links use the new secret", || match keys(node).0 {
-                links if links == vec![new_key.clone(); 2] => Ok(()),
-                links => Err(format!("{links:?}")),
-            });
+            wait_for("all links use the new secret", vec![new_key.clone(); 2], || keys(node).0);
         }
         done.store(true, Ordering::Relaxed);
         load.join().unwrap()
@@ -151,18 +131,16 @@ fn an_unusable_secret_stops_the_start_with_an_error() {
     {
         fs::write(&path, secret).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
-        let (code, output) =
-            NodeProcess::new(folder.path(), "n", &["--secret-file", &text]).fails_to_start();
-        assert_eq!(code, Some(2), "{output}");
-        assert!(output.contains(expected_error), "{output}");
+        NodeProcess::new(folder.path(), "n", &["--secret-file", &text])
+            .fails_to_start()
+            .says(2, expected_error);
     }
 }
 
 #[test]
 fn only_the_owner_can_read_the_data_folder() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
-    node.put("/v1/strong/keys/k", b"v").is(200).unwrap();
+    let node = &NodeProcess::single(&[]);
+    node.put("/v1/strong/keys/k", b"v").expect(200);
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&node.data), 0o700);
     for entry in fs::read_dir(&node.data).unwrap() {
@@ -173,8 +151,7 @@ fn only_the_owner_can_read_the_data_folder() {
 
 #[test]
 fn cross_site_requests_are_refused() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     let ask = |method, headers: &[(&str, &str)]| {
         let body = (method == "POST").then_some(&b"{\"peer_url\":\"http://127.0.0.1:1\"}"[..]);
         call(method, &node.url("/peers"), headers, body)
@@ -211,33 +188,26 @@ fn tls_works_and_a_new_certificate_is_loaded() {
     let arguments = ["--tls-cert", &chain_text, "--tls-key", &key_text];
     let mut node = NodeProcess::new(folder.path(), "n", &arguments);
     node.start().wait_healthy();
-    assert!(node.log().contains("has expired"), "{}", node.log());
+    assert_contains(&node.log(), "has expired");
     fs::copy(given.join("node.pem"), &chain).unwrap();
     let url = format!("https://{}", node.address);
     let output = eventually("clients trust the new certificate", || {
-        let mut client = Command::new(python());
+        let mut client = python();
         client.args(["-c", HTTPS]).arg(given.join("node.pem")).arg(&url);
-        let output = client.args(["/health", "/ws/peer"]).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        if output.status.success() { Ok(text) } else { Err(node.log_tail()) }
+        client.args(["/health", "/ws/peer"]).run().result()
     });
     assert_eq!(output, "200\n403\n", "a valid certificate does not allow a link");
-    node.get("/health").is(200).unwrap();
-    let kv = |trusted: &[&str]| {
-        let output = command(&[&["status", "--addr", &url], trusted].concat()).output().unwrap();
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
-    };
-    let trusted = kv(&["--ca-file", &given.join("node.pem").display().to_string()]);
-    assert!(trusted.contains("1 members"), "{trusted}");
-    let without_certificate = kv(&[]);
-    assert!(without_certificate.contains("--ca-file"), "{without_certificate}");
+    node.get("/health").expect(200);
+    let mut status = command(&["status", "--addr", &url]);
+    status.run().says(7, "--ca-file");
+    status.arg("--ca-file").arg(given.join("node.pem")).run().prints(0, "1 members");
 
     // TLS on a node without a certificate.
     let plain = Cluster::start_separately(1);
-    let mut client = Command::new(python());
+    let mut client = python();
     client.args(["-c", HTTPS]).arg(&chain).arg(format!("https://{}", plain.nodes[0].address));
-    assert!(!client.arg("/health").output().unwrap().status.success());
-    assert!(plain.nodes[0].log().contains("--tls-cert"), "{}", plain.nodes[0].log());
+    client.arg("/health").run().result().unwrap_err();
+    assert_contains(&plain.nodes[0].log(), "--tls-cert");
 }
 
 /// Simulates two machines with network namespaces: this one is 10.77.0.1, and `other` runs a command on
@@ -275,18 +245,15 @@ echo "link: $(other bash -c "$link")"
 fn on_two_machines(script: &str, arguments: &[&str], variables: &[(&str, &str)]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let is_root = fs::metadata("/proc/self").map(|it| std::os::unix::fs::MetadataExt::uid(&it));
-    let mut unshare = Command::new("unshare");
+    let mut unshare = command_of::<&str>(Path::new("unshare"), &[]);
     if !is_root.is_ok_and(|user| user == 0) {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--net", "sh", "-c", &format!("{TWO_MACHINES}{script}"), "sh"]);
     unshare.args(arguments).current_dir(folder.path());
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("KV_")) {
-        unshare.env_remove(name);
-    }
-    let output = unshare.env("KV", kv()).envs(variables.iter().copied()).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(!text.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = unshare.env("KV", kv_path()).envs(variables.iter().copied()).run();
+    let text = output.out;
+    assert!(!text.is_empty(), "{}", output.err);
     text
 }
 

@@ -1,11 +1,6 @@
 //! Changed settings take effect in every API, or are refused.
 
-use std::io::Write;
-use std::process::Stdio;
-
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{call, call_within};
-use kv_tests::process::{NodeProcess, TIMEOUT, command, eventually};
+use kv_tests::{Execute, NodeProcess, TIMEOUT, call_within};
 use serde_json::{Value, json};
 
 /// The name of an API, and a function that writes this number of bytes through it. It returns whether the
@@ -47,36 +42,24 @@ fn post(node: &NodeProcess, path: &str, body: &Value) -> (bool, String) {
 }
 
 fn kv_put(node: &NodeProcess, keyspace: &str, bytes: usize) -> (bool, String) {
-    let mut child = command(&["put", "--keyspace", keyspace, "k"])
-        .env("KV_ADDR", &node.address)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    child.stdin.take().unwrap().write_all("x".repeat(bytes).as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
-    (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
+    let ran = node.command(&["put", "--keyspace", keyspace, "k"]).run_with(&"x".repeat(bytes));
+    (ran.code == Some(0), ran.err)
 }
 
 fn set(node: &NodeProcess, changes: &Value) -> (bool, String) {
-    let answer =
-        call("PATCH", &node.url("/v1/settings"), &[], Some(changes.to_string().as_bytes()));
+    let answer = node.call("PATCH", "/v1/settings", &[], changes.to_string().as_bytes());
     (answer.status == 200, answer.text())
 }
 
 fn rows(node: &NodeProcess) -> Vec<Value> {
-    node.get("/v1/settings").is(200).unwrap().json()["settings"].as_array().unwrap().clone()
+    node.get("/v1/settings").expect(200).json()["settings"].as_array().unwrap().clone()
 }
 
 #[test]
 fn every_api_uses_the_setting_for_the_size_of_values() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     for limit in [10_usize, 64 << 20] {
-        let (done, message) =
-            set(node, &json!({ "value_bytes_max": limit, "request_timeout_ms": 60_000 }));
-        assert!(done, "{message}");
+        node.configure(&json!({ "value_bytes_max": limit, "request_timeout_ms": 60_000 }));
         let fits = limit.min(20 << 20);
         for (api, write) in APIS {
             let (done, message) = write(node, fits);
@@ -97,8 +80,7 @@ fn every_api_uses_the_setting_for_the_size_of_values() {
 /// use it and keep working.
 #[test]
 fn a_node_works_with_the_limits_of_every_setting() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     for row in rows(node) {
         let name = row["name"].as_str().unwrap();
         let ends = match row["value"].is_boolean() {
@@ -123,10 +105,7 @@ fn a_node_works_with_the_limits_of_every_setting() {
                     assert_eq!(node.get(path).text(), "v", "{name} = {end}");
                 }
             }
-            eventually(&format!("{name} is restored"), || {
-                let (restored, message) = set(node, &json!({ name: row["value"] }));
-                restored.then_some(()).ok_or(message)
-            });
+            node.configure(&json!({ name: row["value"] }));
         }
     }
 }

@@ -5,18 +5,7 @@ use std::path::Path;
 
 use kv_core::model::time::Mono;
 use kv_sim::{Action, ClientOperation, Run, SimConfig, World, nemesis, share_link};
-use kv_tests::process::command;
-
-/// Runs `kv` and returns its exit code, standard output and standard error.
-fn run_kv(arguments: &[&str]) -> (i32, String, String) {
-    let output = command(arguments).output().expect("kv can be started");
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("the output is UTF-8");
-    (
-        output.status.code().expect("the process was not killed by a signal"),
-        text(&output.stdout),
-        text(&output.stderr),
-    )
-}
+use kv_tests::{Execute, Ran, command, eventually, kv};
 
 /// A short simulated run with several nodes.
 fn a_run() -> Run {
@@ -33,9 +22,7 @@ fn a_search_prints_a_summary_and_writes_a_report() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("report.md");
     let report = file.to_str().unwrap();
-    let (code, out, err) =
-        run_kv(&["sim", "--seeds", "1..6", "--rounds", "20", "--report", report]);
-    assert_eq!((code, err.as_str()), (0, ""));
+    let out = kv(&["sim", "--seeds", "1..6", "--rounds", "20", "--report", report]).quiet();
     assert!(out.starts_with("6 seeds with ") && out.ends_with(": no violation\n"), "{out}");
     let text = fs::read_to_string(&file).unwrap();
     assert!(text.contains("| crash |") && text.contains("no violation in any run"), "{text}");
@@ -47,8 +34,7 @@ fn only_the_selected_faults_are_injected() {
     let file = folder.path().join("report.md");
     let report = file.to_str().unwrap();
     let faults = ["--faults", "crash,disk", "--report", report];
-    let (code, _, err) = run_kv(&[&["sim", "--seeds", "1..6"][..], &faults].concat());
-    assert_eq!((code, err.as_str()), (0, ""));
+    kv(&[&["sim", "--seeds", "1..6"][..], &faults].concat()).quiet();
     let text = fs::read_to_string(&file).unwrap();
     let rows: Vec<&str> = text.lines().filter(|line| line.starts_with("| ")).skip(2).collect();
     let done = rows.iter().filter(|row| !row.ends_with("| 0 | 0 |"));
@@ -70,15 +56,14 @@ fn only_the_selected_faults_are_injected() {
 #[test]
 fn a_trace_lists_events_and_actions_and_is_reproducible() {
     let trace =
-        || run_kv(&["sim", "--seeds", "3", "--rounds", "5", "--nodes", "3", "--trace", "--plain"]);
-    let (code, out, _) = trace();
-    assert_eq!(code, 0);
+        || kv(&["sim", "--seeds", "3", "--rounds", "5", "--nodes", "3", "--trace", "--plain"]);
+    let out = trace().ok();
     assert!(out.lines().next().unwrap().starts_with("   0.000000 s  n1   opened folder"), "{out}");
     assert!(out.lines().any(|line| line.contains(" s  --   ")), "the trace shows no action");
     assert!(out.ends_with("no violation\n"));
     let times: Vec<&str> = out.lines().filter_map(|line| line.split(" s  ").next()).collect();
     assert!(times[..times.len() - 1].is_sorted(), "the lines are not ordered by time");
-    assert_eq!(trace().1, out);
+    assert_eq!(trace().out, out);
 }
 
 #[test]
@@ -89,13 +74,11 @@ fn a_share_link_can_be_replayed_from_text_a_url_or_a_file() {
     fs::write(&file, format!("# what was wrong\n{text}\n")).unwrap();
     let url = format!("http://127.0.0.1:7700/#run={text}");
     for what in [&text, &url, file.to_str().unwrap()] {
-        let (code, out, err) = run_kv(&["replay", what]);
-        assert_eq!((code, err.as_str()), (0, ""), "{what}");
+        let out = kv(&["replay", what]).quiet();
         assert!(out.contains(&format!("hash {:016x}, as in the link", a_run().hash)), "{out}");
     }
     let other = share_link::encode(&Run { hash: 1, ..a_run() });
-    let (code, _, err) = run_kv(&["replay", &other]);
-    assert_eq!(code, 11);
+    let err = kv(&["replay", &other]).exits(11).err;
     assert!(err.contains("the link has 0000000000000001") && err.contains("bug in kv"), "{err}");
 }
 
@@ -108,21 +91,17 @@ fn a_journal_is_replayed_and_damage_is_reported() {
     let file = folder.path().join("n2.journal");
     let name = file.to_str().unwrap();
     fs::write(&file, recorder.ended()).unwrap();
-    let (code, out, err) = run_kv(&["replay", name]);
-    assert_eq!((code, err.as_str()), (0, ""));
+    let out = kv(&["replay", name]).quiet();
     let end = format!("hash {:016x}, as recorded\n", recorder.hash());
     assert!(out.starts_with("n2, ") && out.ends_with(&end), "{out}");
     fs::write(&file, recorder.bytes()).unwrap();
-    let (code, out, _) = run_kv(&["replay", name]);
-    assert!(code == 0 && out.contains("; the journal has no end mark"), "{out}");
+    kv(&["replay", name]).prints(0, "; the journal has no end mark");
     fs::write(&file, &recorder.bytes()[..recorder.bytes().len() - 1]).unwrap();
-    let (code, out, _) = run_kv(&["replay", name]);
-    assert!(code == 0 && out.contains("; the journal is cut off at byte "), "{out}");
+    kv(&["replay", name]).prints(0, "; the journal is cut off at byte ");
     let mut damaged = recorder.bytes().to_vec();
     damaged[1_000] ^= 1;
     fs::write(&file, damaged).unwrap();
-    let (code, _, err) = run_kv(&["replay", name]);
-    assert!(code == 2 && err.contains("the journal is damaged at byte "), "{err}");
+    kv(&["replay", name]).says(2, "the journal is damaged at byte ");
 }
 
 /// Replays all journals that a command has written to a folder, and compares them with its output `out`.
@@ -132,8 +111,7 @@ fn replay_all(folder: &Path, out: &str) -> usize {
     for line in &lines {
         let (file, hash) = line.split_once("  ").unwrap();
         assert!(Path::new(file).starts_with(folder), "{file}");
-        let (code, out, err) = run_kv(&["replay", file]);
-        assert_eq!((code, err.as_str()), (0, ""), "{file}");
+        let out = kv(&["replay", file]).quiet();
         assert!(out.ends_with(&format!("; {hash}, as recorded\n")), "{line}: {out}");
     }
     assert_eq!(fs::read_dir(folder).unwrap().count(), lines.len(), "{out}");
@@ -145,8 +123,7 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
     let folder = tempfile::tempdir().unwrap();
     let (of_seed, of_link) = (folder.path().join("seed"), folder.path().join("link"));
     let seed = ["sim", "--seeds", "3", "--rounds", "20", "--journals", of_seed.to_str().unwrap()];
-    let (code, out, err) = run_kv(&seed);
-    assert_eq!((code, err.as_str()), (0, ""));
+    let out = kv(&seed).quiet();
     assert!(out.ends_with("no violation\n"), "{out}");
     assert!(
         replay_all(&of_seed, &out) > 5,
@@ -154,8 +131,7 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
     );
 
     let text = share_link::encode(&a_run());
-    let (code, out, err) = run_kv(&["replay", &text, "--journals", of_link.to_str().unwrap()]);
-    assert_eq!((code, err.as_str()), (0, ""));
+    let out = kv(&["replay", &text, "--journals", of_link.to_str().unwrap()]).quiet();
     assert!(out.ends_with(&format!("hash {:016x}, as in the link\n", a_run().hash)), "{out}");
     assert!(replay_all(&of_link, &out) > 1, "{out}");
 
@@ -164,8 +140,7 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
     let place = damaged.len() / 2;
     damaged[place] ^= 1;
     fs::write(&file, damaged).unwrap();
-    let (code, _, err) = run_kv(&["replay", file.to_str().unwrap()]);
-    assert!(code == 2 && err.contains("the journal is damaged at byte "), "{err}");
+    kv(&["replay", file.to_str().unwrap()]).says(2, "the journal is damaged at byte ");
 }
 
 #[test]
@@ -173,7 +148,6 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
 fn an_interrupted_search_still_writes_its_report() {
     use std::process::Stdio;
 
-    use kv_tests::process::eventually;
     use rustix::process::{Pid, Signal, kill_process};
 
     let folder = tempfile::tempdir().unwrap();
@@ -187,9 +161,7 @@ fn an_interrupted_search_still_writes_its_report() {
         if caught >> 1 & 1 == 1 { Ok(()) } else { Err(status) }
     });
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-    let output = child.wait_with_output().unwrap();
-    let message = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(130), "{message}");
+    let message = Ran::from(child.wait_with_output().unwrap()).exits(130).err;
     assert!(message.starts_with("kv: interrupted: "), "{message}");
     assert!(
         message.contains(" seeds with ") && message.ends_with(": no violation so far\n"),
@@ -212,15 +184,12 @@ fn an_output_error_is_not_reported_as_a_violation() {
     ];
     for arguments in cases {
         let full = fs::File::options().write(true).open("/dev/full").unwrap();
-        let output = command(arguments).stdout(full).output().unwrap();
-        let message = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {message}");
+        let message = command(arguments).stdout(full).run().exits(2).err;
         assert!(message.starts_with("kv: the result cannot be written: "), "{message}");
         // If the reader has closed the pipe, there is no error message.
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let output = command(arguments).stdout(writer).output().unwrap();
-        assert_eq!((output.status.code(), output.stderr), (Some(141), vec![]), "{arguments:?}");
+        assert_eq!(command(arguments).stdout(writer).run().message(141), "", "{arguments:?}");
     }
 }
 
@@ -231,8 +200,7 @@ fn control_characters_in_a_share_link_are_escaped() {
     let operation = ClientOperation::Put { key, value };
     world.act(Action::Client { client: None, node: 0, operation }).unwrap();
     world.run_until(Mono(100_000), u64::MAX);
-    let (code, out, _) = run_kv(&["replay", "--trace", &share_link::encode(&world.run())]);
-    assert_eq!(code, 0);
+    let out = kv(&["replay", "--trace", &share_link::encode(&world.run())]).ok();
     assert!(out.contains("put n1 \"k\\nk\" \"\\u{1b}[2J\\u{202e}\"\n"), "{out}");
 }
 
@@ -260,8 +228,6 @@ fn invalid_arguments_are_refused_with_an_error() {
         (&["replay", "/dev/zero"], "exceeds the maximum journal size (67108864 bytes)"),
     ];
     for (arguments, message) in cases {
-        let (code, _, err) = run_kv(arguments);
-        assert_eq!(code, 2, "{arguments:?}: {err}");
-        assert!(err.contains(message), "{arguments:?}: {err}");
+        kv(arguments).says(2, message);
     }
 }

@@ -10,15 +10,12 @@ mod tools;
 mod transaction;
 mod watch;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Answer, Cluster, NodeProcess, eventually};
 use serde_json::Value;
 
 /// Starts a cluster of this size, and waits until every shard responds through every node.
 fn cluster(nodes: usize, arguments: &[&str]) -> Cluster {
-    let order: Vec<usize> = (0..nodes).collect();
-    let cluster = Cluster::start_with(&order, arguments);
+    let cluster = Cluster::start_with(nodes, arguments);
     serves(&cluster);
     cluster
 }
@@ -37,25 +34,9 @@ fn at(key: &str) -> String {
     format!("/v1/strong/keys/{key}")
 }
 
-/// Sends a request with headers.
-fn ask(
-    method: &str,
-    node: &NodeProcess,
-    path: &str,
-    headers: &[(&str, &str)],
-    body: Option<&[u8]>,
-) -> Answer {
-    call(method, &node.url(path), headers, body)
-}
-
-/// Sends a JSON body.
-fn post(node: &NodeProcess, path: &str, body: &Value) -> Answer {
-    node.post(path, body.to_string().as_bytes())
-}
-
 /// Stores a value, and returns its revision.
 fn put(node: &NodeProcess, key: &str, value: &str) -> u64 {
-    revision(&node.put(&at(key), value.as_bytes()).is(200).unwrap())
+    revision(&node.put(&at(key), value.as_bytes()).expect(200))
 }
 
 /// The revision in the response to a write.
@@ -66,7 +47,7 @@ fn revision(answer: &Answer) -> u64 {
 /// Checks that a response is an error with this status, and that its message contains `expected`. Returns the
 /// JSON body.
 fn refused(answer: Answer, status: u16, expected: &str) -> Value {
-    let json = answer.is(status).unwrap().json();
+    let json = answer.expect(status).json();
     let error = json["error"].as_str().unwrap_or_default().to_owned();
     assert!(error.contains(expected), "{expected:?} is not in {error:?}");
     json

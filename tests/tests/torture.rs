@@ -11,10 +11,9 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use kv_core::rng::Rng;
-use kv_tests::cluster::Cluster;
 use kv_tests::history::Outcome;
-use kv_tests::process::{NodeProcess, eventually};
 use kv_tests::strong_load::Load;
+use kv_tests::{Cluster, addresses_of, eventually};
 
 /// The number of acknowledged writes that show that the cluster works.
 const ENOUGH_WRITES: u64 = 40;
@@ -23,13 +22,9 @@ const ENOUGH_WRITES: u64 = 40;
 const KILLS: u64 = 10;
 
 fn load(cluster: &Cluster, seed: u64) -> Load {
-    let load = Load::start(addresses(&cluster.nodes), seed);
+    let load = Load::start(addresses_of(&cluster.nodes), seed);
     load.wait_for_writes("at first", ENOUGH_WRITES);
     load
-}
-
-fn addresses(nodes: &[NodeProcess]) -> Vec<String> {
-    nodes.iter().map(|node| node.address.clone()).collect()
 }
 
 /// Ends a load and checks its history. Returns a summary.
@@ -61,7 +56,7 @@ fn history_file(name: &str) -> PathBuf {
 fn kills() {
     let kills = std::env::var("KILLS").map_or(KILLS, |kills| kills.parse().expect("a number"));
     let begin = Instant::now();
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let load = load(&cluster, 1);
     let mut rng = Rng::new(1);
     // How many times one, two and three nodes were killed at once.
@@ -105,7 +100,7 @@ fn kills() {
 
 #[test]
 fn the_cluster_works_while_each_node_in_turn_is_paused() {
-    let cluster = Cluster::start(&[0, 1, 2]);
+    let cluster = Cluster::start(3);
     let load = load(&cluster, 2);
     for paused in 0..3 {
         // One of the nodes is the leader. When it continues, it does not know yet that it has been replaced.
@@ -120,7 +115,7 @@ fn the_cluster_works_while_each_node_in_turn_is_paused() {
 
 #[test]
 fn without_a_majority_nothing_is_acknowledged() {
-    let cluster = Cluster::start(&[0, 1, 2]);
+    let cluster = Cluster::start(3);
     let load = load(&cluster, 3);
     for left in 0..3 {
         let stopped = [(left + 1) % 3, (left + 2) % 3];
@@ -128,7 +123,7 @@ fn without_a_majority_nothing_is_acknowledged() {
         let refused = |key: &str| {
             let node = &cluster.nodes[left];
             eventually(&format!("{} refuses a write", node.name), || {
-                let answer = node.put(&format!("/v1/strong/keys/{key}"), b"x");
+                let answer = node.put(&format!("/v1/strong/keys/{key}?timeout_ms=1000"), b"x");
                 if matches!(answer.status, 503 | 504) { Ok(()) } else { answer.is(503).map(drop) }
             });
         };
@@ -146,15 +141,13 @@ fn without_a_majority_nothing_is_acknowledged() {
 
 #[test]
 fn the_cluster_works_after_a_restart_of_all_nodes() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let load = load(&cluster, 4);
     for _ in 0..2 {
         for node in &mut cluster.nodes {
-            assert!(node.stop("TERM").success(), "{} did not stop cleanly", node.name);
+            assert!(node.stop().success(), "{} did not stop cleanly", node.name);
         }
-        for node in &mut cluster.nodes {
-            node.start();
-        }
+        cluster.start_all();
         load.wait_for_writes("after the restart", ENOUGH_WRITES);
         load.replace_keys();
     }
@@ -163,17 +156,17 @@ fn the_cluster_works_after_a_restart_of_all_nodes() {
 
 #[test]
 fn members_can_be_added_and_removed_under_load() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let load = load(&cluster, 5);
     for members in 4..=5 {
         cluster.join();
         cluster.wait_settled(members);
-        load.use_addresses(addresses(&cluster.nodes));
+        load.use_addresses(addresses_of(&cluster.nodes));
         load.wait_for_writes("with another member", ENOUGH_WRITES);
         load.replace_keys();
     }
     for (removed, left) in (0..3).zip([4, 3, 2]) {
-        load.use_addresses(addresses(&cluster.nodes[removed + 1..]));
+        load.use_addresses(addresses_of(&cluster.nodes[removed + 1..]));
         let path = format!("/v1/members/{}", cluster.nodes[removed].name);
         eventually("the member is removed", || {
             let answer = cluster.nodes[3].delete(&path);

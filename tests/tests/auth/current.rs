@@ -4,12 +4,11 @@ use std::fs;
 use std::process::Stdio;
 use std::thread;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::events::Events;
-use kv_tests::http::{Answer, call_within};
-use kv_tests::process::{NodeProcess, TIMEOUT, command, eventually};
+use kv_tests::{
+    Answer, Cluster, Events, NodeProcess, TIMEOUT, call_within, command, eventually, new_secret,
+};
 
-use super::{PASSWORD, SecuredCluster, ask, send, status_of, succeeds};
+use super::{PASSWORD, SecuredCluster, ask, send, status_of};
 
 /// A method, a path and a body.
 type Call = (&'static str, &'static str, &'static str);
@@ -43,9 +42,9 @@ const WAYS_IN: [Call; 17] = [
 /// Three nodes, with `bob` as a second administrator.
 fn with_bob() -> SecuredCluster {
     let secured = SecuredCluster::new(3);
-    succeeds(&secured.auth(&["user", "bob", "--role", "root", "--password"], PASSWORD));
+    secured.auth(&["user", "bob", "--role", "root", "--password"], PASSWORD).ok();
     let file = secured.folder.path().join("bob").display().to_string();
-    succeeds(&secured.auth(&["token", "bob", &file], ""));
+    secured.auth(&["token", "bob", &file], "").ok();
     eventually("n3 knows bob", || secured.ask(2, "bob", "GET", "/v1/auth", "").is(200));
     secured
 }
@@ -82,24 +81,24 @@ fn served_at_start(node: &mut NodeProcess, token: &str) -> Vec<(&'static str, u1
 fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
     let mut secured = with_bob();
     let bob = secured.token("bob");
-    secured.cluster.nodes[2].stop("TERM");
+    secured.cluster.nodes[2].stop();
     remove_bob(&secured);
     assert_eq!(served_at_start(&mut secured.cluster.nodes[2], &bob), [], "a removed user");
 
-    succeeds(&secured.auth(&["disable"], ""));
+    secured.auth(&["disable"], "").ok();
     eventually("n3 needs no token", || secured.cluster.nodes[2].get("/v1/status").is(200));
-    secured.cluster.nodes[2].stop("TERM");
-    succeeds(&secured.auth(&["enable"], ""));
+    secured.cluster.nodes[2].stop();
+    secured.auth(&["enable"], "").ok();
     assert_eq!(served_at_start(&mut secured.cluster.nodes[2], ""), [], "no token");
 
     let node = &mut secured.cluster.nodes[2];
-    node.stop("TERM");
+    node.stop();
     fs::remove_dir_all(&node.data).unwrap();
     let mut served = served_at_start(node, "");
     // Until it has joined, it may describe itself.
     served.retain(|(path, _)| path.ends_with("/k") || ["/v1/backup", SETTING.1].contains(path));
     assert_eq!(served, [], "an empty folder");
-    secured.ask(0, "ann", "GET", "/v1/strong/keys/k", "").is(404).unwrap();
+    secured.ask(0, "ann", "GET", "/v1/strong/keys/k", "").expect(404);
 }
 
 #[test]
@@ -109,9 +108,9 @@ fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
     let confirmed = secured.ask(0, "ann", "GET", "/v1/backup?stale=1", "");
     assert!(String::from_utf8_lossy(&confirmed.body).contains(HASH));
     let bob = secured.token("bob");
-    secured.cluster.nodes[2].stop("TERM");
+    secured.cluster.nodes[2].stop();
     remove_bob(&secured);
-    secured.cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    secured.cluster.kill_all();
     let node = secured.cluster.nodes[2].start();
     let read = ("GET", "/v1/eventual/keys/k?r=1", "");
     eventually("the node serves by the users that it has", || call(node, &bob, read).is(404));
@@ -136,7 +135,7 @@ fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
                 assert_eq!(answer.status, 503);
             });
         }
-        let stale = || call(node, bob, ("GET", "/v1/backup?stale=1", "")).is(200).unwrap();
+        let stale = || call(node, bob, ("GET", "/v1/backup?stale=1", "")).expect(200);
         let (first, second) = (scope.spawn(stale), stale());
         assert!(second.header("kv-gap").contains("tokens"));
         assert_ne!(first.join().unwrap().body, second.body, "each has new keys for tokens");
@@ -149,18 +148,17 @@ fn a_node_that_starts_alone_serves_keys_but_gives_no_lasting_access() {
 #[test]
 fn a_node_that_may_have_missed_the_first_user_changes_no_settings() {
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret").display().to_string();
-    succeeds(&command(&["secret", &secret]).output().unwrap());
-    let mut cluster = Cluster::start_with(&[0, 1, 2], &["--secret-file", &secret]);
+    let secret = new_secret(folder.path(), "secret");
+    let mut cluster = Cluster::start_with(3, &["--secret-file", &secret]);
     eventually("a setting changes", || call(&cluster.nodes[2], "", SETTING).is(200));
     cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
-    call(&cluster.nodes[2], "", SETTING).is(503).unwrap();
-    cluster.nodes[2].get("/v1/eventual/keys/k?r=1").is(404).unwrap();
+    call(&cluster.nodes[2], "", SETTING).expect(503);
+    cluster.nodes[2].get("/v1/eventual/keys/k?r=1").expect(404);
 
     // Without a secret, the others cannot begin to require tokens.
-    let mut cluster = Cluster::start_each(2, |_| Vec::new());
+    let mut cluster = Cluster::start(2);
     cluster.nodes[0].kill();
-    call(&cluster.nodes[1], "", SETTING).is(200).unwrap();
+    call(&cluster.nodes[1], "", SETTING).expect(200);
 }
 
 #[test]
@@ -199,10 +197,10 @@ fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
     let (bob, folder) = (secured.token("bob"), secured.folder.path());
     // Another secret cuts a running node off.
     let [right, wrong, own] = ["secret", "wrong", "own"].map(|name| folder.join(name));
-    succeeds(&command(&["secret", &wrong.display().to_string()]).output().unwrap());
+    new_secret(folder, "wrong");
     fs::copy(&wrong, &own).unwrap();
     let node = &mut secured.cluster.nodes[2];
-    node.stop("TERM");
+    node.stop();
     node.drop_argument("--secret-file");
     node.add_arguments(&["--secret-file", &own.display().to_string()]).start();
     remove_bob(&secured);
@@ -213,7 +211,7 @@ fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
     fs::copy(right, own).unwrap();
     let statuses = waiting.map(status_of);
     assert!(statuses.iter().all(|status| matches!(status, 401 | 403)), "{statuses:?}");
-    secured.ask(2, "ann", "GET", "/v1/strong/keys/k", "").is(404).unwrap();
+    secured.ask(2, "ann", "GET", "/v1/strong/keys/k", "").expect(404);
 }
 
 #[test]
@@ -230,9 +228,9 @@ fn a_node_that_is_no_member_tells_other_machines_only_why() {
                 answer.text()
             );
         }
-        call_within(TIMEOUT, "DELETE", &node.url("/v1/members/n3"), &remote, None).is(404).unwrap();
-        ask(node, token, "GET", "/v1/status", "").is(200).unwrap();
-        ask(node, token, "GET", "/v1/auth", "").is(503).unwrap();
+        call_within(TIMEOUT, "DELETE", &node.url("/v1/members/n3"), &remote, None).expect(404);
+        ask(node, token, "GET", "/v1/status", "").expect(200);
+        ask(node, token, "GET", "/v1/auth", "").expect(503);
     };
     let mut secured = SecuredCluster::new(3);
     eventually("n3 is removed", || {
@@ -241,7 +239,7 @@ fn a_node_that_is_no_member_tells_other_machines_only_why() {
     });
     refuses(&secured.cluster.nodes[2], &secured.token("ann"), "was removed");
 
-    secured.cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    secured.cluster.kill_all();
     let node = &mut secured.cluster.nodes[1];
     fs::remove_dir_all(&node.data).unwrap();
     node.start();

@@ -9,7 +9,7 @@ fn a_lease_with_a_key_of_another_user_cannot_be_used() {
     let secured = SecuredCluster::new(1);
     let status = |user, method, path: &str| secured.ask(0, user, method, path, "").status;
     let granted = secured.ask(0, "writer", "POST", "/v1/strong/leases", r#"{"ttl_ms":600000}"#);
-    let id = granted.is(200).unwrap().json()["id"].as_str().unwrap().to_owned();
+    let id = granted.expect(200).json()["id"].as_str().unwrap().to_owned();
     let lease = format!("/v1/strong/leases/{id}");
     let attach = |user, key: &str| {
         let body = json!({ "then": [{ "put": { "key": key, "value": "v", "lease": id } }] });

@@ -19,7 +19,7 @@ fn status_and_metrics_contain_no_secrets() {
     let secrets = [file.lines().last().unwrap(), PASSWORD, &admin, &viewer, "argon2", "reader"];
     for path in ["/v1/status", "/v1/members", "/v1/ring", "/v1/shards", "/metrics"] {
         for user in ["ann", "view"] {
-            let text = secured.ask(0, user, "GET", path, "").is(200).unwrap().text();
+            let text = secured.ask(0, user, "GET", path, "").expect(200).text();
             for secret in secrets {
                 assert!(!text.contains(secret), "{path} shows {secret} to {user}: {text}");
             }

@@ -1,10 +1,8 @@
 //! What tokens allow, and when they become invalid.
 
-use kv_tests::events::Events;
-use kv_tests::http::call;
-use kv_tests::process::{command, eventually};
+use kv_tests::{Events, Execute, assert_contains, eventually, wait_for, wait_for_text};
 
-use super::{PASSWORD, SecuredCluster, ask, run_with_input, succeeds};
+use super::{PASSWORD, SecuredCluster, ask};
 
 #[test]
 fn roles_apply_on_every_node_and_in_every_api() {
@@ -36,27 +34,25 @@ fn roles_apply_on_every_node_and_in_every_api() {
         assert!(may("reader", "GET", "/v1/strong/keys?prefix=app%2F", ""));
         assert!(!may("reader", "GET", "/v1/strong/keys?prefix=ap", ""));
     }
-    let log = secured.cluster.nodes[0].log();
-    assert!(log.contains("is not allowed to"), "{log}");
+    assert_contains(&secured.cluster.nodes[0].log(), "is not allowed to");
 }
 
 #[test]
 fn a_new_password_or_removing_the_user_invalidates_tokens() {
     let secured = SecuredCluster::new(2);
     let path = "/v1/strong/keys/app%2F1";
-    let login = |password: &str| {
-        let mut command = command(&["auth", "login", "reader"]);
-        run_with_input(command.args(["--addr", &secured.cluster.nodes[1].address]), password)
+    let login = |password| {
+        secured.cluster.nodes[1].command(&["auth", "login", "reader"]).run_with(password)
     };
-    assert!(!login(PASSWORD).status.success(), "the user has no password yet");
-    succeeds(&secured.auth(&["user", "reader", "--password"], "first password\n"));
-    let first = succeeds(&login("first password\n"));
+    assert_ne!(login(PASSWORD).code, Some(0), "the user has no password yet");
+    secured.auth(&["user", "reader", "--password"], "first password\n").ok();
+    let first = login("first password\n").ok();
     let status = |node: usize, token: &str| {
         ask(&secured.cluster.nodes[node], token.trim(), "GET", path, "").status
     };
     assert_eq!([status(0, &first), status(1, &first)], [404; 2]);
     let wrong = login("second password");
-    assert!(String::from_utf8_lossy(&wrong.stderr).contains("wrong password"));
+    assert!(wrong.err.contains("wrong password"));
     let log = secured.cluster.nodes[1].log();
     assert!(log.contains("login as reader failed") && !log.contains("second"), "{log}");
     let metrics = secured.ask(1, "view", "GET", "/metrics", "").text();
@@ -68,22 +64,15 @@ fn a_new_password_or_removing_the_user_invalidates_tokens() {
         &[("authorization", &format!("Bearer {}", first.trim()))],
     );
     assert_eq!(watching.status, 200);
-    succeeds(&secured.auth(&["user", "reader", "--password"], "second password"));
-    let second = succeeds(&login("second password"));
+    secured.auth(&["user", "reader", "--password"], "second password").ok();
+    let second = login("second password").ok();
     for node in 0..2 {
-        eventually("the new token has replaced the old one", || {
-            match (status(node, &first), status(node, &second)) {
-                (401, 404) => Ok(()),
-                other => Err(format!("{other:?}")),
-            }
-        });
+        let both = || (status(node, &first), status(node, &second));
+        wait_for("the new token has replaced the old one", (401, 404), both);
     }
-    succeeds(&secured.auth(&["remove-user", "reader"], ""));
+    secured.auth(&["remove-user", "reader"], "").ok();
     for node in 0..2 {
-        eventually("the token is invalid", || match status(node, &second) {
-            401 => Ok(()),
-            other => Err(other.to_string()),
-        });
+        wait_for("the token is invalid", 401, || status(node, &second));
     }
     // The watch ends, and the client learns why.
     let writes = || secured.ask(1, "writer", "PUT", path, "v").status;
@@ -103,7 +92,7 @@ fn only_its_user_can_use_a_session() {
     let put = |user: &str, session: &str| {
         let bearer = format!("Bearer {}", secured.token(user));
         let headers = [("authorization", &*bearer), ("kv-session", session), ("kv-seq", "1")];
-        call("PUT", &node.url("/v1/strong/keys/app%2F1"), &headers, Some(b"v")).status
+        node.call("PUT", "/v1/strong/keys/app%2F1", &headers, b"v").status
     };
     let opened = secured.ask(0, "ann", "POST", "/v1/strong/sessions", "").json();
     let session = opened["session"].as_str().unwrap();
@@ -115,11 +104,11 @@ fn only_its_user_can_use_a_session() {
 #[test]
 fn no_tokens_are_issued_while_authentication_is_disabled() {
     let secured = SecuredCluster::new(1);
-    succeeds(&secured.auth(&["disable"], ""));
+    secured.auth(&["disable"], "").ok();
     let node = &secured.cluster.nodes[0];
-    node.get("/v1/strong/keys/other").is(404).unwrap();
+    node.get("/v1/strong/keys/other").expect(404);
     let request = br#"{"user":"ann","ttl_s":60}"#;
-    node.post("/v1/auth/tokens", request).is(403).unwrap();
+    node.post("/v1/auth/tokens", request).expect(403);
     let own =
         secured.ask(0, "reader", "POST", "/v1/auth/tokens", r#"{"user":"reader","ttl_s":60}"#);
     assert_eq!(own.status, 403, "a token cannot be used to get a longer one");
@@ -130,13 +119,10 @@ fn a_node_without_the_secret_gets_no_links() {
     let mut secured = SecuredCluster::new(2);
     let token = secured.token("ann");
     let [first, second] = &mut secured.cluster.nodes[..] else { panic!("there are two nodes") };
-    second.stop("TERM");
+    second.stop();
     second.drop_argument("--secret-file");
     second.start();
-    eventually("the log says what to do", || {
-        let log = second.log_tail();
-        if log.contains("its nodes need the cluster secret") { Ok(()) } else { Err(log) }
-    });
+    wait_for_text("its nodes need the cluster secret", || second.log_tail());
     let status = ask(first, &token, "GET", "/v1/status", "").json();
     assert_eq!(status["peers"][0]["linked"], false);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use kv_tests::process::kv;
+use kv_tests::{Execute, kv_path};
 
 /// A shell with its own network and processes.
 fn isolated(script: &str) -> Command {
@@ -28,7 +28,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 fn the_documented_commands_start_use_and_remove_six_containers() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for script in ["scripts/build.sh", "scripts/clean.sh"] {
-        assert!(Command::new("sh").arg("-n").arg(root.join(script)).status().unwrap().success());
+        Command::new("sh").arg("-n").arg(root.join(script)).run().ok();
     }
     if !isolated("ip link add probe type bridge").status().is_ok_and(|status| status.success()) {
         // Test output is hidden unless a test fails, so this is written directly.
@@ -44,14 +44,9 @@ fn the_documented_commands_start_use_and_remove_six_containers() {
     let script = format!("ip link set lo up\n{commands}ip link show type bridge\nscripts/clean.sh");
 
     let state = tempfile::tempdir().unwrap();
-    let output = isolated(&script)
-        .current_dir(root)
-        .env("KV", kv())
-        .env("STATE", state.path())
-        .output()
-        .unwrap();
-    let [printed, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-    assert!(output.status.success(), "{printed}{errors}");
+    let mut shell = isolated(&script);
+    let printed =
+        shell.current_dir(root).env("KV", kv_path()).env("STATE", state.path()).run().ok();
     let printed: Vec<&str> = printed.lines().filter(|line| !line.is_empty()).collect();
     assert_eq!(printed.len(), expected.len(), "{printed:#?}");
     for (expected, printed) in expected.into_iter().zip(printed) {

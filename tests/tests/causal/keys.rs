@@ -4,9 +4,7 @@ use std::{fs, thread};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kv_tests::cluster::Cluster;
-use kv_tests::http::{Answer, call};
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::{Answer, Cluster, Execute, NodeProcess, eventually};
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -15,18 +13,12 @@ use super::{after, ask, error, start};
 const KEY: &str = "/key-value-store/cart";
 
 fn read(node: &NodeProcess, key: &str, context: &str) -> Answer {
-    call("GET", &node.url(&format!("/v1/causal/keys/{key}")), &[("kv-context", context)], None)
+    node.call("GET", &format!("/v1/causal/keys/{key}"), &[("kv-context", context)], b"")
 }
 
 /// Runs a command that must succeed, and returns its output.
-fn kv(node: &NodeProcess, arguments: &[&str]) -> String {
-    let output = command(arguments)
-        .env("KV_ADDR", &node.address)
-        .env("KV_KEYSPACE", "causal")
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
+fn in_causal(node: &NodeProcess, arguments: &[&str]) -> String {
+    node.command(arguments).env("KV_KEYSPACE", "causal").run().ok()
 }
 
 /// The answer about a write: these fields, with the version and the metadata of that write.
@@ -92,13 +84,13 @@ fn a_request_waits_until_what_it_depends_on_has_arrived() {
         ask(&cluster.nodes[0], "PUT", "/key-value-store/question", json!({ "value": 7 }));
     // The native API passes on what the client has seen, even if it finds nothing.
     let absent = read(&cluster.nodes[0], "absent", write["causal-metadata"].as_str().unwrap());
-    let absent = absent.is(404).unwrap();
+    let absent = absent.expect(404);
     let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
     first.kill();
     second.start().wait_healthy();
 
-    read(second, "question", "").is(404).unwrap();
-    read(second, "question?timeout_ms=200", absent.header("kv-context")).is(503).unwrap();
+    read(second, "question", "").expect(404);
+    read(second, "question?timeout_ms=200", absent.header("kv-context")).expect(503);
     let waited = json!({ "error": "Causal dependencies not satisfied; try again later" });
     assert_eq!(ask(second, "DELETE", KEY, after(&write)), (503, waited));
     thread::scope(|scope| {
@@ -114,15 +106,15 @@ fn keys_move_to_another_cluster_in_a_backup_but_contexts_do_not() {
     let [old, new] = &cluster.nodes[..] else { unreachable!() };
     let [seen, backup] =
         ["seen", "backup"].map(|it| cluster.folder.path().join(it).display().to_string());
-    kv(old, &["put", "--context", &seen, "cart", "eggs"]);
-    kv(old, &["put", "--context", &seen, "gone", "milk"]);
-    kv(old, &["delete", "--context", &seen, "gone"]);
-    kv(old, &["backup", &backup]);
+    in_causal(old, &["put", "--context", &seen, "cart", "eggs"]);
+    in_causal(old, &["put", "--context", &seen, "gone", "milk"]);
+    in_causal(old, &["delete", "--context", &seen, "gone"]);
+    in_causal(old, &["backup", &backup]);
     for node in [old, new] {
-        kv(node, &["restore", &backup]);
-        assert_eq!(kv(node, &["scan"]), "cart\teggs\n");
+        in_causal(node, &["restore", &backup]);
+        assert_eq!(in_causal(node, &["scan"]), "cart\teggs\n");
     }
-    assert_eq!(kv(old, &["get", "--context", &seen, "cart"]), "eggs");
+    assert_eq!(in_causal(old, &["get", "--context", &seen, "cart"]), "eggs");
     let page = old.get("/v1/causal/keys?limit=1").json();
     let rest = old.get(&format!("/v1/causal/keys?after={}", page["next"].as_str().unwrap()));
     assert_eq!(rest.json(), json!({ "records": [], "next": null }));
@@ -141,36 +133,36 @@ fn keys_move_to_another_cluster_in_a_backup_but_contexts_do_not() {
         assert!(status == 400 && answer.to_string().contains(problem), "{answer}");
         assert_eq!(ask(node, "GET", KEY, "").1["value"], "eggs");
     }
-    read(old, "cart", &forged).is(400).unwrap();
-    read(old, "cart?r=2", "").is(400).unwrap();
+    read(old, "cart", &forged).expect(400);
+    read(old, "cart?r=2", "").expect(400);
     // Either node would lose its keys by joining the other.
-    old.post("/peers", json!({ "peer_url": new.url("") }).to_string().as_bytes()).is(409).unwrap();
+    old.post_json("/peers", &json!({ "peer_url": new.url("") })).expect(409);
 }
 
 #[test]
 fn a_client_cannot_sign_a_context_even_if_the_cluster_has_no_secret() {
     let cluster = start(1, &[]);
     let node = &cluster.nodes[0];
-    let written = node.put("/v1/causal/keys/cart", b"eggs").is(200).unwrap();
+    let written = node.put("/v1/causal/keys/cart", b"eggs").expect(200);
     let genuine = written.header("kv-context");
     let bytes = URL_SAFE_NO_PAD.decode(genuine).unwrap();
     let (content, _) = bytes.split_last_chunk::<32>().unwrap();
     let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &[]), content);
     let forged = URL_SAFE_NO_PAD.encode([content, signature.as_ref()].concat());
-    read(node, "cart", &forged).is(400).unwrap();
-    read(node, "cart", genuine).is(200).unwrap();
+    read(node, "cart", &forged).expect(400);
+    read(node, "cart", genuine).expect(200);
 }
 
 #[test]
 fn a_replica_that_is_far_behind_copies_many_pages() {
     let mut cluster = start(2, &[]);
     let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
-    second.put("/v1/causal/keys/0", b"old").is(200).unwrap();
+    second.put("/v1/causal/keys/0", b"old").expect(200);
     second.kill();
     let mut context = String::new();
     for key in 0..8 {
         let written = first.put(&format!("/v1/causal/keys/{key}"), &vec![key; 200 << 10]);
-        written.is(200).unwrap().header("kv-context").clone_into(&mut context);
+        written.expect(200).header("kv-context").clone_into(&mut context);
     }
     // A restart empties the memory from which the first node could repeat its writes.
     first.kill();
@@ -181,6 +173,6 @@ fn a_replica_that_is_far_behind_copies_many_pages() {
             eventually("the copy is complete", || read(second, &key.to_string(), &context).is(200));
         assert!(found.body == vec![key; 200 << 10], "key {key} has another value");
     }
-    assert_eq!(kv(second, &["scan", "--count"]), "8\n");
-    assert!(kv(second, &["status"]).contains("causal   shard 0 on "));
+    assert_eq!(in_causal(second, &["scan", "--count"]), "8\n");
+    assert!(in_causal(second, &["status"]).contains("causal   shard 0 on "));
 }

@@ -2,8 +2,7 @@
 
 use std::thread;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, wait_for};
 use serde_json::{Value, json};
 
 use super::{
@@ -61,11 +60,9 @@ fn check(cluster: &Cluster, through: &[usize], written: &[Value], shards: usize)
     let even = written.len() / shards;
     for (shard, count) in read(cluster, through, written).into_iter().enumerate().take(shards) {
         assert!(count.abs_diff(even) <= even / 4, "shard {shard} has {count} keys");
-        eventually("the shard counts its keys", || {
-            let answer = get(&cluster.nodes[through[0]], &format!("shard-id-key-count/{shard}"));
-            let expected = retrieved("Key count of shard ID", "shard-id-key-count", count);
-            if answer == expected { Ok(()) } else { Err(answer.1.to_string()) }
-        });
+        let find = || get(&cluster.nodes[through[0]], &format!("shard-id-key-count/{shard}"));
+        let expected = retrieved("Key count of shard ID", "shard-id-key-count", count);
+        wait_for("the shard counts its keys", expected, find);
     }
 }
 
@@ -127,9 +124,8 @@ fn competing_and_interrupted_reshards_lose_nothing() {
     let request =
         (cluster.nodes[0].url("/key-value-store-shard/reshard"), r#"{"shard-count":2}"#.into());
     let client = thread::spawn(|| curl("PUT", [request]));
-    eventually("resharding has begun", || {
-        let (_, answer) = get(&cluster.nodes[1], "shard-ids");
-        if answer["shard-ids"] == "0,1" { Ok(()) } else { Err(answer.to_string()) }
+    wait_for("resharding has begun", "0,1", || {
+        get(&cluster.nodes[1], "shard-ids").1["shard-ids"].take()
     });
     cluster.nodes[0].kill();
     client.join().unwrap();
@@ -186,8 +182,8 @@ fn the_view_can_be_changed_and_invalid_changes_are_refused() {
         ("VIEW", "127.0.0.1", "VIEW takes a list"),
         ("VIEW", "127.0.0.1:2", "no entry in the cluster list"),
     ] {
-        let (code, text) =
-            node(&cluster, "127.0.0.1:1", "127.0.0.1:1", &[(name, value)]).fails_to_start();
-        assert!(code == Some(2) && text.contains(problem), "{name}={value}: {text}");
+        node(&cluster, "127.0.0.1:1", "127.0.0.1:1", &[(name, value)])
+            .fails_to_start()
+            .says(2, problem);
     }
 }

@@ -4,17 +4,15 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::Stdio;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::events::Events;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, Events, NodeProcess, addresses_of, eventually};
 use serde_json::{Value, json};
 
 use super::relay::Relay;
-use super::{NOBODY, Ran, json_command, kv};
+use super::{JsonRun, NOBODY, json_command, kv};
 
 /// Runs a command through two relays that both lose the responses to requests with `marker`. Checks that only one
 /// such request reached the node.
-fn sent_once(node: &str, marker: &'static str, line: &str) -> Ran {
+fn sent_once(node: &str, marker: &'static str, line: &str) -> JsonRun {
     let relays = [Relay::start(node, marker), Relay::start(node, marker)];
     let ran = kv(&format!("{NOBODY},{},{}", relays[0].address, relays[1].address), line);
     assert_eq!(relays.map(|relay| relay.lost()), [1, 0], "{line}: {ran:?}");
@@ -94,8 +92,7 @@ fn a_write_avoids_nodes_that_are_down_frozen_or_in_no_cluster() {
 
 #[test]
 fn reads_and_scans_continue_at_the_next_node() {
-    let cluster = Cluster::start_separately(1);
-    let node = &cluster.nodes[0];
+    let node = &NodeProcess::single(&[]);
     let keys: Vec<String> = (0..1_001).map(|number| format!("k{number:04}")).collect();
     let puts: Value =
         keys.iter().map(|key| json!({ "action": "put", "key": key, "value": "v" })).collect();
@@ -115,9 +112,8 @@ fn reads_and_scans_continue_at_the_next_node() {
 
 #[test]
 fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    let all: Vec<&str> = cluster.nodes.iter().map(|node| node.address.as_str()).collect();
-    let all = all.join(",");
+    let mut cluster = Cluster::start(3);
+    let all = addresses_of(&cluster.nodes).join(",");
     // The condition makes it safe to repeat the write during an election.
     let put = |key: &str| {
         eventually("the key is written", || {
@@ -139,7 +135,7 @@ fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
     cluster.nodes[0].kill();
     put_and_see("k2");
     cluster.nodes[0].start().wait_healthy();
-    cluster.nodes[1].stop("TERM");
+    cluster.nodes[1].stop();
     put_and_see("k3");
     drop(cluster);
     assert_eq!(watch.wait().unwrap().code(), Some(8));

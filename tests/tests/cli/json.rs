@@ -4,12 +4,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::{fs, io};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::command;
+use kv_tests::{Cluster, command};
 use serde_json::json;
 
-use super::{Ran, json_command, kv};
+use super::{JsonRun, json_command, kv};
 
 #[test]
 fn keys_and_values_keep_their_bytes_in_every_keyspace() {
@@ -18,7 +16,7 @@ fn keys_and_values_keep_their_bytes_in_every_keyspace() {
         let run = |name, arguments: &[&[u8]]| {
             let mut command = json_command(&cluster.nodes[0].address, name);
             let arguments = arguments.iter().map(|bytes| OsStr::from_bytes(bytes));
-            Ran::of(command.env("KV_KEYSPACE", keyspace).args(arguments)).done()
+            JsonRun::of(command.env("KV_KEYSPACE", keyspace).args(arguments)).done()
         };
         assert!(run("put --receipt", &[b"\xff/", b"\xfe\n"])["receipt"].is_object());
         let read = run("get", &[b"\xff/"]);
@@ -51,14 +49,13 @@ fn each_outcome_of_a_request_has_its_own_exit_code() {
     let large = cluster.folder.path().join("large");
     fs::write(&large, vec![0; 20 << 20]).unwrap();
     let mut put = json_command(&node.address, "put k");
-    Ran::of(put.stdin(fs::File::open(large).unwrap())).failed(2, "value_too_large", "unchanged");
+    put.stdin(fs::File::open(large).unwrap());
+    JsonRun::of(&mut put).failed(2, "value_too_large", "unchanged");
 
     let path = "/v1/eventual/keys/twice";
     let empty = node.get(path);
     for value in [b"x", b"y"] {
-        call("PUT", &node.url(path), &[("kv-context", empty.header("kv-context"))], Some(value))
-            .is(200)
-            .unwrap();
+        node.call("PUT", path, &[("kv-context", empty.header("kv-context"))], value).expect(200);
     }
     let siblings = run("get twice");
     siblings.failed(6, "siblings", "unchanged");
@@ -72,7 +69,8 @@ fn each_outcome_of_a_request_has_its_own_exit_code() {
 fn a_failure_after_a_write_is_not_reported_as_unchanged() {
     let cluster = Cluster::start_separately(1);
     let mut put = json_command(&cluster.nodes[0].address, "put k v");
-    Ran::of(put.stdout(fs::File::create("/dev/full").unwrap())).failed(10, "partial", "partial");
+    put.stdout(fs::File::create("/dev/full").unwrap());
+    JsonRun::of(&mut put).failed(10, "partial", "partial");
 }
 
 #[test]
@@ -87,7 +85,7 @@ fn commands_describe_a_node_and_its_data_folder() {
     assert_eq!(run("auth user ada").done(), json!({ "user": "ada", "created": true }));
     assert!(run("secret").done()["secret"].is_string());
     run("put k v").done();
-    cluster.nodes[0].stop("TERM");
+    cluster.nodes[0].stop();
     assert_eq!(run(&format!("storage verify {}", data.display())).done()["valid"], true);
     let inspect = format!("storage inspect {}", data.display());
     assert!(run(&inspect).done()["log"]["last_batch"].as_u64() > Some(0));
@@ -97,7 +95,7 @@ fn commands_describe_a_node_and_its_data_folder() {
 #[test]
 fn simulations_replays_and_checks_report_their_verdicts() {
     let folder = tempfile::tempdir().unwrap();
-    let run = |line: &str| Ran::of(json_command("", line).current_dir(&folder));
+    let run = |line: &str| JsonRun::of(json_command("", line).current_dir(&folder));
     let sim = "sim --seeds 1 --rounds 1 --nodes 1 --ops 5";
     let summary = run(sim).done();
     assert!(summary["runs"] == 1 && summary["failed"] == json!([]), "{summary}");

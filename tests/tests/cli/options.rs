@@ -2,8 +2,7 @@
 
 use std::process::Command;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{self, NodeProcess, command, eventually};
+use kv_tests::{Cluster, Execute, NodeProcess, command, kv_path};
 
 use super::{NOBODY, kv};
 
@@ -28,10 +27,7 @@ fn options_that_cannot_take_effect_are_refused_before_anything_is_sent() {
         ("proxy nowhere --log loud", "log level"),
         ("proxy nowhere --allow-host db:7101", "--allow-host"),
     ] {
-        let output =
-            command(&line.split(' ').collect::<Vec<_>>()).env("KV_ADDR", NOBODY).output().unwrap();
-        let message = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(2) && message.contains(option), "{line}: {message}");
+        command(&line.split(' ').collect::<Vec<_>>()).env("KV_ADDR", NOBODY).run().says(2, option);
     }
 }
 
@@ -50,10 +46,10 @@ fn harmless_options_that_cannot_take_effect_cause_a_warning() {
 
 #[test]
 fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
-    let mut cluster = Cluster::start_with(&[0], &["--shards", "2"]);
+    let mut cluster = Cluster::start_with(1, &["--shards", "2"]);
     let node = &mut cluster.nodes[0];
     // A node shows its cluster before the founding is on disk. An acknowledged write comes after it in the log.
-    node.put("/v1/eventual/keys/k", b"v").is(200).unwrap();
+    node.put("/v1/eventual/keys/k", b"v").expect(200);
     node.kill();
     node.start().wait_healthy();
     node.kill();
@@ -62,11 +58,7 @@ fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
     let mut node = NodeProcess::new(cluster.folder.path(), "n1", &options);
     node.start();
     for option in ["--shards 3", "--partitions 128", "--join"] {
-        let warning = format!("{option} has no effect");
-        eventually(
-            &warning,
-            || if node.log().contains(&warning) { Ok(()) } else { Err(node.log()) },
-        );
+        node.wait_for_log(&format!("{option} has no effect"));
     }
 }
 
@@ -74,13 +66,13 @@ fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
 fn bash_completes_options_and_their_values() {
     let script = r#"eval "$("$0" completions bash)"; COMP_WORDS=(kv get --keyspace st); COMP_CWORD=3
         _kv kv st --keyspace; echo "${COMPREPLY[@]}""#;
-    let output = Command::new("bash").args(["-c", script]).arg(process::kv()).output().unwrap();
-    assert_eq!(output.stdout, b"strong\n", "{output:?}");
+    let output = Command::new("bash").args(["-c", script]).arg(kv_path()).run();
+    assert_eq!(output.ok(), "strong\n");
 }
 
 #[test]
 fn the_help_and_the_manual_list_the_same_exit_codes() {
-    let help = String::from_utf8(command(&["put", "--help"]).output().unwrap().stdout).unwrap();
+    let help = command(&["put", "--help"]).run().ok();
     let numbers = |text: &str| -> Vec<u8> {
         let lines = text.rsplit_once("Exit codes").unwrap().1.lines();
         lines

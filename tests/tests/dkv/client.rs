@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
-use kv_tests::process::TIMEOUT;
+use kv_tests::TIMEOUT;
 use tokio::runtime::Runtime;
 use tokio_stream::StreamExt;
 use tonic::body::Body;

@@ -1,6 +1,6 @@
 //! Refusals. Clients of etcd compare their codes and whole texts.
 
-use kv_tests::cluster::Cluster;
+use kv_tests::Cluster;
 use kv_tests::etcd::Etcd;
 use serde_json::{Value, json};
 
@@ -84,7 +84,7 @@ fn strange_requests_get_a_short_answer() {
     let nest = |depth| {
         [r#"{"success":[{"request_txn":"#.repeat(depth), "{}".into(), "}]}".repeat(depth)].concat()
     };
-    node.post("/v3/kv/txn", nest(40).as_bytes()).is(200).unwrap();
+    node.post("/v3/kv/txn", nest(40).as_bytes()).expect(200);
     let nested = nest(10_000);
     assert!(node.post("/v3/kv/txn", nested.as_bytes()).text().contains("too many operations"));
     for body in [&*nested, "[", r#"{"key":"%"}"#, r#"{"key":"YQ==","limit":1e99}"#] {
@@ -100,9 +100,7 @@ fn a_range_that_exceeds_the_memory_budget_is_refused_and_can_be_read_in_pages() 
     let (node, etcd) = (&cluster.nodes[0], Etcd::at(&cluster.nodes[0]));
     for number in 0..40 {
         let path = format!("/v1/strong/keys/{number}");
-        kv_tests::process::eventually("the value is stored", || {
-            node.put(&path, &vec![0; 2 << 20]).is(200)
-        });
+        node.store(&path, &vec![0; 2 << 20]);
     }
     let error = etcd.call("kv/range", json!({ "key": "0", "range_end": "a" })).unwrap_err();
     assert!(error.starts_with("8 ") && error.contains("memory budget"), "{error}");
@@ -125,7 +123,7 @@ fn what_kv_does_differently_names_its_own_command() {
 
 #[test]
 fn a_cluster_with_several_shards_says_why_it_cannot_serve() {
-    let cluster = Cluster::start_with(&[0], &["--shards", "2"]);
+    let cluster = Cluster::start_with(1, &["--shards", "2"]);
     let error = Etcd::at(&cluster.nodes[0]).call("kv/put", json!({ "key": "a" })).unwrap_err();
     assert!(
         error.starts_with("9 this cluster has 2 shards") && error.contains("--shards 1"),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kv_core::model::version::Dot;
 use kv_tests::eventual_load::{Write, parse_dot};
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{NodeProcess, eventually};
 use serde_json::Value;
 
 use super::network::{Network, wait_for_peers};
@@ -54,12 +54,10 @@ fn wait_until_repaired(nodes: &[NodeProcess]) {
     let mut since = Instant::now();
     eventually("all copies are repaired", || {
         for node in nodes {
-            let repairs = node.get("/v1/status").is(200)?.json()["repairs"].clone();
-            let counts =
-                ["missed_writes", "unowned_keys", "differences"].map(|name| &repairs[name]);
-            if counts.iter().any(|count| **count != 0) {
+            let repairs = node.status().repairs;
+            if [repairs.missed_writes, repairs.unowned_keys, repairs.differences] != [0; 3] {
                 since = Instant::now();
-                return Err(format!("{} reports {repairs}", node.name));
+                return Err(format!("{} reports {repairs:?}", node.name));
             }
         }
         let calm = since.elapsed();
@@ -75,7 +73,7 @@ fn isolated<T>(nodes: &[NodeProcess], network: &Network, work: impl FnOnce() -> 
         links.extend(nodes[at + 1..].iter().map(|other| (&one.name, &other.name)));
     }
     links.iter().for_each(|(one, other)| network.cut(one, other));
-    wait_for_peers(nodes, "suspects all others", |_, peer| peer["alive"] == false);
+    wait_for_peers(nodes, "suspects all others", |_, peer| !peer.alive);
     let result = work();
     links.iter().for_each(|(one, other)| network.reconnect(one, other));
     result

@@ -6,9 +6,8 @@
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually, free_port};
-use serde_json::Value;
+use kv_core::model::status::PeerStatus;
+use kv_tests::{Cluster, NodeProcess, free_address, wait_until};
 
 use super::namespaces::Namespaces;
 use super::proxies::Proxies;
@@ -69,7 +68,7 @@ impl Network {
     pub(crate) fn with_proxies(count: usize) -> Self {
         let proxies = Proxies::default();
         let machine = |number| {
-            let (name, address) = (format!("n{number}"), format!("127.0.0.1:{}", free_port()));
+            let (name, address) = (format!("n{number}"), free_address());
             let link_address = proxies.start(&name, &address);
             Machine { name, address, link_address, namespace: None }
         };
@@ -84,11 +83,8 @@ impl Network {
         let entry = |machine: &Machine| format!("{}@{}", machine.name, machine.link_address);
         let list = machines.iter().map(entry).collect::<Vec<_>>().join(",");
         let node = |machine: &Machine| machine.node(folder.path(), &["--cluster", &list]);
-        let mut nodes: Vec<NodeProcess> = machines.iter().map(node).collect();
-        for node in &mut nodes {
-            node.start();
-        }
-        let mut cluster = Cluster { nodes, folder };
+        let mut cluster = Cluster { nodes: machines.iter().map(node).collect(), folder };
+        cluster.start_all();
         cluster.wait_settled(count);
         cluster
     }
@@ -129,17 +125,10 @@ impl Machine {
 pub(crate) fn wait_for_peers<'a>(
     nodes: impl IntoIterator<Item = &'a NodeProcess>,
     what: &str,
-    is_expected: impl Fn(&str, &Value) -> bool,
+    is_expected: impl Fn(&str, &PeerStatus) -> bool,
 ) {
     for node in nodes {
-        eventually(&format!("{} {what}", node.name), || {
-            let peers = node.get("/v1/status").is(200)?.json()["peers"].clone();
-            let mut all = peers.as_array().into_iter().flatten();
-            if all.all(|peer| is_expected(&node.name, peer)) {
-                Ok(())
-            } else {
-                Err(peers.to_string())
-            }
-        });
+        let are_expected = |peers: &Vec<_>| peers.iter().all(|peer| is_expected(&node.name, peer));
+        wait_until(&format!("{} {what}", node.name), || node.status().peers, are_expected);
     }
 }

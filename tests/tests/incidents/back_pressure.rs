@@ -5,43 +5,35 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::Client;
-use kv_tests::process::{eventually, while_progressing};
+use kv_tests::{Cluster, HttpClient, noise, wait_for, while_progressing};
 use serde_json::json;
 
+use super::machine;
 use super::slow_links::{self, Link};
-use super::{machine, noise, put, set, status};
 
 #[test]
 fn slow_links_hold_back_writes_that_do_not_wait_for_their_copies() {
     let cluster =
         slow_links::cluster(3, Link { latency: Duration::from_millis(5), per_second: 8 << 20 });
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 3_600_000, "hinted_handoff": false }));
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 3_600_000, "hinted_handoff": false }));
     for (keyspace, write, read) in
         [("eventual", "?r=1&w=1", "?local=1&values=false"), ("causal", "", "?prefix=")]
     {
-        put(&cluster.nodes[0], &format!("/v1/{keyspace}/keys/first"), b"v");
+        cluster.nodes[0].store(&format!("/v1/{keyspace}/keys/first"), b"v");
         let refused = overload(&cluster, (keyspace, write), 8, 100);
         // Without back pressure, the links would now be seconds behind.
         let copies = |node: usize| {
             let (mut cursor, mut count) = (Some(String::new()), 0);
             while let Some(after) = cursor {
                 let path = format!("/v1/{keyspace}/keys{read}{after}");
-                let page = eventually("the node lists its keys", || {
-                    cluster.nodes[node].get(&path).is(200)
-                })
-                .json();
+                let page = cluster.nodes[node].fetch(&path).json();
                 count += page["records"].as_array().unwrap().len();
                 cursor = page["next"].as_str().map(|next| format!("&after={next}"));
             }
             count
         };
         assert!(copies(1) >= 60 && copies(2) >= 60, "{keyspace}: {refused} refusals");
-        eventually("all copies arrive", || match [copies(1), copies(2)] {
-            [101, 101] => Ok(()),
-            copies => Err(format!("{copies:?}")),
-        });
+        wait_for("all copies arrive", [101, 101], || [copies(1), copies(2)]);
     }
     assert!(!cluster.nodes[0].log().contains("reading too slowly"));
 }
@@ -49,9 +41,9 @@ fn slow_links_hold_back_writes_that_do_not_wait_for_their_copies() {
 #[test]
 fn writes_beyond_what_slow_disks_take_are_refused_instead_of_timing_out() {
     let cluster = machine::cluster();
-    put(&cluster.nodes[0], "/v1/strong/keys/first", b"v");
+    cluster.nodes[0].store("/v1/strong/keys/first", b"v");
     cluster.nodes.iter().for_each(|node| machine::begin(node, "slow-disk"));
-    let term = || status(&cluster.nodes[0])["groups"][1]["term"].clone();
+    let term = || cluster.nodes[0].status().groups[1].term;
     let before = term();
     assert!(overload(&cluster, ("strong", ""), 40, 44) > 0);
     assert_eq!(term(), before);
@@ -68,7 +60,7 @@ fn overload(
     let (value, next, refused) = (noise(256 << 10), Mutex::new(0..keys), AtomicU32::new(0));
     let stored = AtomicU64::new(0);
     let write = || {
-        let client = Client::new(Duration::from_secs(10));
+        let client = HttpClient::new(Duration::from_secs(10));
         while let Some(number) = { next.lock().unwrap().next() } {
             let url = cluster.nodes[0].url(&format!("/v1/{keyspace}/keys/k{number}{options}"));
             while_progressing("the write succeeds", &stored, || {

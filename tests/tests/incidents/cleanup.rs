@@ -2,81 +2,73 @@
 
 use std::collections::BTreeSet;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually, noise, wait_for, wait_until};
 use serde_json::json;
 
-use super::{batches, kv, noise, put, set, status, wait_for};
+use super::batches;
 
 #[test]
 fn tombstones_go_away_after_their_writer_was_replaced() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 500 }));
+    let mut cluster = Cluster::start(3);
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 500 }));
     let paths = || (0..200).map(|number| format!("/v1/eventual/keys/k{number}"));
-    paths().for_each(|path| put(&cluster.nodes[0], &path, b"v"));
+    paths().for_each(|path| _ = cluster.nodes[0].store(&path, b"v"));
     cluster.join();
     cluster.wait_settled(4);
-    kv(&cluster.nodes[1], &["members", "replace", "n1", "n4"]);
+    cluster.nodes[1].kv(&["members", "replace", "n1", "n4"]).ok();
     cluster.nodes[0].kill();
     for path in paths() {
         eventually("a delete succeeds", || cluster.nodes[1].delete(&path).is(200));
     }
-    cluster.nodes[1..].iter().for_each(|node| wait_for(node, "/repairs/tombstones", &json!(0)));
+    for node in &cluster.nodes[1..] {
+        wait_for("the tombstones are gone", 0, || node.status().repairs.tombstones);
+    }
 }
 
 #[test]
 fn a_scan_gets_past_many_tombstones_and_one_round_removes_them() {
-    let cluster = Cluster::start(&[0]);
+    let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 3_600_000 }));
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 3_600_000 }));
     batches(node, "eventual", 20_000, &json!({ "action": "delete" }));
     let (mut after, mut cursors) = (String::new(), BTreeSet::new());
     loop {
         let path = format!("/v1/eventual/keys?limit=1&timeout_ms=20{after}");
-        let page = eventually("a page arrives", || node.get(&path).is(200)).json();
+        let page = node.fetch(&path).json();
         assert_eq!(page["records"], json!([]));
         let Some(next) = page["next"].as_str() else { break };
         assert!(cursors.insert(next.to_owned()), "the scan does not advance from {next}");
         after = format!("&after={next}");
     }
     // There is no time for five rounds.
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 10_000 }));
-    wait_for(node, "/repairs/tombstones", &json!(0));
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 10_000 }));
+    wait_for("the tombstones are gone", 0, || node.status().repairs.tombstones);
 }
 
 #[test]
 fn causal_tombstones_leave_the_disk_once_all_replicas_have_returned() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let key = |part: &[u8]| part.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let paths: Vec<String> =
         noise(200 * 500).chunks(500).map(|part| format!("/v1/causal/keys/{}", key(part))).collect();
-    paths.iter().for_each(|path| put(&cluster.nodes[2], path, b"v"));
+    paths.iter().for_each(|path| _ = cluster.nodes[2].store(path, b"v"));
     let context = cluster.nodes[2].get(&paths[199]).header("kv-context").to_owned();
     eventually("another replica has all keys", || {
-        kv_tests::http::call(
-            "GET",
-            &cluster.nodes[0].url(&paths[199]),
-            &[("KV-Context", &context)],
-            None,
-        )
-        .is(200)
+        cluster.nodes[0].call("GET", &paths[199], &[("KV-Context", &context)], b"").is(200)
     });
     cluster.nodes[2].kill();
     for path in &paths {
         eventually("a delete succeeds", || cluster.nodes[0].delete(path).is(200));
     }
     let table_bytes = |node: &NodeProcess| {
-        kv(node, &["compact"]);
-        status(node)["storage"]["table_bytes"].as_u64().unwrap()
+        node.kv(&["compact"]).ok();
+        node.status().storage.table_bytes
     };
     assert!(table_bytes(&cluster.nodes[0]) > 100_000, "a replica has not heard of the deletes");
     cluster.nodes[2].start().wait_healthy();
     for node in &cluster.nodes {
-        eventually("the tombstones are gone", || match table_bytes(node) {
-            ..50_000 => Ok(()),
-            bytes => Err(format!("{bytes} bytes")),
-        });
-        node.get(&paths[0]).is(404).unwrap();
+        wait_until("the tombstones are gone", || table_bytes(node), |&bytes| bytes < 50_000);
+        node.get(&paths[0]).expect(404);
     }
 }
 
@@ -98,6 +90,6 @@ fn a_full_disk_accepts_deletes_and_then_writes() {
         for number in 0..keys {
             eventually("a delete succeeds", || node.delete(&path(number)).is(200));
         }
-        (0..keys / 4).for_each(|number| put(&node, &path(number), &value));
+        (0..keys / 4).for_each(|number| _ = node.store(&path(number), &value));
     }
 }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually, wait_for};
 use serde_json::{Value, json};
 
-use super::{batches, kv, put, set, status, wait_for};
+use super::batches;
 
 fn names(list: &Value) -> Vec<&str> {
     list.as_array().unwrap().iter().map(|name| name.as_str().unwrap()).collect()
@@ -14,14 +13,15 @@ fn names(list: &Value) -> Vec<&str> {
 
 #[test]
 fn a_replacement_gets_the_causal_shard_of_the_member_that_it_replaces() {
-    let mut cluster = Cluster::start_with(&[0, 1, 2, 3], &["--causal-shards", "2"]);
+    let mut cluster = Cluster::start_with(4, &["--causal-shards", "2"]);
     let paths = || (0..200).map(|number| format!("/v1/causal/keys/k{number}"));
-    paths().for_each(|path| put(&cluster.nodes[0], &path, b"v"));
+    paths().for_each(|path| _ = cluster.nodes[0].store(&path, b"v"));
     cluster.join();
     cluster.wait_settled(5);
-    kv(&cluster.nodes[0], &["members", "replace", "n3", "n5"]);
-    let shards = status(&cluster.nodes[0])["causal"]["shards"].clone();
-    assert_eq!(BTreeSet::from_iter(names(&shards[1])), ["n4", "n5"].into(), "{shards}");
+    cluster.nodes[0].kv(&["members", "replace", "n3", "n5"]).ok();
+    let mut shard = cluster.nodes[0].status().causal.unwrap().shards.remove(1);
+    shard.sort();
+    assert_eq!(shard, ["n4", "n5"]);
 
     cluster.nodes[2..4].iter_mut().for_each(NodeProcess::kill);
     for path in paths() {
@@ -31,26 +31,26 @@ fn a_replacement_gets_the_causal_shard_of_the_member_that_it_replaces() {
 
 #[test]
 fn copies_that_a_dying_owner_never_confirmed_become_hints() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    set(&cluster, &json!({ "gossip_allowed_ms": 60_000 }));
+    let mut cluster = Cluster::start(3);
+    cluster.configure(&json!({ "gossip_allowed_ms": 60_000 }));
     cluster.nodes[2].pause();
     batches(&cluster.nodes[0], "eventual", 2_000, &json!({ "action": "put", "value": "v" }));
     cluster.nodes[2].kill();
-    wait_for(&cluster.nodes[0], "/repairs/missed_writes", &json!(2_000));
+    wait_for("each copy has a hint", 2_000, || cluster.nodes[0].status().repairs.missed_writes);
     cluster.nodes[2].start();
-    wait_for(&cluster.nodes[0], "/repairs/missed_writes", &json!(0));
+    wait_for("all hints are delivered", 0, || cluster.nodes[0].status().repairs.missed_writes);
 }
 
 #[test]
 fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
     let rack = |name: &str| (name[1..].parse::<usize>().unwrap() - 1) / 2;
-    let mut cluster = Cluster::start_each(6, |index| {
+    let mut cluster = Cluster::start_each(6, |index, node| {
         let zone = format!("rack-{}", index / 2);
-        ["--zone", &zone, "--shards", "6", "--causal-shards", "2"].map(String::from).into()
+        node.add_arguments(&["--zone", &zone, "--shards", "6", "--causal-shards", "2"])
     });
     let last = &cluster.nodes[5];
     eventually("replicas, leaders and voters are spread", || {
-        let (status, strong) = (status(last), last.get("/v1/shards").is(200)?.json());
+        let (status, strong) = (json!(last.status()), last.get("/v1/shards").is(200)?.json());
         let strong = strong["shards"].as_array().unwrap();
         let causal = status["causal"]["shards"].as_array().into_iter().flatten();
         let groups: Vec<Vec<&str>> =
@@ -74,7 +74,7 @@ fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
     cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
     let last = &cluster.nodes[5];
     for keyspace in ["eventual", "causal", "strong"] {
-        (0..30).for_each(|number| put(last, &format!("/v1/{keyspace}/keys/k{number}"), b"v"));
+        (0..30).for_each(|number| _ = last.store(&format!("/v1/{keyspace}/keys/k{number}"), b"v"));
     }
     eventually("a lost member is removed", || {
         let answer = last.delete("/v1/members/n1?force=1");
@@ -86,13 +86,13 @@ fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
 #[test]
 fn twice_the_weight_gives_twice_the_share_and_two_dead_nodes_leave_the_others_ready() {
     // The exact shares depend on the order in which the members join. A unit test of the ring tries all orders.
-    let mut cluster = Cluster::start(&[0]);
+    let mut cluster = Cluster::start(1);
     for members in 2..=6 {
         cluster.join();
         cluster.wait_settled(members);
     }
     let preview =
-        kv(&cluster.nodes[0], &["members", "add", "127.0.0.1:1", "--dry-run", "--weight", "2"]);
+        cluster.nodes[0].kv(&["members", "add", "127.0.0.1:1", "--dry-run", "--weight", "2"]).ok();
     let rows: Vec<&str> = preview.lines().filter(|line| line.contains(" of 64")).collect();
     let is_right =
         |row: &&str| row.contains(if row.contains("new node") { "48 of 64" } else { "24 of 64" });
@@ -100,11 +100,8 @@ fn twice_the_weight_gives_twice_the_share_and_two_dead_nodes_leave_the_others_re
 
     cluster.nodes[4..].iter_mut().for_each(NodeProcess::kill);
     for node in &cluster.nodes[..4] {
-        eventually("the node knows of the dead ones, and is ready", || {
-            let peers = status(node)["peers"].clone();
-            let dead =
-                peers.as_array().unwrap().iter().filter(|peer| peer["alive"] == false).count();
-            if dead == 2 { node.get("/ready").is(200) } else { Err(peers.to_string()) }
-        });
+        let dead = || node.status().peers.iter().filter(|peer| !peer.alive).count();
+        wait_for("the node knows of the dead ones", 2, dead);
+        node.wait_ready();
     }
 }

@@ -4,27 +4,24 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, Execute, NodeProcess};
 
 /// Starts three nodes whose machines can have these faults.
 pub(super) fn cluster() -> Cluster {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::listed(3, str::to_owned);
     let library = cluster.folder.path().join("machine.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/incidents/machine.c");
     let mut compile = Command::new("cc");
     compile.args(["-shared", "-fPIC", source, "-ldl", "-o"]).arg(&library);
-    assert!(compile.status().unwrap().success());
+    compile.run().ok();
     for node in &mut cluster.nodes {
-        assert!(node.stop("TERM").success());
         fs::create_dir(faults(node)).unwrap();
         node.set("LD_PRELOAD", library.to_str().unwrap());
         node.set("FAULTS", faults(node).to_str().unwrap());
         node.start();
     }
-    for node in &cluster.nodes {
-        eventually("the node is ready", || node.get("/ready").is(200));
-    }
+    cluster.wait_settled(3);
+    cluster.nodes.iter().for_each(NodeProcess::wait_ready);
     cluster
 }
 

@@ -7,18 +7,17 @@ use std::sync::mpsc;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually, free_port};
+use kv_tests::{Cluster, call, eventually, noise, wait_until};
 use serde_json::json;
 
-use super::{leader, noise, put, set, status};
+use super::leader;
 use crate::test_or_soak;
 
 #[test]
 fn every_node_answers_strong_reads_across_a_continent() {
     let cluster = cluster(5, Link { latency: Duration::from_millis(150), per_second: 100 << 20 });
-    set(&cluster, &json!({ "request_timeout_ms": 10_000 }));
-    put(&cluster.nodes[0], "/v1/strong/keys/k", b"v");
+    cluster.configure(&json!({ "request_timeout_ms": 10_000 }));
+    cluster.nodes[0].store("/v1/strong/keys/k", b"v");
     for node in &cluster.nodes {
         eventually("the node answers", || node.get("/v1/strong/keys/k").is(200));
     }
@@ -33,25 +32,18 @@ fn a_replica_catches_up_while_clients_use_half_of_its_link() {
         let writer = leader(&cluster);
         let (url, written, stops) =
             (cluster.nodes[writer].url(""), AtomicU32::new(0), AtomicBool::new(false));
-        put(&cluster.nodes[writer], "/v1/causal/keys/first", b"v");
+        cluster.nodes[writer].store("/v1/causal/keys/first", b"v");
         let start = Instant::now();
         let write = || {
             while !stops.load(Relaxed) && start.elapsed() < Duration::from_secs(600) {
                 let number = written.fetch_add(1, Relaxed);
                 sleep((start + pause * number).saturating_duration_since(Instant::now()));
-                kv_tests::http::call(
-                    "PUT",
-                    &format!("{url}/v1/{keyspace}/keys/k{number}"),
-                    &[],
-                    Some(&value),
-                );
+                call("PUT", &format!("{url}/v1/{keyspace}/keys/k{number}"), &[], Some(&value));
             }
         };
         let let_write = |count| {
             for wanted in (written.load(Relaxed)..).take(count) {
-                eventually("clients write", || {
-                    (written.load(Relaxed) > wanted).then_some(()).ok_or_else(String::new)
-                });
+                wait_until("clients write", || written.load(Relaxed), |&now| now > wanted);
             }
         };
         thread::scope(|scope| {
@@ -67,7 +59,7 @@ fn a_replica_catches_up_while_clients_use_half_of_its_link() {
                 away.get("/ready").status == 200
             });
             stops.store(true, Relaxed);
-            assert!(is_ready, "{keyspace}: {}", status(away));
+            assert!(is_ready, "{keyspace}: {:?}", away.status());
         });
     }
 }
@@ -80,18 +72,10 @@ pub(super) struct Link {
 }
 
 pub(super) fn cluster(nodes: usize, link: Link) -> Cluster {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses: Vec<String> = (0..nodes).map(|_| format!("127.0.0.1:{}", free_port())).collect();
-    let entry =
-        |(number, address): (usize, &String)| format!("n{number}@{}", relay(address.clone(), link));
-    let list = (1..).zip(&addresses).map(entry).collect::<Vec<_>>().join(",");
-    let start = |(number, address): (usize, &String)| {
-        let arguments = ["--cluster", &list, "--listen", address];
-        let mut node = NodeProcess::at(folder.path(), &format!("n{number}"), address, &arguments);
-        node.start();
-        node
-    };
-    let mut cluster = Cluster { nodes: (1..).zip(&addresses).map(start).collect(), folder };
+    let mut cluster = Cluster::listed(nodes, |address| relay(address.into(), link));
+    for node in &mut cluster.nodes {
+        node.add_arguments(&["--listen", &node.address.clone()]).start();
+    }
     cluster.wait_settled(nodes);
     cluster
 }

@@ -3,25 +3,25 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::events::Events;
-use kv_tests::process::eventually;
+use kv_tests::{Cluster, Events, eventually, wait_for};
 use serde_json::json;
 
-use super::{batches, leader, machine, put, set, status, wait_for};
+use super::{batches, leader, machine};
 
 #[test]
 fn one_wrong_clock_ends_no_lifetime_and_is_reported() {
     let cluster = machine::cluster();
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 200 }));
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 200 }));
     let paths: Vec<String> = ["eventual", "strong"]
         .iter()
         .flat_map(|keyspace| (0..50).map(move |number| format!("/v1/{keyspace}/keys/k{number}")))
         .collect();
-    paths.iter().for_each(|path| put(&cluster.nodes[0], &format!("{path}?ttl_ms=1800000"), b"v"));
+    for path in &paths {
+        cluster.nodes[0].store(&format!("{path}?ttl_ms=1800000"), b"v");
+    }
     let wrong = &cluster.nodes[leader(&cluster)];
     machine::begin(wrong, "clock-ahead");
-    eventually("the node reports its clock", || match status(wrong)["clock_error_ms"].as_i64() {
+    eventually("the node reports its clock", || match wrong.status().clock_error_ms {
         Some(3_590_000..3_610_000) => Ok(()),
         other => Err(format!("{other:?}")),
     });
@@ -34,15 +34,15 @@ fn one_wrong_clock_ends_no_lifetime_and_is_reported() {
     };
     find_all();
     machine::end(wrong, "clock-ahead");
-    wait_for(wrong, "/clock_error_ms", &json!(null));
+    wait_for("the clock is right again", None, || wrong.status().clock_error_ms);
     find_all();
 }
 
 #[test]
 fn a_lifetime_ends_although_leaders_fail_again_and_again() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let path = "/v1/strong/keys/k";
-    put(&cluster.nodes[0], &format!("{path}?ttl_ms=5000"), b"v");
+    cluster.nodes[0].store(&format!("{path}?ttl_ms=5000"), b"v");
     // No leader stays for a whole lifetime, and each change may give back a second.
     let is_gone_in_term = |_| {
         let (old, elected) = (leader(&cluster), Instant::now());
@@ -62,19 +62,19 @@ fn a_lifetime_ends_although_leaders_fail_again_and_again() {
 
 #[test]
 fn a_watch_of_strong_reports_the_end_of_a_key_that_is_deleted_after_it_has_expired() {
-    let cluster = Cluster::start(&[0]);
+    let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    put(node, "/v1/strong/keys/first", b"v");
+    node.store("/v1/strong/keys/first", b"v");
     let mut events = Events::open(node, "/v1/strong/watch?prefix=k", &[]);
     let put = |number| json!({ "action": "put", "key": format!("k{number:03}"), "value": "v", "ttl_ms": 500 });
     let batch = json!({ "operations": (0..1_000).map(put).collect::<Vec<_>>() });
-    node.post("/v1/strong/batch", batch.to_string().as_bytes()).is(200).unwrap();
+    node.post("/v1/strong/batch", batch.to_string().as_bytes()).expect(200);
     let mut ended = 0;
     while ended < 1_000 {
         let changes = events.next_data().data["changes"].take();
         let deleted = changes.as_array().unwrap().iter().filter(|it| it["deleted"] == true).count();
         if ended == 0 && deleted > 0 {
-            node.delete("/v1/strong/keys/k999").is(200).unwrap();
+            node.delete("/v1/strong/keys/k999").expect(200);
         }
         ended += deleted;
     }
@@ -83,10 +83,10 @@ fn a_watch_of_strong_reports_the_end_of_a_key_that_is_deleted_after_it_has_expir
 #[test]
 fn a_single_node_deletes_all_expired_values_of_a_partition() {
     let count = crate::test_or_soak(200, 12_000);
-    let cluster = Cluster::start(&[0]);
+    let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    set(&cluster, &json!({ "anti_entropy_interval_ms": 500 }));
-    put(node, "/v1/eventual/keys/%7Btag%7Dlong?ttl_ms=3600000", b"v");
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 500 }));
+    node.store("/v1/eventual/keys/%7Btag%7Dlong?ttl_ms=3600000", b"v");
     let mut events = Events::open(node, "/v1/eventual/watch?prefix=%7Btag%7D", &[]);
     // The watch sees the values, so it reports a delete only if the node makes one.
     let ttl_ms = crate::test_or_soak(3_000, 25_000);

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
+use kv_tests::{NodeProcess, TIMEOUT, eventually};
 use socket2::{Domain, Socket, Type};
 
 pub(super) const DATA: u8 = 0;
@@ -76,20 +76,14 @@ impl Attack {
     /// The same as streams of one HTTP/2 connection, which lets the node send no data. Only the first bytes of a body
     /// are sent.
     pub(super) fn over_http_2(&self, node: &NodeProcess, clients: u32) -> TcpStream {
-        let mut headers = Vec::new();
-        for (name, value) in [
+        let headers = header_block(&[
             (":method", &*self.method),
             (":scheme", "http"),
             (":authority", "localhost"),
             (":path", &self.path),
             ("content-type", self.content_type()),
             ("content-length", &self.length.to_string()),
-        ] {
-            headers.extend(
-                [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()]
-                    .concat(),
-            );
-        }
+        ]);
         let (mut bytes, is_complete) = (preface(0), self.length == self.body.len());
         for stream in (0..clients).map(|number| 2 * number + 1) {
             bytes.extend(frame(HEADERS, 4, stream, &headers));
@@ -103,10 +97,7 @@ impl Attack {
         let (mut stream, mut answered) = (connect(node), std::collections::BTreeSet::new());
         stream.write_all(&bytes).unwrap();
         while is_complete && answered.len() < clients as usize {
-            let mut head = [0; 9];
-            stream.read_exact(&mut head).unwrap_or_else(|error| panic!("{}: {error}", self.path));
-            let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-            stream.read_exact(&mut vec![0; length as usize]).unwrap();
+            let head = skip_frame(&mut stream);
             if matches!(head[3], HEADERS | RESET) {
                 answered.insert(head[5..].to_vec());
             }
@@ -124,4 +115,21 @@ pub(super) fn preface(window: u8) -> Vec<u8> {
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
         .concat()
+}
+
+/// Headers in the form of HTTP/2, without compression.
+pub(super) fn header_block(headers: &[(&str, &str)]) -> Vec<u8> {
+    let encode = |(name, value): &(&str, &str)| {
+        [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
+    };
+    headers.iter().flat_map(encode).collect()
+}
+
+/// Reads a frame, and returns its head.
+pub(super) fn skip_frame(stream: &mut TcpStream) -> [u8; 9] {
+    let mut head = [0; 9];
+    stream.read_exact(&mut head).expect("the node answers");
+    let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
+    stream.read_exact(&mut vec![0; length as usize]).unwrap();
+    head
 }

@@ -1,20 +1,20 @@
 //! What a node has accepted can be read and watched with the smallest budget.
 
-use kv_tests::cluster::Cluster;
-use kv_tests::events::Events;
-use kv_tests::http::{Answer, call, call_within};
-use kv_tests::process::{NodeProcess, TIMEOUT, eventually};
+use kv_tests::{
+    Answer, Cluster, Events, NodeProcess, TIMEOUT, call_within, eventually, wait_until,
+};
 use serde_json::{Value, json};
 
 use super::attacker::Attack;
 use super::memory::{BUDGET, peak_mib};
-use super::{LARGE, MIB, metric, node, refusals, unfinished};
+use super::{LARGE, MIB, metric, refusals, unfinished};
+use crate::proxy::string;
 
 const SIBLINGS: &str = "/v1/eventual/keys/siblings";
 
 /// Writes siblings until the key has no room for more.
 fn fill_with_siblings(node: &NodeProcess, [first, second]: [u8; 2]) {
-    let absent = node.get(&format!("{SIBLINGS}?r=1")).is(404).unwrap();
+    let absent = node.get(&format!("{SIBLINGS}?r=1")).expect(404);
     let url = node.url(&format!("{SIBLINGS}?w=1&timeout_ms=20000"));
     let headers = [("kv-context", absent.header("kv-context"))];
     let put = |value: &[u8]| call_within(TIMEOUT, "PUT", &url, &headers, Some(value)).status;
@@ -28,20 +28,16 @@ fn get(node: &NodeProcess, path: &str) -> Answer {
     call_within(TIMEOUT, "GET", &node.url(path), &[], None)
 }
 
-fn string(data: &str) -> Value {
-    json!({ "encoding": "string", "data": data })
-}
-
 #[test]
 fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_watched() {
-    let mut cluster = Cluster::start_with(&[0, 1], &["--memory", BUDGET.1]);
+    let mut cluster = Cluster::start_with(2, &[BUDGET]);
     cluster.nodes[1].kill();
     fill_with_siblings(&cluster.nodes[0], *b"ab");
     cluster.nodes[0].kill();
     cluster.nodes[1].start().wait_healthy();
     fill_with_siblings(&cluster.nodes[1], *b"cd");
     // A watch reads with the default timeout, which is too short for these values on a busy machine.
-    cluster.nodes[1].put("/config", br#"{"request_timeout_ms": 20000}"#).is(200).unwrap();
+    cluster.nodes[1].put("/config", br#"{"request_timeout_ms": 20000}"#).expect(200);
     // This watch begins before the node learns of the other values.
     let mut watch = Events::open(&cluster.nodes[1], "/v1/eventual/watch", &[]);
     cluster.nodes[0].start().wait_healthy();
@@ -68,13 +64,13 @@ fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_wa
 
 #[test]
 fn the_watches_of_a_client_leave_room_for_its_largest_values() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let open = |path| Events::open(&node, path, &[]);
     let _idle: Vec<_> = (0..60).map(|_| open("/v1/eventual/watch?prefix=idle")).collect();
     for keyspace in ["eventual", "strong"] {
         let mut watch = Events::open(&node, &format!("/v1/{keyspace}/watch"), &[]);
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("the value is stored", || node.put_patiently(&path, &vec![b'7'; LARGE]).is(200));
+        eventually("the value is stored", || node.put_large(&path, &vec![b'7'; LARGE]).is(200));
         let event = watch.next_data();
         assert!(event.name.is_empty(), "{}", event.data);
         drop(watch);
@@ -84,30 +80,20 @@ fn the_watches_of_a_client_leave_room_for_its_largest_values() {
 
 #[test]
 fn a_watch_without_memory_ends_and_can_resume() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let paths = ["eventual", "strong"].map(|keyspace| {
         let start = Events::open(&node, &format!("/v1/{keyspace}/watch"), &[]).next().unwrap().id;
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("the value is stored", || {
-            node.put_patiently(&path, &vec![b'7'; 7 * MIB]).is(200)
-        });
+        eventually("the value is stored", || node.put_large(&path, &vec![b'7'; 7 * MIB]).is(200));
         (format!("/v1/{keyspace}/watch"), start)
     });
-    let set_timeout = |ms: u32| {
-        let body = json!({ "request_timeout_ms": ms }).to_string();
-        let url = node.url("/v1/settings");
-        eventually("the timeout is set", || {
-            call("PATCH", &url, &[], Some(body.as_bytes())).is(200)
-        });
-    };
+    let set_timeout = |ms: u32| node.configure(&json!({ "request_timeout_ms": ms }));
     set_timeout(200);
     // Two clients announce uploads, which leaves less memory than the value needs.
     let upload = Attack { length: LARGE, ..Attack::complete("PUT", "/v1/strong/keys/k", b"7") };
     let uploads = (upload.over_http_1(&node, 1), unfinished(&node, "k", LARGE / 2));
-    eventually("the uploads have their memory", || match metric(&node, "kv_body_bytes") {
-        bytes if bytes >= 3 * (LARGE + LARGE / 2) => Ok(()),
-        bytes => Err(format!("{bytes} bytes")),
-    });
+    let used = || metric(&node, "kv_body_bytes");
+    wait_until("the uploads have their memory", used, |&bytes| bytes >= 3 * (LARGE + LARGE / 2));
     let ends = paths.map(|(path, id)| {
         let end = Events::open(&node, &path, &[("Last-Event-ID", &id)]).next_data();
         assert!(end.name == "end" && end.data["code"] == "busy" && !end.id.is_empty(), "{path}");
@@ -123,13 +109,11 @@ fn a_watch_without_memory_ends_and_can_resume() {
 
 #[test]
 fn a_list_of_keys_is_read_although_its_values_do_not_fit_together() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let value = |number: usize| format!("v{number:02}{}", "x".repeat(256 << 10));
     let keys: Vec<Value> = (0..60).map(|number| string(&format!("k{number}"))).collect();
     for number in 0..keys.len() {
-        node.put(&format!("/v1/eventual/keys/k{number}"), value(number).as_bytes())
-            .is(200)
-            .unwrap();
+        node.put(&format!("/v1/eventual/keys/k{number}"), value(number).as_bytes()).expect(200);
     }
     let post = |to: &NodeProcess, path: &str, keys: &[Value]| {
         call_within(TIMEOUT, "POST", &to.url(path), &[], Some(json!(keys).to_string().as_bytes()))
@@ -137,7 +121,7 @@ fn a_list_of_keys_is_read_although_its_values_do_not_fit_together() {
     let rows = |value: &dyn Fn(usize) -> Value| -> Value {
         keys.iter().enumerate().map(|(at, key)| json!({ "key": key, "value": value(at) })).collect()
     };
-    assert_eq!(post(&node, "/query", &keys).is(200).unwrap().json(), rows(&|_| json!(true)));
+    assert_eq!(post(&node, "/query", &keys).expect(200).json(), rows(&|_| json!(true)));
     let fetched = post(&node, "/fetch", &keys);
     assert_eq!(fetched.status, 200, "{}", fetched.header("kv-error"));
     assert!(fetched.json() == rows(&|at| string(&value(at))));

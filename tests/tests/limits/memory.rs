@@ -6,15 +6,14 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually, while_progressing};
+use kv_tests::{Cluster, NodeProcess, eventually, wait_for, while_progressing};
 use serde_json::{Value, json};
 
 use super::attacker::{self, Attack};
-use super::{LARGE, MIB, metric, node, refusals};
+use super::{LARGE, MIB, metric, refusals};
 use crate::test_or_soak;
 
-pub(super) const BUDGET: (&str, &str) = ("KV_MEMORY", "256MiB");
+pub(super) const BUDGET: &str = "--memory=256MiB";
 
 /// So many large bodies or answers would not fit the budget.
 const CLIENTS: usize = 100;
@@ -25,11 +24,11 @@ const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 /// The list of operations comes from the router, so a new one is tried without a change here.
 #[test]
 fn no_operation_lets_a_client_exceed_the_budget() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let value = vec![b'7'; VALUE_BYTES];
     let store = |keyspace: &str| {
         let path = format!("/v1/{keyspace}/keys/large");
-        eventually("a large value is stored", || node.put_patiently(&path, &value).is(200));
+        eventually("a large value is stored", || node.put_large(&path, &value).is(200));
     };
     KEYSPACES.into_iter().for_each(store);
     let is_served = || node.put("/v1/strong/keys/small", b"v").is(200).map(drop);
@@ -67,7 +66,7 @@ fn no_operation_lets_a_client_exceed_the_budget() {
 
 #[test]
 fn millions_of_empty_operations_in_one_message_take_little_memory() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let length = (8 * MIB as u32).to_be_bytes();
     let protobuf = [&[0][..], &length, &b"\x12\0".repeat(4 * MIB)].concat();
     let json = format!(r#"{{"success":[{}{{}}]}}"#, "{},".repeat(3 * MIB));
@@ -83,13 +82,11 @@ fn millions_of_empty_operations_in_one_message_take_little_memory() {
 
 #[test]
 fn a_proxy_stays_within_its_budget() {
-    let (folder, node) = node(&[]);
-    node.put_patiently("/v1/eventual/keys/large", &vec![b'7'; test_or_soak(MIB, VALUE_BYTES)])
-        .is(200)
-        .unwrap();
-    let mut proxy = NodeProcess::proxy(folder.path(), &[&node.address]);
-    proxy.set(BUDGET.0, BUDGET.1);
-    proxy.start().wait_healthy();
+    let node = NodeProcess::single(&[]);
+    node.put_large("/v1/eventual/keys/large", &vec![b'7'; test_or_soak(MIB, VALUE_BYTES)])
+        .expect(200);
+    let mut proxy = NodeProcess::proxy(node.folder(), &[&node.address]);
+    proxy.add_arguments(&[BUDGET]).start().wait_healthy();
     let is_served =
         || proxy.post("/query", br#"[{"encoding":"string","data":"small"}]"#).is(200).map(drop);
     let attacks = attacks(&node.get("/openapi.json").json()).into_iter();
@@ -108,10 +105,10 @@ fn a_proxy_stays_within_its_budget() {
 
 #[test]
 fn the_largest_value_is_served_while_another_machine_leaves_it_unread() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let value = vec![b'7'; LARGE];
     for path in KEYSPACES.map(|keyspace| format!("/v1/{keyspace}/keys/large")) {
-        eventually("the value is stored", || node.put_patiently(&path, &value).is(200));
+        eventually("the value is stored", || node.put_large(&path, &value).is(200));
         let attack = Attack::complete("GET", &path, b"");
         let is_served = || node.get(&path).is(200).map(|answer| assert!(answer.body == value));
         check(&node, &attack, is_served, attack.over_http_1(&node, 200));
@@ -120,21 +117,20 @@ fn the_largest_value_is_served_while_another_machine_leaves_it_unread() {
 
 #[test]
 fn the_largest_values_in_many_shards_stay_within_the_budget_and_can_be_listed() {
-    let (_folder, node) = node(&[BUDGET, ("KV_SHARDS", "16")]);
+    let node = NodeProcess::single(&[BUDGET, "--shards=16"]);
     let (value, keys) = (vec![b'7'; LARGE], test_or_soak(32, 200));
     for key in 0..keys {
         let path = format!("/v1/strong/keys/{key:03}");
-        eventually("the value is stored", || node.put_patiently(&path, &value).is(200));
+        eventually("the value is stored", || node.put_large(&path, &value).is(200));
     }
-    let page =
-        eventually("a page is listed", || node.get("/v1/strong/keys?after=009").is(200)).json();
+    let page = node.fetch("/v1/strong/keys?after=009").json();
     assert_eq!(page["next"], "010");
     assert!(peak_mib(&node) <= 320, "{} MiB", peak_mib(&node));
 }
 
 #[test]
 fn concurrent_writes_of_the_largest_values_stay_within_the_budget() {
-    let cluster = Cluster::start_with(&[0, 1, 2], &["--memory", BUDGET.1]);
+    let cluster = Cluster::start_with(3, &[BUDGET]);
     let value = &vec![b'7'; LARGE];
     for keyspace in KEYSPACES {
         let stored = &AtomicU64::new(0);
@@ -143,7 +139,7 @@ fn concurrent_writes_of_the_largest_values_stay_within_the_budget() {
                 let path = format!("/v1/{keyspace}/keys/{key}");
                 scope.spawn(move || {
                     // A node has memory for one of these at a time, and refuses those that wait too long.
-                    let put = || node.put_patiently(&path, value).is(200);
+                    let put = || node.put_large(&path, value).is(200);
                     while_progressing("the value is stored", stored, put);
                     stored.fetch_add(1, Relaxed);
                 });
@@ -156,7 +152,7 @@ fn concurrent_writes_of_the_largest_values_stay_within_the_budget() {
 
 #[test]
 fn unfinished_headers_and_hellos_take_little_memory() {
-    let (_folder, node) = node(&[BUDGET]);
+    let node = NodeProcess::single(&[BUDGET]);
     let header = format!("GET / HTTP/1.1\r\nX: {}", "x".repeat(39_000));
     let link = "GET /ws/peer HTTP/1.1\r\nHost: localhost\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
     let frame = [&[0x82, 0xff][..], &(64_u64 << 20).to_be_bytes(), &vec![0; 60 * MIB]].concat();
@@ -173,7 +169,7 @@ fn unfinished_headers_and_hellos_take_little_memory() {
         };
         streams.push(stream);
     }
-    node.put("/v1/strong/keys/small", b"v").is(200).unwrap();
+    node.put("/v1/strong/keys/small", b"v").expect(200);
     assert!(peak_mib(&node) < 160, "{} MiB", peak_mib(&node));
 }
 
@@ -220,10 +216,8 @@ fn occupy(process: &NodeProcess, path: &str) -> Vec<TcpStream> {
     let half = metric(process, "kv_memory_budget_bytes") / 64 * if path == "/set" { 12 } else { 7 };
     let uploads = test_or_soak(half / (3 * MIB) - 1, 0);
     let streams = upload.over_http_1(process, uploads);
-    eventually("the uploads have their memory", || match metric(process, "kv_body_bytes") {
-        bytes if bytes == uploads * 3 * MIB => Ok(()),
-        bytes => Err(format!("{bytes} bytes")),
-    });
+    let used = || metric(process, "kv_body_bytes");
+    wait_for("the uploads have their memory", uploads * 3 * MIB, used);
     streams
 }
 
@@ -244,12 +238,8 @@ fn check<T>(
     is_served().unwrap_or_else(|error| panic!("during {name}: {error}"));
     assert!(peak_mib(process) <= 320, "{} MiB during {name}", peak_mib(process));
     drop(connections);
-    eventually(&format!("everything is free again after {name}"), || {
-        match [metric(process, "kv_body_bytes"), metric(process, "kv_connections_busy")] {
-            [0, 1] => Ok(()),
-            used => Err(format!("{used:?} bytes and connections")),
-        }
-    });
+    let used = || [metric(process, "kv_body_bytes"), metric(process, "kv_connections_busy")];
+    wait_for(&format!("everything is free again after {name}"), [0, 1], used);
 }
 
 /// The most resident memory that a process has had.

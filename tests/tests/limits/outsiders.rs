@@ -3,29 +3,27 @@
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use kv_tests::http::Client;
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::{HttpClient, NodeProcess, assert_contains, eventually, new_secret, wait_for};
 use serde_json::json;
 use tempfile::TempDir;
 use tungstenite::protocol::CloseFrame;
 
 use super::attacker::{self, Attack};
-use super::{metric, node, read_head};
+use super::{metric, read_head};
 
 const LOGIN: &[u8] = br#"{"user":"ann","password":"correct horse"}"#;
 
 /// Starts a node with few file descriptors that requires tokens. Also returns the authorization of `ann`.
 pub(super) fn secured() -> (TempDir, NodeProcess, String) {
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret").display().to_string();
-    assert!(command(&["secret", &secret]).output().unwrap().status.success());
+    let secret = new_secret(folder.path(), "secret");
     let mut node = NodeProcess::new(folder.path(), "n1", &["--secret-file", &secret]);
     node.limit_files(256);
     node.start().wait_healthy();
     let ann = json!({ "password": "correct horse", "roles": ["root"] }).to_string();
-    node.put("/v1/auth/users/ann", ann.as_bytes()).is(200).unwrap();
-    let token = node.post("/v1/auth/login", LOGIN).is(200).unwrap().json();
-    node.put("/v1/auth/enabled", b"true").is(200).unwrap();
+    node.put("/v1/auth/users/ann", ann.as_bytes()).expect(200);
+    let token = node.post("/v1/auth/login", LOGIN).expect(200).json();
+    node.put("/v1/auth/enabled", b"true").expect(200);
     (folder, node, format!("Bearer {}", token["token"].as_str().unwrap()))
 }
 
@@ -39,26 +37,20 @@ fn unfinished_logins_lock_nobody_out() {
             "HEAD /v1/ring HTTP/1.1\r\nHost: localhost\r\nAuthorization: {bearer}\r\n\r\n"
         )
         .unwrap();
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            let mut byte = [0];
-            idle.read_exact(&mut byte).expect("the connection of a user stays open");
-            head.extend(byte);
-        }
-        head.starts_with(b"HTTP/1.1 200")
+        read_head(&mut idle).starts_with("HTTP/1.1 200")
     };
     assert!(is_alive());
     let attack = Attack { length: 60_000, ..Attack::complete("POST", "/v1/auth/login", b"{") };
     let _held: Vec<_> = (0..7).map(|_| attack.over_http_1(&node, 100)).collect();
     assert!(is_alive());
-    let client = Client::new(Duration::from_secs(10));
+    let client = HttpClient::new(Duration::from_secs(10));
     let get = |path| client.call("GET", &node.url(path), &[("authorization", &bearer)], None);
-    get("/v1/strong/keys/k").is(404).unwrap();
-    let metrics = get("/metrics").is(200).unwrap().text();
+    get("/v1/strong/keys/k").expect(404);
+    let metrics = get("/metrics").expect(200).text();
     assert!(!metrics.contains("{cause=\"requests\"} 0\n"), "{metrics}");
-    node.get("/ready").is(200).unwrap();
-    node.post("/v1/auth/login", LOGIN).is(200).unwrap();
-    assert!(node.log().contains("too many open"), "{}", node.log());
+    node.get("/ready").expect(200);
+    node.post("/v1/auth/login", LOGIN).expect(200);
+    assert_contains(&node.log(), "too many open");
 }
 
 #[test]
@@ -70,7 +62,7 @@ fn a_body_without_a_token_is_no_larger_than_a_login() {
     let answer = read_head(&mut stream);
     assert!(answer.contains("grpc-status: 11") && answer.contains("token"), "{answer}");
     let longest = [LOGIN, &vec![b' '; (64 << 10) - LOGIN.len()]].concat();
-    node.post("/v1/auth/login", &longest).is(200).unwrap();
+    node.post("/v1/auth/login", &longest).expect(200);
 }
 
 #[test]
@@ -87,22 +79,19 @@ fn wrong_passwords_are_throttled_for_their_address_only() {
         if answer.starts_with("HTTP/1.1 429") { Ok(answer) } else { Err(answer) }
     });
     assert!(checked >= 10 && refusal.contains("retry-after: 3"), "{checked}: {refusal}");
-    node.post("/v1/auth/login", LOGIN).is(200).unwrap();
+    node.post("/v1/auth/login", LOGIN).expect(200);
 }
 
 #[test]
 fn a_close_frame_from_an_outsider_does_not_stop_a_node() {
-    let (_folder, mut node) = node(&[]);
+    let mut node = NodeProcess::single(&[]);
     let url = format!("ws://{}/ws/peer", node.address);
     for code in [4002, 4003] {
         let (mut socket, _) = tungstenite::client(&url, attacker::connect(&node)).unwrap();
         socket.close(Some(CloseFrame { code: code.into(), reason: "a copy".into() })).unwrap();
         while socket.read().is_ok() {}
     }
-    eventually("the node has seen both", || match node.log().matches("refused it").count() {
-        2 => Ok(()),
-        count => Err(count.to_string()),
-    });
+    wait_for("the node has seen both", 2, || node.log().matches("refused it").count());
     assert_eq!(metric(&node, "kv_members"), 1);
-    assert!(node.stop("TERM").success(), "{}", node.log());
+    assert!(node.stop().success(), "{}", node.log());
 }

@@ -1,61 +1,55 @@
 //! `/v1/cluster`, and the commands that use it.
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::NodeProcess;
+use kv_tests::{Cluster, NodeProcess};
 
-use super::{kv, report_with};
+use super::report_with;
 
 #[test]
 fn a_script_can_wait_until_a_member_is_safe_to_stop() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     let ask = |node: &NodeProcess, name, wait| {
-        kv(node, &["members", "safe-to-stop", name, "--wait", wait])
+        node.kv(&["members", "safe-to-stop", name, "--wait", wait])
     };
-    assert_eq!(ask(&cluster.nodes[0], "n3", "30").0, Some(0));
-    assert_eq!(ask(&cluster.nodes[0], "n9", "30").0, Some(4));
+    ask(&cluster.nodes[0], "n3", "30").ok();
+    ask(&cluster.nodes[0], "n9", "30").exits(4);
     cluster.nodes[2].kill();
-    let (code, printed) = ask(&cluster.nodes[0], "n2", "0");
-    assert!(code == Some(5) && printed.contains("n2 is needed by 64 partitions"), "{printed}");
+    ask(&cluster.nodes[0], "n2", "0").says(5, "n2 is needed by 64 partitions");
     report_with(&cluster.nodes[1], "no recent heartbeat of n3");
-    let (_, printed) = kv(&cluster.nodes[1], &["status"]);
+    let printed = cluster.nodes[1].kv(&["status"]).out;
     assert!(
         printed.contains("Keep n1 and n2 running") && printed.contains("No running member is safe"),
         "{printed}"
     );
-    assert_eq!(ask(cluster.nodes[2].start(), "n2", "30").0, Some(0));
+    ask(cluster.nodes[2].start(), "n2", "30").ok();
 }
 
 #[test]
 fn a_lone_member_reports_without_a_quorum() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     cluster.nodes[0].pause();
     cluster.nodes[1].kill();
     report_with(&cluster.nodes[2], "n1 and n2 are silent. Some reads and writes fail.");
-    assert_eq!(kv(&cluster.nodes[2], &["members", "safe-to-stop", "n3"]).0, Some(5));
+    cluster.nodes[2].kv(&["members", "safe-to-stop", "n3"]).exits(5);
 }
 
 #[test]
 fn a_supposed_setting_changes_only_the_diagnosis() {
-    let cluster = Cluster::start(&[0, 1, 2]);
+    let cluster = Cluster::start(3);
     let node = &cluster.nodes[0];
     let needs = |option| {
-        let report = node
-            .get(&format!("/v1/cluster?timeout_ms=10000&suppose={option}"))
-            .is(200)
-            .unwrap()
-            .json();
+        let report =
+            node.get(&format!("/v1/cluster?timeout_ms=10000&suppose={option}")).expect(200).json();
         report["diagnosis"]["members"].to_string()
     };
     assert!(needs("write_quorum:3").contains("64 partitions of eventual"));
     assert!(needs("replicas:2").contains("1 shard of strong"));
-    node.get("/v1/cluster?suppose=write_quorum:4").is(400).unwrap();
+    node.get("/v1/cluster?suppose=write_quorum:4").expect(400);
     assert_eq!(node.get("/config").json()["write_quorum"], 2);
 }
 
 #[test]
 fn a_build_without_the_console_says_so() {
     let cluster = Cluster::start_separately(1);
-    let answer = call("GET", &cluster.nodes[0].url("/console/"), &[], None).is(404).unwrap();
+    let answer = cluster.nodes[0].get("/console/").expect(404);
     assert!(answer.text().contains("cargo xtask install"));
 }

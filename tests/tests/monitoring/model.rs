@@ -6,21 +6,20 @@ use kv_core::Placement;
 use kv_core::health::Topology;
 use kv_core::time::Micros;
 use kv_sim::{Action, Arrangement, SimConfig, World};
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, wait_for, wait_until};
 
-use super::{kv, report_with};
+use super::report_with;
 use crate::test_or_soak;
 
 const KEYS: usize = 16;
 
 #[test]
 fn the_model_of_an_outage_refuses_the_same_keys() {
-    let options = |index| {
-        format!("--shards 4 --causal-shards 2 --zone z{} --weight {}", index % 3, 1 + index % 2)
-    };
-    let mut cluster =
-        Cluster::start_each(5, |index| options(index).split(' ').map(String::from).collect());
+    let mut cluster = Cluster::start_each(5, |index, node| {
+        let (zone, weight) =
+            (format!("--zone=z{}", index % 3), format!("--weight={}", 1 + index % 2));
+        node.add_arguments(&["--shards=4", "--causal-shards=2", &zone, &weight])
+    });
     // After a replacement, the names and the history differ from those of any new cluster.
     let mut new = NodeProcess::new(
         cluster.folder.path(),
@@ -28,10 +27,8 @@ fn the_model_of_an_outage_refuses_the_same_keys() {
         &["--zone", "z0", "--join", &cluster.nodes[1].address],
     );
     new.start().wait_settled(6);
-    eventually("n1 is removed", || match kv(&new, &["members", "remove", "n1"]) {
-        (Some(0 | 4), _) => Ok(()),
-        (_, printed) => Err(printed),
-    });
+    let remove = || new.kv(&["members", "remove", "n1"]);
+    wait_until("n1 is removed", remove, |ran| matches!(ran.code, Some(0 | 4)));
     cluster.nodes.remove(0);
     cluster.nodes.push(new);
     cluster.wait_settled(5);
@@ -46,19 +43,10 @@ fn the_model_of_an_outage_refuses_the_same_keys() {
         down.iter().for_each(|node| cluster.nodes[*node].kill());
         let expected = simulated(model.clone(), &down, up[0]);
         assert!(expected.contains(&true), "the model serves nothing");
-        eventually(&format!("the same keys are served without {down:?}"), || {
-            let found = real(&cluster.nodes[up[0]]);
-            if found == expected {
-                Ok(())
-            } else {
-                Err(format!("{found:?}, but the model has {expected:?}"))
-            }
-        });
+        let what = format!("without {down:?}, the model serves {expected:?}");
+        wait_for(&what, expected, || real(&cluster.nodes[up[0]]));
         down.iter().for_each(|node| _ = cluster.nodes[*node].start());
-        cluster
-            .nodes
-            .iter()
-            .for_each(|node| _ = eventually("a node is ready", || node.get("/ready").is(200)));
+        cluster.nodes.iter().for_each(NodeProcess::wait_ready);
     }
 }
 

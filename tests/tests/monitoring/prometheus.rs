@@ -1,12 +1,11 @@
 //! The alert rules and the dashboard in `deploy/monitoring`, with a real Prometheus.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{eventually, free_port};
+use kv_native::local::Process;
+use kv_tests::{Cluster, Execute, call, eventually, free_address};
 use serde_json::{Value, json};
 
 const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yml");
@@ -16,20 +15,10 @@ fn program(name: &str) -> Command {
     Command::new(PathBuf::from(env::var_os("KV_PROMETHEUS").unwrap_or_default()).join(name))
 }
 
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn each_alert_fires_when_it_should_and_names_a_section_of_the_runbook() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring/alerts.test.yml");
-    let output = program("promtool").args(["test", "rules", tests]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    program("promtool").args(["test", "rules", tests]).run().ok();
     let (runbook, tests) = (
         include_str!("../../../docs/runbook.md").to_lowercase(),
         fs::read_to_string(tests).unwrap(),
@@ -49,14 +38,14 @@ fn each_alert_fires_when_it_should_and_names_a_section_of_the_runbook() {
 fn every_query_of_the_dashboard_returns_data_from_a_real_cluster() {
     let files = concat!(env!("CARGO_MANIFEST_DIR"), "/certificates/node");
     let cluster = Cluster::start_with(
-        &[0, 1, 2],
+        3,
         &["--tls-cert", &format!("{files}.pem"), "--tls-key", &format!("{files}.key")],
     );
     let targets: Vec<&String> = cluster.nodes.iter().map(|node| &node.address).collect();
     let job = json!({ "job_name": "kv", "scrape_interval": "1s", "static_configs": [{ "targets": targets }] });
     fs::write(cluster.folder.path().join("config"), json!({ "scrape_configs": [job] }).to_string())
         .unwrap();
-    let (address, mut prometheus) = (format!("127.0.0.1:{}", free_port()), program("prometheus"));
+    let (address, mut prometheus) = (free_address(), program("prometheus"));
     prometheus.args([
         "--config.file=config",
         "--storage.tsdb.path=series",
@@ -64,7 +53,7 @@ fn every_query_of_the_dashboard_returns_data_from_a_real_cluster() {
         &address,
     ]);
     let _server =
-        Server(prometheus.current_dir(&cluster.folder).stderr(Stdio::null()).spawn().unwrap());
+        Process::start(prometheus.current_dir(&cluster.folder).stderr(Stdio::null())).unwrap();
 
     let dashboard: Value =
         serde_json::from_str(include_str!("../../../deploy/monitoring/dashboard.json")).unwrap();

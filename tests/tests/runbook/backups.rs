@@ -5,17 +5,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::events::Events;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, Events, NodeProcess, Ran, eventually};
 use serde_json::json;
 
-use super::{Section, fill, has_keys, refuses, start_empty};
+use super::{Section, fill, has_keys, start_empty};
 
 #[test]
 fn scheduled_backups_are_verified_and_rotated() {
-    let (cluster, mut section) = (Cluster::start(&[0]), Section::of("Scheduled backups"));
+    let (cluster, mut section) = (Cluster::start(1), Section::of("Scheduled backups"));
     let node = &cluster.nodes[0];
     fill(&cluster);
     let printed = section.run(node);
@@ -31,37 +28,37 @@ fn scheduled_backups_are_verified_and_rotated() {
     }
     let script =
         format!("{}/../deploy/backup.sh {} 2", env!("CARGO_MANIFEST_DIR"), folder.display());
-    let (code, printed) = section.shell(&script, node);
+    let Ran { code, out: printed, .. } = section.shell(&script, node);
     let mut names: Vec<_> =
         fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.retain(|name| name != ".lock");
     names.sort();
     assert!(code == Some(0) && names.len() == 3, "{names:?}: {printed}");
     assert_eq!([&names[0], &names[2]], ["kv-2002-01-01T000000Z", "other"]);
-    assert_eq!(section.shell(&script.replace(" 2", " 0"), node).0, Some(2), "it would keep none");
+    // This would keep none.
+    section.shell(&script.replace(" 2", " 0"), node).exits(2);
     assert!(folder.join(&names[1]).join("manifest.json").exists());
 }
 
 #[test]
 fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     let (mut cluster, mut section) =
-        (Cluster::start_with(&[0, 1, 2], &["--shards", "2"]), Section::of("Restore"));
+        (Cluster::start_with(3, &["--shards", "2"]), Section::of("Restore"));
     fill(&cluster);
     let old = &cluster.nodes[0];
-    let lease =
-        old.post("/v1/strong/leases", br#"{"ttl_ms":600000,"shard":1}"#).is(200).unwrap().json();
+    let lease = old.post("/v1/strong/leases", br#"{"ttl_ms":600000,"shard":1}"#).expect(200).json();
     let lease = format!("/v1/strong/leases/{}", lease["id"].as_str().unwrap());
-    old.put("/config", br#"{"siblings_max": 7}"#).is(200).unwrap();
+    old.put("/config", br#"{"siblings_max": 7}"#).expect(200);
     let saved = old.get("/v1/strong/keys/k1");
-    assert_eq!(section.shell("kv backup \"$BACKUP\"", old).0, Some(0));
-    let lost = old.put("/v1/strong/keys/k1", b"lost").is(200).unwrap();
+    section.shell("kv backup \"$BACKUP\"", old).ok();
+    let lost = old.put("/v1/strong/keys/k1", b"lost").expect(200);
     let contexts = ["eventual", "causal"].map(|keyspace| {
         let path = format!("/v1/{keyspace}/keys/k1");
         (old.get(&path).header("kv-context").to_owned(), path)
     });
     let position = Events::open(old, "/v1/eventual/watch", &[]).next().unwrap().id;
-    let session = old.post("/v1/strong/sessions", b"").is(200).unwrap().json();
-    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    let session = old.post("/v1/strong/sessions", b"").expect(200).json();
+    cluster.kill_all();
 
     restore_all(&mut cluster, &mut section);
     start_empty(&mut cluster, "n4", 0);
@@ -71,38 +68,38 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     for header in ["etag", "kv-created", "kv-version"] {
         assert_eq!(restored.header(header), saved.header(header));
     }
-    new.get(&lease).is(200).unwrap();
+    new.get(&lease).expect(200);
     assert_eq!(new.get("/config").json()["siblings_max"], 7);
 
     let revision = |etag: &str| etag.trim_matches('"').parse::<u64>().unwrap();
-    let next = new.put("/v1/strong/keys/k1", b"next").is(200).unwrap();
+    let next = new.put("/v1/strong/keys/k1", b"next").expect(200);
     assert!(revision(next.header("etag")) > revision(lost.header("etag")) + (1 << 40));
-    new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
-    new.get(&format!("/v1/eventual/watch?after={position}")).is(410).unwrap();
+    new.get("/v1/strong/watch?after=3.3").expect(410);
+    new.get(&format!("/v1/eventual/watch?after={position}")).expect(410);
     for (context, path) in contexts {
-        call("PUT", &new.url(&path), &[("KV-Context", &context)], Some(b"v")).is(400).unwrap();
+        new.call("PUT", &path, &[("KV-Context", &context)], b"v").expect(400);
     }
     let headers = [("KV-Session", session["session"].as_str().unwrap()), ("KV-Seq", "1")];
-    let refused = call("PUT", &new.url("/v1/strong/keys/k1"), &headers, Some(b"v"));
+    let refused = new.call("PUT", "/v1/strong/keys/k1", &headers, b"v");
     assert_eq!(refused.json()["code"], "session_expired", "{}", refused.text());
 
     section.run(new);
     has_keys(new);
-    new.get("/v1/strong/watch?after=3.3").is(410).unwrap();
+    new.get("/v1/strong/watch?after=3.3").expect(410);
 
     // The first node loses its disk, and still has the option.
     cluster.nodes[0].kill();
     fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
-    let (code, message) = cluster.nodes[0].fails_to_start();
-    assert!(code == Some(2) && message.contains("a restore would split"), "{message}");
+    cluster.nodes[0].fails_to_start().says(2, "a restore would split");
 }
 
 /// Starts the stopped nodes of a list with `--restore`, which they refuse until their folders are empty.
 fn restore_all(cluster: &mut Cluster, section: &mut Section) {
     let backup = section.backup().display().to_string();
     for node in &mut cluster.nodes[..2] {
-        let (code, message) = node.add_arguments(&["--restore", &backup]).fails_to_start();
-        assert!(code == Some(2) && message.contains("already contains the data"), "{message}");
+        node.add_arguments(&["--restore", &backup])
+            .fails_to_start()
+            .says(2, "already contains the data");
     }
     assert_eq!(
         section.blocks.pop_front(),
@@ -120,7 +117,7 @@ fn restore_all(cluster: &mut Cluster, section: &mut Section) {
 
 #[test]
 fn no_backup_tears_a_batch() {
-    let (cluster, section) = (Cluster::start(&[0, 1, 2]), Section::empty());
+    let (cluster, section) = (Cluster::start(3), Section::empty());
     let node = &cluster.nodes[0];
     let put =
         |key: &str, value: u64| json!({ "action": "put", "key": key, "value": value.to_string() });
@@ -131,7 +128,7 @@ fn no_backup_tears_a_batch() {
     eventually("the shard has a leader", || transfer(0));
     // Several pages lie between the two keys.
     for number in 0..5 {
-        node.put(&format!("/v1/strong/keys/m{number}"), &vec![b'x'; 900 << 10]).is(200).unwrap();
+        node.put(&format!("/v1/strong/keys/m{number}"), &vec![b'x'; 900 << 10]).expect(200);
     }
     let is_done = AtomicBool::new(false);
     let backups = crate::test_or_soak(3, 10);
@@ -146,27 +143,22 @@ fn no_backup_tears_a_batch() {
         is_done.store(true, Relaxed);
         saved
     });
-    assert_eq!(saved.0, Some(0), "{}", saved.1);
+    saved.ok();
     for number in 1..=backups {
         let backup = section.backup().join(number.to_string());
         let mut restored = restoring(cluster.folder.path(), &format!("restored{number}"), &backup);
         restored.start().wait_healthy();
-        let amount = |key| {
-            eventually("a read succeeds", || restored.get(key).is(200))
-                .text()
-                .parse::<u64>()
-                .unwrap()
-        };
+        let amount = |key| restored.fetch(key).text().parse::<u64>().unwrap();
         assert_eq!(amount("/v1/strong/keys/a") + amount("/v1/strong/keys/z"), 1_000_000);
     }
 }
 
 #[test]
 fn a_bad_backup_is_refused() {
-    let (cluster, section) = (Cluster::start(&[0]), Section::empty());
+    let (cluster, section) = (Cluster::start(1), Section::empty());
     fill(&cluster);
     let (node, backup) = (&cluster.nodes[0], section.backup());
-    assert_eq!(section.shell("kv backup \"$BACKUP\"", node).0, Some(0));
+    section.shell("kv backup \"$BACKUP\"", node).ok();
     let (pages, manifest) = (backup.join("pages.bin"), backup.join("manifest.json"));
     let (intact, described) = (fs::read(&pages).unwrap(), fs::read_to_string(&manifest).unwrap());
     let mut flipped = intact.clone();
@@ -180,11 +172,9 @@ fn a_bad_backup_is_refused() {
     ] {
         fs::write(&pages, bytes).unwrap();
         fs::write(&manifest, description).unwrap();
-        refuses(node, &["backup", "--verify", backup.to_str().unwrap()], code, text);
-        refuses(node, &["restore", backup.to_str().unwrap()], 2, text);
-        let (code, message) =
-            restoring(cluster.folder.path(), "restored", &backup).fails_to_start();
-        assert!(code == Some(2) && message.contains(text), "{message}");
+        node.kv(&["backup", "--verify", backup.to_str().unwrap()]).says(code, text);
+        node.kv(&["restore", backup.to_str().unwrap()]).says(2, text);
+        restoring(cluster.folder.path(), "restored", &backup).fails_to_start().says(2, text);
     }
 }
 

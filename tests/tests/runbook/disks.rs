@@ -3,14 +3,12 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
-use kv_core::rng::Rng;
 use kv_core::storage::inspect::inspect;
 use kv_native::server::disk::FileDisk;
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, assert_contains, eventually, noise};
 
 use super::rollback::wait_until_renewed;
-use super::{Section, fill, has_keys, refuses, start_empty};
+use super::{Section, fill, has_keys, start_empty};
 
 /// Mounts a small disk for one process.
 #[cfg(target_os = "linux")]
@@ -26,8 +24,7 @@ fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
         format!("mount -t tmpfs -o size=150m none {} && exec \"$0\" \"$@\"", node.data.display());
     node.start_through("unshare", &[&UNSHARE[..], &[&mount]].concat());
     node.start().wait_healthy();
-    let mut rng = Rng::new(1);
-    let value: Vec<u8> = (0..1 << 16).flat_map(|_| rng.any().to_le_bytes()).collect();
+    let value = noise(1 << 19);
     let put = |number: usize| node.put(&format!("/v1/strong/keys/big/{number}"), &value);
     let count = (1..1_000).find(|number| put(*number).status == 507).expect("the disk fills up");
 
@@ -43,45 +40,42 @@ fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
 
     let inner =
         "mount -t tmpfs -o size=1m none \"$BACKUP\"; kv backup \"$BACKUP\" || ls -A \"$BACKUP\"";
-    let (_, printed) = section
-        .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node);
+    let printed = section
+        .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node)
+        .out;
     assert!(printed.ends_with("choose another disk; nothing was saved\n"), "{printed}");
 }
 
 #[test]
 fn one_of_three_damaged_logs_is_saved() {
-    let (mut cluster, mut section) = (Cluster::start(&[0, 1, 2]), Section::of("Damaged disk"));
+    let (mut cluster, mut section) = (Cluster::start(3), Section::of("Damaged disk"));
     fill(&cluster);
     let mut ends = Vec::new();
     for node in &mut cluster.nodes {
-        node.stop("TERM");
+        node.stop();
         ends.push(inspect(&FileDisk::open_to_read(&node.data).unwrap()).unwrap().log.unwrap().end);
     }
-    cluster.nodes.iter_mut().for_each(|node| _ = node.start());
+    cluster.start_all();
     eventually("the cluster works", || cluster.nodes[0].put("/v1/strong/keys/later", b"v").is(200));
     for (node, end) in cluster.nodes.iter_mut().zip(ends) {
-        node.stop("TERM");
+        node.stop();
         let log = fs::File::options().write(true).open(node.data.join(end.segment.name())).unwrap();
         log.write_all_at(&[0x55; 40], end.offset).unwrap();
     }
 
-    assert_eq!(section.try_run(&cluster.nodes[1]).0, Some(11));
+    section.try_run(&cluster.nodes[1]).exits(11);
     let node = &mut cluster.nodes[1];
     wait_until_renewed(node.start());
     assert!(node.log().contains("\"Outdated folder\" in the runbook"), "{}", node.log_tail());
-    node.stop("TERM");
-    let printed = section.run(node);
-    assert!(printed.contains("The log will be cut there"), "{printed}");
-    assert_eq!(section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).0, Some(11));
+    node.stop();
+    assert_contains(&section.run(node), "The log will be cut there");
+    section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).exits(11);
     has_keys(node.start());
-    node.get("/v1/strong/keys/later").is(404).unwrap();
+    node.get("/v1/strong/keys/later").expect(404);
     let second = cluster.nodes[0].data.display().to_string();
-    refuses(
-        &cluster.nodes[1],
-        &["recover", &second, "--keep", "n2", "--yes"],
-        5,
-        "would split the cluster",
-    );
+    cluster.nodes[1]
+        .kv(&["recover", &second, "--keep", "n2", "--yes"])
+        .says(5, "would split the cluster");
     for name in ["n1", "n3"] {
         start_empty(&mut cluster, name, 1);
     }

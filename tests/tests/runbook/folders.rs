@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 
 use kv_core::storage::inspect::inspect;
 use kv_native::server::disk::FileDisk;
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, Ran, eventually, wait_for_text};
 
-use super::{Section, fill, has_keys, refuses};
+use super::{Section, fill, has_keys};
 
 fn content(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
@@ -27,26 +26,22 @@ fn restored(cluster: &Cluster, name: &str, backup: &Path) -> NodeProcess {
 
 #[test]
 fn the_keys_of_a_removed_node_are_saved() {
-    let (mut cluster, mut section) =
-        (Cluster::start(&[0, 1, 2]), Section::of("Keys in a stopped folder"));
+    let (mut cluster, mut section) = (Cluster::start(3), Section::of("Keys in a stopped folder"));
     fill(&cluster);
     cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
     let only_there = || (0..20).map(|number| format!("/v1/causal/keys/only{number}"));
     for path in only_there() {
         eventually("n3 takes a write", || cluster.nodes[2].put(&path, b"n3").is(200));
     }
-    cluster.nodes[2].stop("TERM");
+    cluster.nodes[2].stop();
     cluster.nodes[..2].iter_mut().for_each(|node| _ = node.start());
     eventually("n3 is removed", || cluster.nodes[0].delete("/v1/members/n3?force=1").is(404));
     let (data, backup) = (cluster.nodes[2].data.clone(), section.backup());
     let removed = cluster.nodes[2].start();
-    eventually("n3 knows that it was removed", || {
-        let answer = removed.get("/v1/strong/keys/k1").text();
-        answer.contains("was removed").then_some(()).ok_or(answer)
-    });
+    wait_for_text("was removed", || removed.get("/v1/strong/keys/k1").text());
     let arguments = ["backup", "--from", data.to_str().unwrap(), backup.to_str().unwrap()];
-    refuses(removed, &arguments, 2, "Stop it first");
-    removed.stop("TERM");
+    removed.kv(&arguments).says(2, "Stop it first");
+    removed.stop();
 
     let before = content(&data);
     let printed = section.run(removed);
@@ -61,7 +56,7 @@ fn the_keys_of_a_removed_node_are_saved() {
 
     let scratch = restored(&cluster, "scratch", &backup);
     has_keys(&scratch);
-    cluster.nodes[0].get("/v1/causal/keys/only7").is(404).unwrap();
+    cluster.nodes[0].get("/v1/causal/keys/only7").expect(404);
     section.run(&cluster.nodes[0]);
     for path in only_there() {
         for node in [&scratch, &cluster.nodes[0]] {
@@ -72,14 +67,14 @@ fn the_keys_of_a_removed_node_are_saved() {
 
 #[test]
 fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
-    let mut cluster = Cluster::start(&[0]);
+    let mut cluster = Cluster::start(1);
     fill(&cluster);
     let node = &mut cluster.nodes[0];
     node.kill();
     let end = inspect(&FileDisk::open_to_read(&node.data).unwrap()).unwrap().log.unwrap().end;
     node.start();
     for _ in 0..3 {
-        eventually("a write succeeds", || node.put("/v1/strong/keys/later", b"v").is(200));
+        node.store("/v1/strong/keys/later", b"v");
     }
     node.kill();
     fs::remove_file(node.data.join("lock")).unwrap();
@@ -87,7 +82,7 @@ fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
     let save = |expected: &[&str]| {
         let (shell, before) = (Section::empty(), content(&cluster.nodes[0].data));
         let script = "kv backup --from \"$DATA\" \"$BACKUP\"; kv backup --verify \"$BACKUP\"";
-        let (code, printed) = shell.shell(script, &cluster.nodes[0]);
+        let Ran { code, out: printed, .. } = shell.shell(script, &cluster.nodes[0]);
         let is_in_both = |text: &&str| printed.matches(text).count() == 2;
         assert!(code == Some(0) && expected.iter().all(is_in_both), "{printed}");
         assert!(content(&cluster.nodes[0].data) == before, "the folder has changed");
@@ -105,17 +100,18 @@ fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
 
 #[test]
 fn a_folder_is_saved_without_its_layout_and_missing_files_are_named() {
-    let mut cluster = Cluster::start_with(&[0], &["--shards", "3"]);
+    let mut cluster = Cluster::start_with(1, &["--shards", "3"]);
     fill(&cluster);
     // The layout is in the first block of the table. This value ends that block before the Raft logs begin.
-    cluster.nodes[0].put("/v1/eventual/keys/large", &[7; 20_000]).is(200).unwrap();
-    assert_eq!(Section::empty().shell("kv compact", &cluster.nodes[0]).0, Some(0));
+    cluster.nodes[0].put("/v1/eventual/keys/large", &[7; 20_000]).expect(200);
+    Section::empty().shell("kv compact", &cluster.nodes[0]).ok();
     fill(&cluster);
-    cluster.nodes[0].put("/v1/strong/keys/logged", b"v").is(200).unwrap();
+    cluster.nodes[0].put("/v1/strong/keys/logged", b"v").expect(200);
     cluster.nodes[0].kill();
     let save = |succeeds: bool, expected: &str| {
         let shell = Section::empty();
-        let (code, printed) = shell.shell("kv backup --from $DATA $BACKUP", &cluster.nodes[0]);
+        let Ran { code, out: printed, .. } =
+            shell.shell("kv backup --from $DATA $BACKUP", &cluster.nodes[0]);
         assert!((code == Some(0)) == succeeds && printed.contains(expected), "{printed}");
         shell
     };
@@ -125,7 +121,7 @@ fn a_folder_is_saved_without_its_layout_and_missing_files_are_named() {
     fs::File::options().write(true).open(&table).unwrap().write_all_at(b"XXXX", 100).unwrap();
     let node = restored(&cluster, "new", &save(true, "NO USERS OR ROLES").backup());
     has_keys(&node);
-    node.get("/v1/strong/keys/logged").is(200).unwrap();
+    node.get("/v1/strong/keys/logged").expect(200);
 
     let aside = table.with_extension("aside");
     fs::rename(&table, &aside).unwrap();

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, assert_contains, eventually, wait_for_text};
 
 use super::{Section, fill, has_keys};
 
@@ -15,14 +14,14 @@ fn namesake(cluster: &Cluster, folder: &str, through: usize) -> NodeProcess {
 }
 
 fn is_refused(namesake: &mut NodeProcess) {
-    let (code, log) = (namesake.start().wait_exit().code(), namesake.log_tail());
-    assert!(code == Some(2) && log.contains("kv members remove n3 --force"), "{code:?}: {log}");
+    assert_eq!(namesake.start().wait_exit().code(), Some(2));
+    assert_contains(&namesake.log_tail(), "kv members remove n3 --force");
 }
 
 /// Waits until the status names a namesake at this address.
 fn is_reported(node: &NodeProcess, address: &str) {
     eventually("the status names the conflict", || {
-        let (_, status) = Section::empty().shell("kv status", node);
+        let status = Section::empty().shell("kv status", node).out;
         let report = node.get("/v1/cluster").text();
         let is_named = status.contains("Another machine has tried to join as n3")
             && report.contains(&format!("has refused a second n3 at {address}"));
@@ -32,7 +31,7 @@ fn is_reported(node: &NodeProcess, address: &str) {
 
 #[test]
 fn a_namesake_of_a_running_member_exits_and_is_reported() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     fill(&cluster);
     for (folder, through) in [("through n1", 0), ("through n3", 2)] {
         let mut namesake = namesake(&cluster, folder, through);
@@ -43,29 +42,26 @@ fn a_namesake_of_a_running_member_exits_and_is_reported() {
     // A copy that states the address of the member is remembered, and is refused again during a restart.
     let mut copy = namesake(&cluster, "copy", 0);
     is_refused(copy.add_arguments(&["--advertise", &cluster.nodes[2].address]));
-    cluster.nodes[2].stop("TERM");
+    cluster.nodes[2].stop();
     is_refused(&mut copy);
     has_keys(cluster.nodes[2].start());
 }
 
 #[test]
 fn a_namesake_takes_the_place_of_a_silent_member_only_after_its_removal() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     fill(&cluster);
-    cluster.nodes[2].stop("TERM");
+    cluster.nodes[2].stop();
     let mut namesake = namesake(&cluster, "other", 0);
     is_refused(&mut namesake);
     has_keys(cluster.nodes[2].start());
     is_reported(&cluster.nodes[2], &namesake.address);
 
     // A copy that states the address of the member waits, until the member answers there.
-    cluster.nodes[2].stop("TERM");
+    cluster.nodes[2].stop();
     let mut copy = self::namesake(&cluster, "copy", 0);
     copy.add_arguments(&["--advertise", &cluster.nodes[2].address]).start();
-    eventually("the copy says why it waits", || {
-        let text = copy.get("/ready").text();
-        text.contains("the others do not reach it at").then_some(()).ok_or(text)
-    });
+    wait_for_text("the others do not reach it at", || copy.get("/ready").text());
     is_reported(&cluster.nodes[0], &cluster.nodes[2].address);
     has_keys(cluster.nodes[2].start());
     assert_eq!(copy.wait_exit().code(), Some(2), "{}", copy.log_tail());

@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use kv_tests::cluster::Cluster;
-use kv_tests::http::call;
-use kv_tests::process::{NodeProcess, command, eventually};
+use kv_tests::{Cluster, NodeProcess, assert_contains, call, eventually, new_secret};
 
 use super::Section;
 
@@ -13,10 +11,8 @@ fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
     let mut section = Section::of("Lost password");
     let folder = section.folder.path().to_owned();
     let file = |name: &str| folder.join(name).display().to_string();
-    for name in ["secret", "other"] {
-        assert!(command(&["secret", &file(name)]).output().unwrap().status.success());
-    }
-    let mut cluster = Cluster::start_with(&[0, 1], &["--secret-file", &file("secret")]);
+    let [secret, _] = ["secret", "other"].map(|name| new_secret(&folder, name));
+    let mut cluster = Cluster::start_with(2, &["--secret-file", &secret]);
     let [reset, new_secret] = [(); 2].map(|()| section.blocks.pop_front().unwrap());
     // Each command that asks for a password gets this one.
     let run = |script: &str, password: &str, node: &NodeProcess| {
@@ -26,16 +22,12 @@ fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
             node,
         )
     };
-    let succeeds = |(code, printed): (Option<i32>, String)| assert_eq!(code, Some(0), "{printed}");
     let users = "touch token; kv auth user ann --role root --password; kv auth user bob --password";
-    succeeds(run(
-        &format!("{users}; kv auth login ann token; kv auth enable"),
-        "forgotten",
-        &cluster.nodes[0],
-    ));
+    let set_up = format!("{users}; kv auth login ann token; kv auth enable");
+    run(&set_up, "forgotten", &cluster.nodes[0]).ok();
     let bearer = || format!("Bearer {}", fs::read_to_string(file("token")).unwrap().trim());
     let status = |node: &NodeProcess, bearer: &str| {
-        call("GET", &node.url("/v1/auth"), &[("authorization", bearer)], None)
+        node.call("GET", "/v1/auth", &[("authorization", bearer)], b"")
     };
     let (node, old) = (&cluster.nodes[1], bearer());
 
@@ -44,36 +36,32 @@ fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
     for headers in
         [&[][..], &[("authorization", old.as_str())], &[("sec-fetch-site", "same-origin")]]
     {
-        let answer = call("POST", &url, headers, Some(body)).is(403).unwrap();
-        assert!(answer.text().contains("needs the cluster secret"), "{}", answer.text());
+        let answer = call("POST", &url, headers, Some(body)).expect(403);
+        assert_contains(&answer.text(), "needs the cluster secret");
     }
     for (arguments, code, text) in [
         ("ann --secret-file other", 7, "has a different cluster secret"),
         ("bob --secret-file secret", 4, "The administrators are ann"),
     ] {
-        let failure = run(&format!("kv auth reset {arguments}"), "intruder1", node);
-        assert!(failure.0 == Some(code) && failure.1.contains(text), "{failure:?}");
+        run(&format!("kv auth reset {arguments}"), "intruder1", node).prints(code, text);
     }
     eventually("the old token is still valid", || status(node, &old).is(200));
     assert!(!node.log().contains("reset the password"));
 
     fs::remove_file(file("token")).unwrap();
-    succeeds(run(reset, "remembered", node));
+    run(reset, "remembered", node).ok();
     assert!(node.log().contains("reset the password of ann") && !node.log().contains("remembered"));
     for node in &cluster.nodes {
         eventually("the new token is valid", || status(node, &bearer()).is(200));
-        status(node, &old).is(401).unwrap();
+        status(node, &old).expect(401);
     }
-    assert_eq!(run("kv auth login ann", "forgotten", node).0, Some(7));
+    run("kv auth login ann", "forgotten", node).exits(7);
 
     // Only the data folders are left.
-    cluster.nodes.iter_mut().for_each(NodeProcess::kill);
+    cluster.kill_all();
     fs::remove_file(file("secret")).unwrap();
-    succeeds(run(new_secret, "", &cluster.nodes[0]));
-    cluster.nodes.iter_mut().for_each(|node| _ = node.start());
-    eventually("the password is reset", || match run(reset, "once-again", &cluster.nodes[0]) {
-        (Some(0), _) => Ok(()),
-        (_, printed) => Err(printed),
-    });
-    status(&cluster.nodes[0], &bearer()).is(200).unwrap();
+    run(new_secret, "", &cluster.nodes[0]).ok();
+    cluster.start_all();
+    eventually("the password is reset", || run(reset, "once-again", &cluster.nodes[0]).result());
+    status(&cluster.nodes[0], &bearer()).expect(200);
 }

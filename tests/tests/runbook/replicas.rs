@@ -4,10 +4,9 @@ use kv_core::model::id::ShardId;
 use kv_core::storage::{Batch, Store, StoreOptions};
 use kv_core::strong::data_key;
 use kv_native::server::disk::FileDisk;
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually, wait_for_text};
 
-use super::{Section, fill, has_keys, refuses};
+use super::{Section, fill, has_keys};
 
 const PATH: &str = "/v1/strong/keys/false";
 
@@ -22,34 +21,27 @@ fn falsify(node: &NodeProcess, value: u8) {
     disk.log_sync().sync(end).unwrap();
 }
 
-fn wait_for_text(node: &NodeProcess, path: &str, text: &str) {
-    eventually(text, || {
-        let found = node.get(path).is(200)?.text();
-        if found.contains(text) { Ok(()) } else { Err(found) }
-    });
-}
-
 #[test]
 fn a_shard_whose_replicas_all_differ_goes_on_with_the_chosen_one() {
-    let (mut cluster, mut section) = (Cluster::start(&[0, 1, 2]), Section::of("Replicas disagree"));
+    let (mut cluster, mut section) = (Cluster::start(3), Section::of("Replicas disagree"));
     fill(&cluster);
-    refuses(&cluster.nodes[1], &["trust", "--shard", "0"], 2, "waits for a choice");
-    cluster.nodes.iter_mut().for_each(|node| _ = node.stop("TERM"));
+    cluster.nodes[1].kv(&["trust", "--shard", "0"]).says(2, "waits for a choice");
+    cluster.nodes.iter_mut().for_each(|node| _ = node.stop());
     cluster.nodes.iter().zip(*b"abc").for_each(|(node, value)| falsify(node, value));
-    cluster.nodes.iter_mut().for_each(|node| _ = node.start());
+    cluster.start_all();
     for node in &cluster.nodes {
         eventually("the node runs", || node.get("/health").is(200));
-        wait_for_text(node, "/metrics", "kv_raft_replica_stopped{group=\"1\"} 1");
-        assert!(node.get(PATH).is(503).unwrap().text().contains("kv status says what to do"));
+        wait_for_text("kv_raft_replica_stopped{group=\"1\"} 1", || node.fetch("/metrics").text());
+        node.get(PATH).says(503, "kv status says what to do");
     }
-    wait_for_text(&cluster.nodes[0], "/v1/cluster", "run kv trust --shard 0");
+    wait_for_text("run kv trust --shard 0", || cluster.nodes[0].fetch("/v1/cluster").text());
 
     section.run(&cluster.nodes[1]);
     for node in [&cluster.nodes[0], &cluster.nodes[2]] {
-        wait_for_text(node, "/metrics", "kv_raft_replica_rebuilt{group=\"1\"} 1");
+        wait_for_text("kv_raft_replica_rebuilt{group=\"1\"} 1", || node.fetch("/metrics").text());
     }
     for node in &cluster.nodes {
-        assert_eq!(eventually("a read succeeds", || node.get(PATH).is(200)).text(), "b");
+        assert_eq!(node.fetch(PATH).text(), "b");
     }
     has_keys(&cluster.nodes[0]);
 }

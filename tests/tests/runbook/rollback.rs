@@ -6,8 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually, wait_for_text, wait_until};
 
 use super::{Section, fill, has_keys};
 use crate::founding::copy;
@@ -16,7 +15,7 @@ const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 
 #[test]
 fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
-    let (mut cluster, mut section) = (Cluster::start(&[0, 1, 2]), Section::of("Outdated folder"));
+    let (mut cluster, mut section) = (Cluster::start(3), Section::of("Outdated folder"));
     write(&cluster.nodes[2], &KEYSPACES, 0..20);
     let snapshot = take_snapshot(&cluster.nodes[2]);
     write(&cluster.nodes[2], &KEYSPACES, 20..40);
@@ -28,12 +27,9 @@ fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     write(&cluster.nodes[2], &KEYSPACES, 40..50);
     cluster.nodes.iter().for_each(|node| read(node, &KEYSPACES, 0..50));
     let finding = |node: &NodeProcess| node.get("/v1/cluster?timeout_ms=10000").text();
-    eventually("the finding names the old files", || {
-        let text = finding(&cluster.nodes[0]);
-        (text.contains("outdated_folder") && text.contains("n3/outdated-1"))
-            .then_some(())
-            .ok_or(text)
-    });
+    for part in ["outdated_folder", "n3/outdated-1"] {
+        wait_for_text(part, || finding(&cluster.nodes[0]));
+    }
     assert!(cluster.nodes[2].get("/metrics").text().contains("\nkv_storage_outdated 1\n"));
 
     // The same snapshot again, which now belongs to an earlier incarnation.
@@ -46,32 +42,28 @@ fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     read(node, &KEYSPACES, 0..50);
 
     section.run(&cluster.nodes[2]);
-    eventually("the finding ends", || {
-        let text = finding(&cluster.nodes[0]);
-        (!text.contains("outdated_folder")).then_some(()).ok_or(text)
-    });
+    let has_ended = |text: &String| !text.contains("outdated_folder");
+    wait_until("the finding ends", || finding(&cluster.nodes[0]), has_ended);
 }
 
 #[test]
 fn a_log_that_loses_its_end_loses_no_strong_write_while_another_node_is_behind() {
     let truncate = |log: &fs::File, end: u64| log.set_len(end * 2 / 3).unwrap();
     let zero = |log: &fs::File, end: u64| log.write_all_at(&[0; 1 << 20], end * 2 / 3).unwrap();
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     for (round, damage) in [&truncate as &dyn Fn(&fs::File, u64), &zero].into_iter().enumerate() {
         let (keys, victim, behind) = (50 * round..50 * round + 50, 1 + round, 2 - round);
-        cluster.nodes[behind].stop("TERM");
+        cluster.nodes[behind].stop();
         write(&cluster.nodes[0], &["strong"], keys.clone());
         let status = cluster.nodes[victim].get("/v1/status").json();
         let end = status["storage"]["log_end"]["offset"].as_u64().unwrap();
-        cluster.nodes[victim].stop("TERM");
-        cluster.nodes[0].stop("TERM");
+        cluster.nodes[victim].stop();
+        cluster.nodes[0].stop();
         let files = fs::read_dir(&cluster.nodes[victim].data).unwrap().map(|it| it.unwrap().path());
         let log =
             files.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
         damage(&fs::File::options().write(true).open(log).unwrap(), end);
-        let (code, printed) =
-            Section::empty().shell("kv storage verify $DATA", &cluster.nodes[victim]);
-        assert_eq!(code, Some(11), "{printed}");
+        Section::empty().shell("kv storage verify $DATA", &cluster.nodes[victim]).exits(11);
 
         wait_until_renewed(cluster.nodes[victim].start());
         let answer = cluster.nodes[behind]
@@ -88,13 +80,13 @@ fn a_log_that_loses_its_end_loses_no_strong_write_while_another_node_is_behind()
 
 #[test]
 fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
-    cluster.nodes[1].stop("TERM");
+    let mut cluster = Cluster::start(3);
+    cluster.nodes[1].stop();
     write(&cluster.nodes[2], &KEYSPACES, 0..5);
     let snapshot = take_snapshot(&cluster.nodes[2]);
     write(&cluster.nodes[2], &["eventual"], 5..25);
     restore(&mut cluster.nodes[2], &snapshot);
-    cluster.nodes[0].stop("TERM");
+    cluster.nodes[0].stop();
 
     let alone = cluster.nodes[2].start().wait_healthy();
     eventually("a node serves alone", || alone.get("/v1/eventual/keys/r0?r=1").is(200));
@@ -110,13 +102,13 @@ fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
 
 #[test]
 fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
-    let mut cluster = Cluster::start(&[0, 1, 2]);
+    let mut cluster = Cluster::start(3);
     fill(&cluster);
     let snapshots = [1, 2].map(|index| take_snapshot(&cluster.nodes[index]));
     write(&cluster.nodes[0], &["strong"], 0..3);
     for (node, snapshot) in cluster.nodes[1..].iter_mut().zip(&snapshots) {
         node.put("/v1/eventual/keys/last?w=1", b"v");
-        node.stop("TERM");
+        node.stop();
         restore(node, snapshot);
     }
     // The first node has admitted neither of them when it is lost, because it has no majority.
@@ -126,15 +118,16 @@ fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
         cluster.nodes.iter().zip(["wait to be admitted again", "its data folder was outdated"])
     {
         eventually("the status says why they wait", || {
-            let (_, text) = Section::empty().shell("kv status", node);
+            let text = Section::empty().shell("kv status", node).out;
             let misleads = text.contains("Check the process") || text.contains("back to work");
             (text.contains(expected) && !misleads).then_some(()).ok_or(text)
         });
     }
     cluster.nodes[0].kill();
-    cluster.nodes[1].stop("TERM");
-    let (code, printed) = Section::empty().shell("kv recover $DATA --yes", &cluster.nodes[1]);
-    assert!(code == Some(0) && printed.contains("its files are outdated"), "{printed}");
+    cluster.nodes[1].stop();
+    Section::empty()
+        .shell("kv recover $DATA --yes", &cluster.nodes[1])
+        .prints(0, "its files are outdated");
     has_keys(cluster.nodes[1].start());
     has_keys(cluster.nodes[2].wait_healthy());
     assert!(!cluster.nodes[2].log().contains("founded cluster"));
@@ -147,7 +140,7 @@ fn a_founder_that_returns_to_its_time_alone_acknowledges_nothing() {
     let snapshot = take_snapshot(&cluster.nodes[0]);
     (0..2).for_each(|_| cluster.join());
     cluster.wait_settled(3);
-    cluster.nodes[0].stop("TERM");
+    cluster.nodes[0].stop();
     // The others dial only once the founder listens.
     cluster.nodes[1..].iter().for_each(NodeProcess::pause);
     restore(&mut cluster.nodes[0], &snapshot).start();
@@ -185,9 +178,7 @@ fn restore<'a>(node: &'a mut NodeProcess, snapshot: &Path) -> &'a mut NodeProces
 
 /// Waits until a node has set its files aside, and has said so.
 pub(crate) fn wait_until_renewed(node: &NodeProcess) {
-    eventually("the node begins anew", || {
-        node.log().contains("Its old files are in").then_some(()).ok_or_else(|| node.log_tail())
-    });
+    node.wait_for_log("Its old files are in");
     assert!(node.data.join("outdated-1/reason.txt").exists());
 }
 
@@ -199,7 +190,7 @@ fn paths(keyspaces: &[&str], numbers: Range<usize>) -> Vec<String> {
 
 fn write(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
     for path in paths(keyspaces, numbers) {
-        eventually("a write succeeds", || node.put(&path, path.as_bytes()).is(200));
+        node.store(&path, path.as_bytes());
     }
 }
 

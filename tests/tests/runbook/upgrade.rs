@@ -6,58 +6,45 @@
 use std::path::{Path, PathBuf};
 
 use kv_core::ClusterVersion;
-use kv_tests::cluster::Cluster;
-use kv_tests::process::{NodeProcess, eventually, kv};
+use kv_tests::{Cluster, NodeProcess, kv_path, wait_for_text};
 
-use super::{Section, fill, has_keys, refuses};
+use super::{Section, fill, has_keys};
 use crate::rolling::{Balancer, under_load};
 
 #[test]
 fn an_upgrade_and_its_rollback_fail_no_request() {
     let earlier = std::env::var_os("KV_EARLIER_BIN").map(PathBuf::from);
-    let (old, differs) = (earlier.as_deref().unwrap_or_else(|| kv()), earlier.is_some());
+    let (old, differs) = (earlier.as_deref().unwrap_or_else(|| kv_path()), earlier.is_some());
     let (mut upgrade, mut roll_back) = (Section::of("Upgrade"), Section::of("Roll back"));
-    let mut cluster = Cluster::start_program(3, old);
+    let mut cluster = Cluster::start_each(3, |_, node| node.use_program(old));
     fill(&cluster);
     under_load(&mut cluster, |cluster, balancer| {
         assert!(upgrade.run(&cluster.nodes[0]).contains("RELEASE"));
-        restart(&mut cluster.nodes[..2], kv(), balancer);
+        restart(&mut cluster.nodes[..2], kv_path(), balancer);
         if differs {
-            refuses(
-                &cluster.nodes[0],
-                &["upgrade", "finalize"],
-                5,
-                "the release of n3 does not support",
-            );
+            cluster.nodes[0]
+                .kv(&["upgrade", "finalize"])
+                .says(5, "the release of n3 does not support");
         }
-        restart(&mut cluster.nodes[2..], kv(), balancer);
+        restart(&mut cluster.nodes[2..], kv_path(), balancer);
         assert_eq!(roll_back.run(&cluster.nodes[0]).contains("to reach version"), differs);
         restart(&mut cluster.nodes, old, balancer);
-        restart(&mut cluster.nodes, kv(), balancer);
+        restart(&mut cluster.nodes, kv_path(), balancer);
         assert_eq!(upgrade.run(&cluster.nodes[1]).contains("already has version"), !differs);
         balancer.wait_for_writes();
     });
     for node in &cluster.nodes {
-        eventually("what the new release adds can be used", || {
-            let metrics = node.get("/metrics").text();
-            let newest = format!("\nkv_cluster_version {}\n", ClusterVersion::NEWEST);
-            metrics.contains(&newest).then_some(()).ok_or(metrics)
-        });
+        let newest = format!("\nkv_cluster_version {}\n", ClusterVersion::NEWEST);
+        wait_for_text(&newest, || node.get("/metrics").text());
     }
     has_keys(&cluster.nodes[2]);
     if differs {
-        cluster.nodes[2].stop("TERM");
-        let (code, message) = cluster.nodes[2].use_program(old).fails_to_start();
-        assert!(code == Some(1) && message.contains("its cluster was upgraded"), "{message}");
+        cluster.nodes[2].stop();
+        cluster.nodes[2].use_program(old).fails_to_start().says(1, "its cluster was upgraded");
         let join = ["--join", &cluster.nodes[0].address];
         let mut late = NodeProcess::new(cluster.folder.path(), "late", &join);
         late.use_program(old).start();
-        eventually("an old node is refused", || {
-            late.log()
-                .contains("does not support cluster version")
-                .then_some(())
-                .ok_or_else(|| late.log_tail())
-        });
+        late.wait_for_log("does not support cluster version");
     }
 }
 

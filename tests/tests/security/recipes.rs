@@ -17,8 +17,8 @@ kv() {
   esac
 }
 wait_for() {
-  curl -sf --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors -o answer "http://$1/health" ||
-    { cat ./*log; exit; }
+  for _ in $(seq 600); do curl -sf --noproxy '*' -o answer "http://$1/health" && return; sleep 0.05; done
+  cat ./*log; exit
 }
 ask() {
   name=$1 url=$2://localhost:$3$4; shift 4

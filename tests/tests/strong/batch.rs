@@ -1,14 +1,12 @@
 //! Batches, which change several keys of one shard atomically.
 
-use kv_tests::http::Answer;
-use kv_tests::process::NodeProcess;
+use kv_tests::{Answer, NodeProcess};
 use serde_json::{Value, json};
 
-use super::{ask, at, cluster, put, refused, revision, shard_of};
+use super::{at, cluster, put, refused, revision, shard_of};
 
 fn batch(node: &NodeProcess, operations: &Value) -> Answer {
-    let body = json!({ "operations": operations }).to_string();
-    node.post("/v1/strong/batch", body.as_bytes())
+    node.post_json("/v1/strong/batch", &json!({ "operations": operations }))
 }
 
 #[test]
@@ -25,11 +23,11 @@ fn a_batch_is_atomic() {
             { "action": "check", "key": "d", "if": "absent" },
         ]),
     );
-    let answer = answer.is(200).unwrap();
+    let answer = answer.expect(200);
     assert_eq!(answer.json()["replaced"], json!([old, null, null, null]));
     // All changes have the same revision.
     let tag = format!("\"{}\"", revision(&answer));
-    let (a, b) = (third.get(&at("a")).is(200).unwrap(), third.get(&at("b%2F%FF")).is(200).unwrap());
+    let (a, b) = (third.get(&at("a")).expect(200), third.get(&at("b%2F%FF")).expect(200));
     assert_eq!((a.text(), a.header("etag")), ("new".into(), &*tag));
     assert_eq!((b.body.as_slice(), b.header("etag")), (&b"\x00\xff"[..], &*tag));
 
@@ -42,7 +40,7 @@ fn a_batch_is_atomic() {
     );
     let unmet = refused(unmet, 412, "operation 1");
     assert_eq!((&unmet["operation"], &unmet["found"]), (&json!(1), &json!(revision(&answer))));
-    third.get(&at("e")).is(404).unwrap();
+    third.get(&at("e")).expect(404);
     assert_eq!(third.get(&at("a")).text(), "new");
     let unmet = batch(first, &json!([{ "action": "check", "key": "e", "if": "present" }]));
     assert_eq!(refused(unmet, 412, "operation 0")["found"], Value::Null);
@@ -50,8 +48,7 @@ fn a_batch_is_atomic() {
 
 #[test]
 fn a_batch_with_keys_of_several_shards_is_refused() {
-    let cluster = cluster(1, &["--shards", "4"]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &["--shards", "4"]).nodes[0];
     let keys: Vec<String> = (0..40).map(|number| format!("key{number}")).collect();
     let shards: Vec<u64> = keys.iter().map(|key| shard_of(node, key)).collect();
     let together = keys.iter().zip(&shards).filter(|(_, shard)| **shard == shards[0]);
@@ -59,17 +56,16 @@ fn a_batch_with_keys_of_several_shards_is_refused() {
     let operation = |key: &str| json!({ "action": "put", "key": key, "value": "v" });
     let across = batch(node, &json!([operation(&keys[0]), operation(&keys[apart])]));
     refused(across, 400, "shard");
-    node.get(&at(&keys[0])).is(404).unwrap();
+    node.get(&at(&keys[0])).expect(404);
     let together: Vec<Value> = together.map(|(key, _)| operation(key)).collect();
     assert!(together.len() > 1);
-    batch(node, &json!(together)).is(200).unwrap();
-    assert_eq!(node.get(&at(&keys[0])).is(200).unwrap().text(), "v");
+    batch(node, &json!(together)).expect(200);
+    assert_eq!(node.get(&at(&keys[0])).expect(200).text(), "v");
 }
 
 #[test]
 fn invalid_batches_are_refused() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &[]).nodes[0];
     let put = |key: &str| json!({ "action": "put", "key": key, "value": "v" });
     refused(batch(node, &json!([])), 400, "");
     refused(batch(node, &json!([put("k"), put("k")])), 400, "k");
@@ -87,12 +83,12 @@ fn invalid_batches_are_refused() {
     refused(node.post("/v1/strong/batch?w=1", b"{}"), 400, "not supported");
     let conditional = [("if-match", "*")];
     let body = json!({ "operations": [put("k")] }).to_string();
-    let answer = ask("POST", node, "/v1/strong/batch", &conditional, Some(body.as_bytes()));
+    let answer = node.call("POST", "/v1/strong/batch", &conditional, body.as_bytes());
     refused(answer, 400, "if-match");
     let half = "x".repeat((4 << 20) + 1);
     let large = |key: &str| json!({ "action": "put", "key": key, "value": half });
     refused(batch(node, &json!([large("k"), large("l")])), 413, "value_bytes_max");
-    node.get(&at("k")).is(404).unwrap();
-    batch(node, &json!(many[..1_024])).is(200).unwrap();
-    assert_eq!(node.get(&at("k1023")).is(200).unwrap().text(), "v");
+    node.get(&at("k")).expect(404);
+    batch(node, &json!(many[..1_024])).expect(200);
+    assert_eq!(node.get(&at("k1023")).expect(200).text(), "v");
 }

@@ -1,9 +1,9 @@
 //! The history: reads and watches at earlier revisions, until they are compacted.
 
-use kv_tests::events::Events;
+use kv_tests::Events;
 use serde_json::json;
 
-use super::{at, cluster, post, put, refused, revision, serves, shard_of};
+use super::{at, cluster, put, refused, revision, serves, shard_of};
 
 const HISTORY: &str = "/v1/strong/history";
 const COMPACT: &str = "/v1/strong/history/compact";
@@ -22,7 +22,7 @@ fn earlier_revisions_survive_a_restart_until_they_are_compacted() {
 
     let node = &cluster.nodes[0];
     let read = |revision: u64| node.get(&format!("{}?revision={revision}", at("a")));
-    read(1).is(404).unwrap();
+    read(1).expect(404);
     assert_eq!([read(3).text(), read(4).text()], ["one", "two"]);
     assert_eq!([read(4).header("kv-created"), read(4).header("kv-version")], ["2", "2"]);
     assert_eq!(refused(read(6), 409, "revision 5")["code"], "future_revision");
@@ -33,8 +33,8 @@ fn earlier_revisions_survive_a_restart_until_they_are_compacted() {
     let watch = "/v1/strong/watch?after=1";
     assert_eq!(Events::open(node, watch, &[]).next_data().data["revision"], 2);
 
-    refused(post(node, COMPACT, &json!({ "revision": 6 })), 409, "revision 5");
-    assert_eq!(revision(&post(node, COMPACT, &json!({ "revision": 4 }))), 5);
+    refused(node.post_json(COMPACT, &json!({ "revision": 6 })), 409, "revision 5");
+    assert_eq!(revision(&node.post_json(COMPACT, &json!({ "revision": 4 }))), 5);
     assert_eq!(read(4).text(), "two");
     for answer in [read(3), node.get("/v1/strong/keys?revision=3"), node.get(watch)] {
         assert_eq!(refused(answer, 410, "compacted")["oldest"], 4);
@@ -43,16 +43,16 @@ fn earlier_revisions_survive_a_restart_until_they_are_compacted() {
 
 #[test]
 fn each_shard_has_its_own_revision_which_can_be_raised() {
-    let cluster = cluster(1, &["--shards", "4"]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &["--shards", "4"]).nodes[0];
     let (key, high) = ("%7Ba%7D1", 1_000_000_u64);
     let shard = shard_of(node, key);
     refused(node.get(HISTORY), 400, "Name a shard");
-    refused(post(node, ADVANCE, &json!({ "revision": high })), 400, "Name a shard");
-    refused(post(node, ADVANCE, &json!({ "revision": u64::MAX, "shard": shard })), 400, "below");
+    refused(node.post_json(ADVANCE, &json!({ "revision": high })), 400, "Name a shard");
+    let too_high = node.post_json(ADVANCE, &json!({ "revision": u64::MAX, "shard": shard }));
+    refused(too_high, 400, "below");
     for wanted in [high, 5] {
         assert_eq!(
-            revision(&post(node, ADVANCE, &json!({ "revision": wanted, "shard": shard }))),
+            revision(&node.post_json(ADVANCE, &json!({ "revision": wanted, "shard": shard }))),
             high
         );
     }
@@ -61,6 +61,6 @@ fn each_shard_has_its_own_revision_which_can_be_raised() {
     put(node, key, "two");
     let scan = format!("/v1/strong/keys?revision={}", high + 1);
     refused(node.get(&scan), 400, "tag in braces");
-    let page = node.get(&format!("{scan}&prefix=%7Ba%7D")).is(200).unwrap().json();
+    let page = node.get(&format!("{scan}&prefix=%7Ba%7D")).expect(200).json();
     assert_eq!(page["records"][0]["value_base64"], "b25l");
 }

@@ -1,15 +1,15 @@
 //! Leases, whose keys end together.
 
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{NodeProcess, eventually};
 use serde_json::{Value, json};
 
-use super::{ask, at, cluster, post, refused, revision, shard_of};
+use super::{at, cluster, refused, revision, shard_of};
 
 const LEASES: &str = "/v1/strong/leases";
 
 /// Grants a lease, and returns its id.
 fn grant(node: &NodeProcess, body: &Value) -> String {
-    post(node, LEASES, body).is(200).unwrap().json()["id"].as_str().unwrap().to_owned()
+    node.post_json(LEASES, body).expect(200).json()["id"].as_str().unwrap().to_owned()
 }
 
 fn leased(key: &str, id: &str) -> String {
@@ -22,16 +22,15 @@ fn revoking_a_lease_deletes_its_keys_in_one_revision() {
     let [first, second, third] = &cluster.nodes[..] else { unreachable!() };
     let id = grant(first, &json!({ "ttl_ms": 600_000 }));
     let path = format!("{LEASES}/{id}");
-    let create =
-        |key: &str| ask("PUT", second, &leased(key, &id), &[("if-none-match", "*")], Some(b"v"));
-    create("a").is(200).unwrap();
+    let create = |key: &str| second.call("PUT", &leased(key, &id), &[("if-none-match", "*")], b"v");
+    create("a").expect(200);
     let last = revision(&create("b"));
     assert_eq!(refused(create("b"), 412, "nothing was changed")["found"], last);
     assert_eq!(third.get(&at("a")).header("kv-lease"), id);
     assert_eq!(third.get("/v1/strong/keys").json()["records"][1]["lease"], id);
     assert_eq!(third.get(LEASES).json()["leases"], json!([id]));
     assert_eq!(third.get(&format!("{path}?keys=1")).json()["keys"], json!(["a", "b"]));
-    let renewed = second.post(&format!("{path}/renew"), b"").is(200).unwrap();
+    let renewed = second.post(&format!("{path}/renew"), b"").expect(200);
     assert_eq!((&renewed.json()["ttl_ms"], revision(&renewed)), (&json!(600_000), last));
 
     assert_eq!(revision(&first.delete(&path)), last + 1);
@@ -43,30 +42,28 @@ fn revoking_a_lease_deletes_its_keys_in_one_revision() {
 
 #[test]
 fn the_keys_of_a_lease_expire_with_it() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &[]).nodes[0];
     let id = eventually("a key gets a lease before that expires", || {
         let id = grant(node, &json!({ "ttl_ms": 1_000 }));
         node.put(&leased("k", &id), b"v").is(200).map(|_| id)
     });
     eventually("the key is gone", || node.get(&at("k")).is(404));
     eventually("the lease is gone", || node.get(&format!("{LEASES}/{id}")).is(404));
-    refused(post(node, LEASES, &json!({ "ttl_ms": 0 })), 400, "must live");
+    refused(node.post_json(LEASES, &json!({ "ttl_ms": 0 })), 400, "must live");
     refused(node.get(&format!("{LEASES}/x")), 400, "decimal number");
     refused(node.put(&(leased("k", &id) + "&ttl_ms=5"), b"v"), 400, "cannot be combined");
 }
 
 #[test]
 fn a_lease_belongs_to_one_shard() {
-    let cluster = cluster(1, &["--shards", "4"]);
-    let node = &cluster.nodes[0];
-    refused(post(node, LEASES, &json!({ "ttl_ms": 600_000 })), 400, "Name a shard");
-    refused(post(node, LEASES, &json!({ "ttl_ms": 600_000, "shard": 4 })), 400, "shard");
+    let node = &cluster(1, &["--shards", "4"]).nodes[0];
+    refused(node.post_json(LEASES, &json!({ "ttl_ms": 600_000 })), 400, "Name a shard");
+    refused(node.post_json(LEASES, &json!({ "ttl_ms": 600_000, "shard": 4 })), 400, "shard");
     let shard = shard_of(node, "k");
     let own = grant(node, &json!({ "ttl_ms": 600_000, "key": "k" }));
     let other = grant(node, &json!({ "ttl_ms": 600_000, "shard": (shard + 1) % 4 }));
     refused(node.put(&leased("k", &other), b"v"), 400, "different shards");
-    node.put(&leased("k", &own), b"v").is(200).unwrap();
+    node.put(&leased("k", &own), b"v").expect(200);
     assert_eq!(node.get(&format!("{LEASES}?shard={shard}")).json()["leases"], json!([own]));
     assert_eq!(node.get(LEASES).json()["leases"].as_array().map(Vec::len), Some(2));
 }

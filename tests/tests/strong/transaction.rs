@@ -1,15 +1,14 @@
 //! Transactions, which test keys of one shard and then carry out one of two branches.
 
-use kv_tests::http::Answer;
-use kv_tests::process::NodeProcess;
+use kv_tests::{Answer, NodeProcess};
 use serde_json::{Value, json};
 
-use super::{ask, at, cluster, post, put, refused, revision, shard_of};
+use super::{at, cluster, put, refused, revision, shard_of};
 
 const TRANSACTION: &str = "/v1/strong/transaction";
 
 fn transact(node: &NodeProcess, body: &Value) -> Answer {
-    post(node, TRANSACTION, body)
+    node.post_json(TRANSACTION, body)
 }
 
 #[test]
@@ -39,31 +38,29 @@ fn a_transaction_takes_one_branch_and_makes_one_revision() {
         { "succeeded": false, "results": [{ "count": 2, "records": [] }] },
         { "count": 1, "records": [record(5, 2, "dHdv")] },
     ]);
-    let done = transact(second, &body).is(200).unwrap().json();
+    let done = transact(second, &body).expect(200).json();
     assert_eq!(done, json!({ "revision": 5, "succeeded": true, "results": results }));
-    let again = transact(third, &body).is(200).unwrap().json();
+    let again = transact(third, &body).expect(200).json();
     let results = json!([{ "count": 1, "records": [] }]);
     assert_eq!(again, json!({ "revision": 5, "succeeded": false, "results": results }));
-    third.get(&at("old1")).is(404).unwrap();
+    third.get(&at("old1")).expect(404);
     assert_eq!(revision(&third.delete(&at("old1"))), 5, "a write that changes nothing");
 }
 
 #[test]
 fn a_transaction_in_a_session_is_carried_out_once() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
-    let session = node.post("/v1/strong/sessions", b"").is(200).unwrap().json();
+    let node = &cluster(1, &[]).nodes[0];
+    let session = node.post("/v1/strong/sessions", b"").expect(200).json();
     let headers = [("kv-session", session["session"].as_str().unwrap()), ("kv-seq", "1")];
     let body = json!({ "then": [{ "put": { "key": "k", "value": "v" } }] }).to_string();
-    let send = || ask("POST", node, TRANSACTION, &headers, Some(body.as_bytes())).is(200).unwrap();
+    let send = || node.call("POST", TRANSACTION, &headers, body.as_bytes()).expect(200);
     assert_eq!(send().json(), send().json());
     assert_eq!(node.get(&at("k")).header("kv-version"), "1");
 }
 
 #[test]
 fn a_transaction_across_shards_is_refused() {
-    let cluster = cluster(1, &["--shards", "4"]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &["--shards", "4"]).nodes[0];
     let mut keys = (0..40).map(|number| format!("key{number}"));
     let apart = keys.find(|key| shard_of(node, key) != shard_of(node, "k")).expect("keys spread");
     let store = |key: &str| json!({ "put": { "key": key, "value": "v" } });
@@ -74,15 +71,14 @@ fn a_transaction_across_shards_is_refused() {
     ] {
         refused(transact(node, &body), 400, "different shards");
     }
-    node.get(&at("k")).is(404).unwrap();
+    node.get(&at("k")).expect(404);
     let body = json!({ "then": [store("{a}1"), store("{a}2"), { "get": { "prefix": "{a}" } }] });
-    assert_eq!(transact(node, &body).is(200).unwrap().json()["results"][2]["count"], 2);
+    assert_eq!(transact(node, &body).expect(200).json()["results"][2]["count"], 2);
 }
 
 #[test]
 fn invalid_transactions_are_refused() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &[]).nodes[0];
     let store = json!({ "put": { "key": "k", "value": "v" } });
     for (step, status, expected) in [
         (json!({}), 400, "exactly one"),
@@ -102,6 +98,6 @@ fn invalid_transactions_are_refused() {
     let deep = r#"{"then":[{"transaction":"#.repeat(1_000) + "{}" + &"}]}".repeat(1_000);
     refused(node.post(TRANSACTION, deep.as_bytes()), 400, "nothing was changed");
     let stale = format!("{TRANSACTION}?read=stale");
-    refused(post(node, &stale, &json!({ "then": [store] })), 400, "cannot be stale");
-    node.get(&at("k")).is(404).unwrap();
+    refused(node.post_json(&stale, &json!({ "then": [store] })), 400, "cannot be stale");
+    node.get(&at("k")).expect(404);
 }

@@ -1,10 +1,9 @@
 //! Watches, which stream every change once, in the order of its shard, from any position on.
 
-use kv_tests::events::{Event, Events};
-use kv_tests::process::{NodeProcess, eventually};
+use kv_tests::{Event, Events, NodeProcess, assert_contains, eventually, wait_for, wait_until};
 use serde_json::json;
 
-use super::{at, cluster, post, put, refused};
+use super::{at, cluster, put, refused};
 
 const WATCH: &str = "/v1/strong/watch";
 
@@ -49,18 +48,18 @@ fn a_watch_streams_changes_as_they_happen() {
     let [first, second, third] = &cluster.nodes[..] else { unreachable!() };
     put(first, "user%2F0", "before");
     // After this read, a watch through the same node begins after the write.
-    second.get(&at("user%2F0")).is(200).unwrap();
+    second.get(&at("user%2F0")).expect(200);
     let (mut events, _) = watch(second, "?prefix=user%2F");
     let revision = put(first, "user%2F1", "one");
     put(third, "other", "unseen");
-    first.delete(&at("user%2F1")).is(200).unwrap();
+    first.delete(&at("user%2F1")).expect(200);
     let batch = json!({ "operations": [
         { "action": "put", "key": "user/2", "value": "two" },
         { "action": "delete", "key": "user/0" },
         { "action": "put", "key": "elsewhere", "value": "unseen" },
     ] });
-    third.post("/v1/strong/batch", batch.to_string().as_bytes()).is(200).unwrap();
-    second.put(&format!("{}?ttl_ms=50", at("user%2F3")), b"three").is(200).unwrap();
+    third.post("/v1/strong/batch", batch.to_string().as_bytes()).expect(200);
+    second.put(&format!("{}?ttl_ms=50", at("user%2F3")), b"three").expect(200);
 
     let event = events.next_data();
     assert_eq!(changes(&event), one("user%2F1", Some("b25l")));
@@ -121,12 +120,7 @@ fn a_watch_continues_after_leaders_fail() {
         let path = at(&format!("key{number}"));
         // Because of the condition, repeated requests store the value only once.
         eventually("a majority accepts writes", || {
-            match kv_tests::http::call(
-                "PUT",
-                &node.url(&path),
-                &[("if-none-match", "*")],
-                Some(b"v"),
-            ) {
+            match node.call("PUT", &path, &[("if-none-match", "*")], b"v") {
                 answer if answer.status == 412 => Ok(()),
                 answer => answer.is(200).map(drop),
             }
@@ -142,7 +136,7 @@ fn a_watch_ends_if_its_node_is_removed() {
     let cluster = cluster(3, &["--shards", "2"]);
     let [first, second, _] = &cluster.nodes[..] else { unreachable!() };
     let (mut events, begin) = watch(second, "");
-    first.delete("/v1/members/n2").is(200).unwrap();
+    first.delete("/v1/members/n2").expect(200);
     ends(&mut events, "removed");
     put(first, "k", "v");
     let mut events = Events::open(first, WATCH, &[("Last-Event-ID", &begin)]);
@@ -152,8 +146,7 @@ fn a_watch_ends_if_its_node_is_removed() {
 
 #[test]
 fn a_watch_ends_if_its_node_halts() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &[]).nodes[0];
     let (mut events, _) = watch(node, "?prefix=idle");
     std::fs::remove_dir_all(&node.data).unwrap();
     // Without its folder, the node cannot create the next log segment.
@@ -164,16 +157,10 @@ fn a_watch_ends_if_its_node_halts() {
 
 #[test]
 fn many_watches_do_not_block_reads_and_writes() {
-    let cluster = cluster(1, &["--shards", "128"]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &["--shards", "128"]).nodes[0];
     let mut streams: Vec<_> =
         (0..200).map(|number| watch(node, &format!("?prefix=idle{number:03}")).0).collect();
-    eventually("all watches are open", || {
-        match node.get("/v1/status").json()["requests_open"].as_u64() {
-            Some(open) if 200 * 128 <= open => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    });
+    wait_until("all watches are open", || node.status().requests_open, |&open| 200 * 128 <= open);
     for number in 0..100 {
         put(node, &format!("key{number}"), "v");
     }
@@ -183,8 +170,7 @@ fn many_watches_do_not_block_reads_and_writes() {
 
 #[test]
 fn invalid_watches_are_refused() {
-    let cluster = cluster(1, &["--shards", "2"]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &["--shards", "2"]).nodes[0];
     for after in ["1", "x.y", "1.2.3", "01.2", ""] {
         refused(node.get(&format!("{WATCH}?after={after}")), 400, "");
     }
@@ -199,26 +185,18 @@ fn closed_watches_are_cleaned_up_and_a_stop_ends_open_ones() {
     let node = &cluster.nodes[0];
     let open = |node: &NodeProcess| node.get("/v1/status").json()["requests_open"].as_u64();
     let streams: Vec<_> = (0..5).map(|_| watch(node, "")).collect();
-    eventually("each watch has a request for each shard", || match open(node) {
-        Some(20) => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    wait_for("each watch has a request for each shard", Some(20), || open(node));
     drop(streams);
-    eventually("the requests are canceled", || match open(node) {
-        Some(0) => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    wait_for("the requests are canceled", Some(0), || open(node));
     let (mut events, _) = watch(node, "");
-    assert!(cluster.nodes[0].stop("TERM").success());
+    assert!(cluster.nodes[0].stop().success());
     ends(&mut events, "stopping");
-    let log = cluster.nodes[0].log();
-    assert!(log.contains("every acknowledged write is on disk"), "{log}");
+    assert_contains(&cluster.nodes[0].log(), "every acknowledged write is on disk");
 }
 
 #[test]
 fn a_client_that_reads_too_slowly_gets_an_error() {
-    let cluster = cluster(1, &[]);
-    let node = &cluster.nodes[0];
+    let node = &cluster(1, &[]).nodes[0];
     let (mut events, begin) = watch(node, "");
     // More changes than the node keeps in memory, and more than fit into the buffers of the connection.
     let large = "x".repeat(1 << 20);
@@ -226,7 +204,7 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
         put(node, "k", &large);
     }
     let compact = json!({ "revision": put(node, "k", "last") });
-    post(node, "/v1/strong/history/compact", &compact).is(200).unwrap();
+    node.post_json("/v1/strong/history/compact", &compact).expect(200);
     let mut last = begin.clone();
     let end = loop {
         let event = events.next().expect("the stream ends with an error");
@@ -240,7 +218,7 @@ fn a_client_that_reads_too_slowly_gets_an_error() {
     assert!(events.next().is_none());
     for after in [begin, last] {
         let header = [("last-event-id", &*after)];
-        refused(super::ask("GET", node, WATCH, &header, None), 410, "compacted");
+        refused(node.call("GET", WATCH, &header, b""), 410, "compacted");
         refused(node.get(&format!("{WATCH}?after={after}")), 410, "compacted");
     }
     let (mut events, _) = watch(node, "");
